@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { requestReportOf } from "../../src/client/pending/request_report.ts";
-import { RaftClient } from "../../src/client/raft_client.ts";
+import type { RaftClient } from "../../src/client/raft_client.ts";
 import type { RequestOptions } from "../../src/client/raft_client.ts";
 import { AbortedError } from "../../src/base/errors.ts";
 import type { ProposeRequest } from "../../src/core/wire/messages/client_messages.ts";
@@ -34,7 +34,7 @@ class CountedAbort extends AbortController {
 /** A cluster that answers nothing but questions for the status, and a client that knows it. */
 async function startSilent(): Promise<{ cluster: ScriptedCluster; client: RaftClient }> {
   const cluster = await ScriptedCluster.start();
-  const client = new RaftClient(cluster.runtime, { endpoints: cluster.endpoints });
+  const client = cluster.createClient();
   await cluster.settle(client.propose(COMMAND));
   for (const node of cluster.nodes) node.script = ({ request }) => request.type !== "status";
   return { cluster, client };
@@ -76,20 +76,19 @@ describe("an aborted signal", () => {
 
     it(`has ${name} send nothing, and dial nobody`, async () => {
       const cluster = await ScriptedCluster.start();
-      const client = new RaftClient(cluster.runtime, { endpoints: cluster.endpoints });
+      using client = cluster.createClient();
       const error = await cluster.rejection(send(client, { signal: AbortSignal.abort() }), 0);
       assert.ok(error instanceof AbortedError);
       assert.equal(error.applied, "no");
       await cluster.run(1_000);
       assert.deepEqual(cluster.nodes.flatMap(({ hellos }) => hellos), []);
-      client.close();
     });
   }
 
   it("proves that a command which waits for a leader was not applied", async () => {
     const cluster = await ScriptedCluster.start();
     cluster.leaderId = 0;
-    const client = new RaftClient(cluster.runtime, { endpoints: cluster.endpoints });
+    using client = cluster.createClient();
     const abort = new AbortController();
     const waiting = client.propose(COMMAND, { signal: abort.signal });
     waiting.catch(() => {});
@@ -100,7 +99,6 @@ describe("an aborted signal", () => {
     cluster.leaderId = 1;
     await cluster.run(5_000);
     assert.equal(cluster.applied.length, 0);
-    client.close();
   });
 
   it("leaves the id of a command, to ask what became of it", async () => {

@@ -1,7 +1,7 @@
 /** A client takes more than the cluster may have at a time: the rest waits in it, in order. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { RaftClient } from "../../src/client/raft_client.ts";
+import type { RaftClient } from "../../src/client/raft_client.ts";
 import {
   AbortedError,
   OverloadedError,
@@ -31,7 +31,7 @@ class World {
 
   private constructor(cluster: ScriptedCluster) {
     this.cluster = cluster;
-    this.client = new RaftClient(cluster.runtime, { endpoints: cluster.endpoints });
+    this.client = cluster.createClient();
     cluster.node(1).script = (exchange) => {
       const { request } = exchange;
       if (request.type !== "propose") return false;
@@ -82,8 +82,7 @@ describe("RaftClient with more requests than may be under way", () => {
     );
     const queued = client.propose(LARGE, { timeoutMs: 500 });
     const startedMs = cluster.nowMs;
-    const error = await cluster.rejection(queued);
-    assert.ok(error instanceof OverloadedError, String(error));
+    const error = await cluster.rejectionOf(queued, OverloadedError);
     assert.match(error.message, /not sent within 5\d\dms because 8 requests .* are in progress/);
     assert.ok(cluster.nowMs - startedMs < 600);
     assert.equal(taken.length, UNDER_WAY);

@@ -1,7 +1,6 @@
 /** When a client has a follower hand its requests on, and when it does not. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { RaftClient } from "../../src/client/raft_client.ts";
 import { NoQuorumError } from "../../src/base/errors.ts";
 import { addressOf, ScriptedCluster, type ScriptedNode } from "./scripted_node.ts";
 
@@ -22,7 +21,7 @@ async function cutOffWorld(protocol: number) {
     return true;
   };
   const endpoints = [addressOf(2)];
-  const client = new RaftClient(cluster.runtime, { endpoints, timeoutMs: 3_000 });
+  const client = cluster.createClient({ endpoints, timeoutMs: 3_000 });
   return { cluster, follower, client };
 }
 
@@ -51,8 +50,7 @@ describe("a client that cannot reach the leader", () => {
 
   it("asks no node for it that does not know how", async () => {
     const { cluster, follower, client } = await cutOffWorld(3);
-    const error = await cluster.rejection(client.propose(COMMAND));
-    assert.ok(error instanceof NoQuorumError);
+    const error = await cluster.rejectionOf(client.propose(COMMAND), NoQuorumError);
     assert.match(error.message, /^Cannot reach the leader, node 1 at n1:7238/);
     assert.ok(!isAsked(follower));
     client.close();

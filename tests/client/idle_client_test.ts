@@ -21,7 +21,7 @@ describe("an idle client", () => {
   it("counts log time on, whatever a follower knows that it meets meanwhile", async () => {
     const cluster = await ScriptedCluster.start();
     cluster.node(1).status = { members: [] };
-    const client = new RaftClient(cluster.runtime, { endpoints: [addressOf(1)] });
+    using client = cluster.createClient({ endpoints: [addressOf(1)] });
     await cluster.settle(client.propose(COMMAND));
     const knownMs = cluster.logTimeMs;
     await cluster.run(IDLE_MS / 6);
@@ -31,7 +31,6 @@ describe("an idle client", () => {
     await cluster.settle(client.propose(COMMAND));
     const [, second] = issuedMs(cluster.node(1).received("propose"));
     assert.ok(second! >= knownMs + IDLE_MS / 6, `issued ${second! - knownMs} ms later`);
-    client.close();
   });
 
   for (const slept of [false, true]) {
@@ -39,7 +38,7 @@ describe("an idle client", () => {
     it(`sends nothing on a connection ${what}, which may be forgotten on the way`, async () => {
       const cluster = await ScriptedCluster.start();
       const machine = cluster.world.addMachine("sleepy");
-      const client = new RaftClient(machine.boot(), { endpoints: cluster.endpoints });
+      using client = new RaftClient(machine.boot(), { endpoints: cluster.endpoints });
       await cluster.settle(client.propose(COMMAND));
       await cluster.run(1_000);
       if (slept) machine.clock.stepWall(IDLE_MS);
@@ -51,7 +50,6 @@ describe("an idle client", () => {
       assert.notEqual(last.stream, old!.stream);
       assert.equal(cluster.node(1).received("propose").length, 2);
       assert.ok(issuedMs([last])[0]! >= logTimeMs);
-      client.close();
     });
   }
 });
@@ -65,7 +63,7 @@ describe("a client", () => {
     assert.throws(create({ endpoints: "n1:7238" }), InvalidRequestError);
     assert.throws(create({ endpoints: [7238] }), InvalidRequestError);
     assert.throws(create({ endpoints, timeoutMs: NaN }), InvalidRequestError);
-    const client = new RaftClient(cluster.runtime, { endpoints });
+    using client = cluster.createClient({ endpoints });
     const store = new KeyValueClient(client);
     const any = (value: unknown) => value as never;
     const wrong: (() => Promise<unknown>)[] = [
@@ -90,6 +88,5 @@ describe("a client", () => {
       await assert.rejects(cluster.settle(call()), InvalidRequestError, String(call));
     }
     assert.equal(cluster.received("propose").length, 0);
-    client.close();
   });
 });

@@ -1,6 +1,5 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { RaftClient } from "../../src/client/raft_client.ts";
 import { requestReportOf } from "../../src/client/pending/request_report.ts";
 import {
   InvalidRequestError,
@@ -9,14 +8,14 @@ import {
   UnreachableError,
 } from "../../src/base/errors.ts";
 import { NO_ACTIVITY } from "../../src/core/driver/activity.ts";
-import { addressOf, ScriptedCluster } from "./scripted_node.ts";
+import { addressOf, memberOf, ScriptedCluster } from "./scripted_node.ts";
 
 const QUERY = new Uint8Array([9]);
 
 describe("RaftClient.query", () => {
   it("asks a node that is at hand, the leader if it is known", async () => {
     const cluster = await ScriptedCluster.start();
-    const client = new RaftClient(cluster.runtime, { endpoints: [addressOf(2)] });
+    using client = cluster.createClient({ endpoints: [addressOf(2)] });
     const first = await cluster.settle(client.query(QUERY));
     assert.equal(first.servedBy, 2);
     assert.deepEqual(first.result, QUERY);
@@ -26,21 +25,19 @@ describe("RaftClient.query", () => {
     const [exchange] = cluster.node(1).received("query");
     assert.ok(exchange?.request.type === "query");
     assert.equal(exchange.request.consistency, "linearizable");
-    client.close();
   });
 
   it("spreads over all nodes when asked to", async () => {
     const cluster = await ScriptedCluster.start();
-    const client = new RaftClient(cluster.runtime, { endpoints: cluster.endpoints });
+    using client = cluster.createClient();
     const outcomes = Array.from({ length: 6 }, () => client.query(QUERY, { spread: true }));
     await cluster.settle(Promise.all(outcomes));
     assert.deepEqual(cluster.nodes.map((node) => node.received("query").length), [2, 2, 2]);
-    client.close();
   });
 
   it("asks only the endpoint that was given", async () => {
     const cluster = await ScriptedCluster.start();
-    const client = new RaftClient(cluster.runtime, { endpoints: cluster.endpoints });
+    using client = cluster.createClient();
     const endpoint = addressOf(3);
     const options = { consistency: "stale", maxAgeMs: 50, endpoint } as const;
     const outcome = await cluster.settle(client.query(QUERY, options));
@@ -55,19 +52,14 @@ describe("RaftClient.query", () => {
       await cluster.rejection(client.query(QUERY, { endpoint: "n1" })) instanceof
         InvalidRequestError,
     );
-    client.close();
   });
 
   it("asks another node when one cannot confirm, hangs up or is stale", async () => {
     const cluster = await ScriptedCluster.start();
-    const client = new RaftClient(cluster.runtime, { endpoints: cluster.endpoints });
+    using client = cluster.createClient();
     await cluster.settle(client.propose(QUERY));
     await cluster.run(100);
-    cluster.node(1).script = (exchange) => {
-      if (exchange.request.type !== "query") return false;
-      exchange.refuse("noQuorum");
-      return true;
-    };
+    cluster.node(1).on("query", (exchange) => exchange.refuse("noQuorum"));
     cluster.node(2).script = ({ request, stream }) => {
       if (request.type !== "query") return false;
       stream.destroy();
@@ -77,56 +69,36 @@ describe("RaftClient.query", () => {
     const outcome = await cluster.settle(client.query(QUERY));
     assert.equal(outcome.servedBy, 3);
     assert.ok(cluster.nowMs - startMs < 100);
-    client.close();
   });
 
   it("gives up at the deadline with what it saw", async () => {
     const cluster = await ScriptedCluster.start();
-    const client = new RaftClient(cluster.runtime, {
-      endpoints: cluster.endpoints,
-      timeoutMs: 1_500,
-    });
-    for (const node of cluster.nodes) {
-      node.script = (exchange) => {
-        if (exchange.request.type !== "query") return false;
-        exchange.refuse("noQuorum");
-        return true;
-      };
-    }
+    using client = cluster.createClient({ timeoutMs: 1_500 });
+    cluster.on("query", (exchange) => exchange.refuse("noQuorum"));
     const startMs = cluster.nowMs;
-    const error = await cluster.rejection(client.query(QUERY));
-    assert.ok(error instanceof NoQuorumError);
+    const error = await cluster.rejectionOf(client.query(QUERY), NoQuorumError);
     assert.equal(error.applied, "no");
     assert.equal(cluster.nowMs - startMs, 1_500);
     assert.equal(requestReportOf(error)?.observations.length, 3);
     assert.ok(cluster.received("query").length < 60);
-    client.close();
   });
 
   it("says that no node was fresh enough", async () => {
     const cluster = await ScriptedCluster.start();
-    const client = new RaftClient(cluster.runtime, { endpoints: cluster.endpoints });
-    for (const node of cluster.nodes) {
-      node.script = (exchange) => {
-        if (exchange.request.type !== "query") return false;
-        exchange.refuse("tooStale");
-        return true;
-      };
-    }
+    using client = cluster.createClient();
+    cluster.on("query", (exchange) => exchange.refuse("tooStale"));
     const read = client.query(QUERY, { consistency: "stale", maxAgeMs: 10, timeoutMs: 300 });
-    assert.ok(await cluster.rejection(read) instanceof StaleReadError);
-    client.close();
+    await cluster.rejectionOf(read, StaleReadError);
   });
 });
 
 describe("RaftClient.status, statusOfAll and leader", () => {
   it("answers with the status of the given endpoint", async () => {
     const cluster = await ScriptedCluster.start();
-    const client = new RaftClient(cluster.runtime, { endpoints: cluster.endpoints });
+    using client = cluster.createClient();
     const status = await cluster.settle(client.status({ endpoint: addressOf(2) }));
     assert.equal(status.nodeId, 2);
     assert.ok((await cluster.settle(client.status())).nodeId > 0);
-    client.close();
   });
 
   it("asks what a node is doing where that knows the question", async () => {
@@ -139,7 +111,7 @@ describe("RaftClient.status, statusOfAll and leader", () => {
       reply({ ...newer!.statusAnswer, activity: { ...NO_ACTIVITY, votedFor: 7 } });
       return true;
     };
-    const client = new RaftClient(cluster.runtime, { endpoints: cluster.endpoints });
+    using client = cluster.createClient();
     // The first time the client does not know yet whom it asks.
     for (let time = 0; time < 2; time += 1) {
       const [old, young] = await cluster.settle(
@@ -149,13 +121,12 @@ describe("RaftClient.status, statusOfAll and leader", () => {
       assert.deepEqual([young?.nodeId, young?.activity?.votedFor], [2, 7]);
     }
     assert.equal((await cluster.settle(client.status({ endpoint: addressOf(2) }))).activity, null);
-    client.close();
   });
 
   it("asks every member that the seed names, and reports who is silent", async () => {
     const cluster = await ScriptedCluster.start();
     cluster.node(3).kill();
-    const client = new RaftClient(cluster.runtime, { endpoints: [addressOf(2)] });
+    using client = cluster.createClient({ endpoints: [addressOf(2)] });
     const startMs = cluster.nowMs;
     const all = await cluster.settle(client.statusOfAll());
     assert.ok(cluster.nowMs - startMs < 100);
@@ -163,71 +134,54 @@ describe("RaftClient.status, statusOfAll and leader", () => {
     assert.deepEqual(all.map(({ status }) => status?.role), ["leader", "follower", undefined]);
     assert.ok(all[2]?.error instanceof UnreachableError);
     assert.match(all[2].error.message, /connection refused/);
-    client.close();
   });
 
   it("tells how far the clock of a member's machine is ahead, where that says it", async () => {
     const cluster = await ScriptedCluster.start(2);
-    const client = new RaftClient(cluster.runtime, { endpoints: cluster.endpoints });
+    using client = cluster.createClient();
     cluster.node(2).status = { wallTimeMs: cluster.runtime.clock.wallMs() - 3_600_000 };
     const [older, newer] = await cluster.settle(client.statusOfAll());
     assert.equal(older?.clockAheadMs, null);
     assert.ok(Math.abs(newer!.clockAheadMs! + 3_600_000) < 100, `${newer!.clockAheadMs}`);
-    client.close();
   });
 
   it("waits for a hanging member until the deadline and no longer", async () => {
     const cluster = await ScriptedCluster.start();
     cluster.node(3).script = () => true;
-    const client = new RaftClient(cluster.runtime, { endpoints: cluster.endpoints });
+    using client = cluster.createClient();
     const startMs = cluster.nowMs;
     const all = await cluster.settle(client.statusOfAll({ timeoutMs: 700 }));
     assert.equal(cluster.nowMs - startMs, 700);
     assert.deepEqual(all.map(({ error }) => error === null), [true, true, false]);
-    client.close();
   });
 
   it("counts a node once that is known by two addresses", async () => {
     const cluster = await ScriptedCluster.start(1);
-    cluster.node(1).status = {
-      members: [{
-        id: 1,
-        address: "nowhere:1",
-        voter: true,
-        reachable: true,
-        matchIndex: 0,
-        version: "",
-      }],
-    };
-    const client = new RaftClient(cluster.runtime, { endpoints: cluster.endpoints });
+    cluster.node(1).status = { members: [memberOf(1, "nowhere:1")] };
+    using client = cluster.createClient();
     const all = await cluster.settle(client.statusOfAll());
     assert.equal(all.length, 1);
     assert.equal(all[0]?.status?.nodeId, 1);
     assert.equal(client.observations.length, 1);
     assert.equal(client.observations[0]?.reached, true);
-    client.close();
   });
 
   it("names a leader that has yet to tell its address by where it was reached", async () => {
     const cluster = await ScriptedCluster.start(1);
-    const member = { id: 1, address: "", voter: true, reachable: true, matchIndex: 0, version: "" };
-    cluster.node(1).status = { members: [member] };
-    const client = new RaftClient(cluster.runtime, { endpoints: [addressOf(1)] });
+    cluster.node(1).status = { members: [memberOf(1, "")] };
+    using client = cluster.createClient({ endpoints: [addressOf(1)] });
     assert.equal((await cluster.settle(client.leader())).address, addressOf(1));
-    client.close();
   });
 
   it("names the leader as the leader itself does", async () => {
     const cluster = await ScriptedCluster.start();
-    const client = new RaftClient(cluster.runtime, { endpoints: [addressOf(3)] });
+    using client = cluster.createClient({ endpoints: [addressOf(3)] });
     const first = await cluster.settle(client.leader());
     assert.deepEqual(first, { id: 1, address: addressOf(1), term: 1 });
     cluster.leaderId = 2;
     cluster.term = 2;
     assert.equal((await cluster.settle(client.leader())).id, 2);
     cluster.leaderId = 0;
-    const error = await cluster.rejection(client.leader({ timeoutMs: 400 }));
-    assert.ok(error instanceof NoQuorumError);
-    client.close();
+    await cluster.rejectionOf(client.leader({ timeoutMs: 400 }), NoQuorumError);
   });
 });

@@ -20,17 +20,16 @@ describe("a retry with a command id", () => {
   for (const [refusal, fields, code] of refusals) {
     it(`has an unknown outcome after ${code}, unlike a first attempt`, async () => {
       const cluster = await ScriptedCluster.start();
-      using client = new RaftClient(cluster.runtime, { endpoints: cluster.endpoints });
-      cluster.node(1).script = (exchange) => {
-        if (exchange.request.type !== "propose") return false;
+      using client = cluster.createClient();
+      cluster.node(1).on("propose", (exchange) => {
         exchange.refuse(refusal, { applied: "no", logTimeMs: cluster.logTimeMs, ...fields });
-        return true;
-      };
-      const first = await cluster.rejection(client.propose(COMMAND));
-      assert.ok(first instanceof RaftError);
+      });
+      const first = await cluster.rejectionOf(client.propose(COMMAND), RaftError);
       assert.deepEqual([first.code, first.applied], [code, "no"]);
-      const retry = await cluster.rejection(client.propose(COMMAND, { commandId }));
-      assert.ok(retry instanceof UnknownOutcomeError);
+      const retry = await cluster.rejectionOf(
+        client.propose(COMMAND, { commandId }),
+        UnknownOutcomeError,
+      );
       assert.deepEqual([retry.commandId, retry.attemptError?.code], [commandId, code]);
       assert.notEqual(requestReportOf(retry), null);
     });
@@ -38,12 +37,10 @@ describe("a retry with a command id", () => {
 
   it("keeps the class of a denial, so that a retry loop can end", async () => {
     const cluster = await ScriptedCluster.start();
-    using client = new RaftClient(cluster.runtime, { endpoints: cluster.endpoints });
-    cluster.node(1).script = (exchange) => {
-      if (exchange.request.type !== "propose") return false;
+    using client = cluster.createClient();
+    cluster.node(1).on("propose", (exchange) => {
       exchange.refuse("refused", { applied: "no", logTimeMs: cluster.logTimeMs, isDenied: true });
-      return true;
-    };
+    });
     const first = await cluster.rejection(client.propose(COMMAND));
     const retry = await cluster.rejection(client.propose(COMMAND, { commandId }));
     assert.ok(first instanceof DeniedError && retry instanceof DeniedError);

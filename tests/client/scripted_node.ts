@@ -31,6 +31,8 @@ import type { Hello, HelloReply } from "../../src/core/wire/messages/hello.ts";
 import { drain } from "../kit/microtask_drain.ts";
 import { plainReply, plainStatus } from "../kit/plain_messages.ts";
 import { settle } from "../kit/settle.ts";
+import { RaftClient, type RaftClientOptions } from "../../src/client/raft_client.ts";
+import { type ErrorClass, rejectionOf } from "../kit/expected_error.ts";
 
 /** The cluster of all scripted nodes. */
 export const CLUSTER_ID = "0123456789abcdef0123456789abcdef";
@@ -55,6 +57,30 @@ export interface Exchange {
 }
 
 type Unnumbered<Answer> = Answer extends unknown ? Omit<Answer, "requestId"> : never;
+
+/** Handles a request. `earlierCount` is the number of requests that it has handled before. */
+type Handler = (exchange: Exchange, earlierCount: number) => void;
+
+function scriptFor(type: ClientRequest["type"], handle: Handler): (exchange: Exchange) => boolean {
+  let count = 0;
+  return (exchange) => {
+    if (exchange.request.type !== type) return false;
+    handle(exchange, count++);
+    return true;
+  };
+}
+
+type Member = StatusAnswer["members"][number];
+
+/** A reachable voter, as a status response lists it. */
+export function memberOf(id: NodeId, address: Address = addressOf(id)): Member {
+  return { id, address, voter: true, reachable: true, matchIndex: 0, version: "" };
+}
+
+/** Reachable voters at their default addresses. */
+export function membersOf(...ids: NodeId[]): Member[] {
+  return ids.map((id) => memberOf(id));
+}
 
 /** One scripted node. */
 export class ScriptedNode {
@@ -85,6 +111,11 @@ export class ScriptedNode {
   /** The requests of one type. */
   received(type: ClientRequest["type"]): Exchange[] {
     return this.exchanges.filter(({ request }) => request.type === type);
+  }
+
+  /** Replaces the default handling of one request type. */
+  on(type: ClientRequest["type"], handle: Handler): void {
+    this.script = scriptFor(type, handle);
   }
 
   /** Starts to listen. */
@@ -217,14 +248,7 @@ export class ScriptedNode {
       lastIndex: applied.length,
       logTimeMs,
       leaderContactAgeMs: leaderId === 0 ? 38_000 : 0,
-      members: nodes.map(({ id }) => ({
-        id,
-        address: addressOf(id),
-        voter: true,
-        reachable: true,
-        matchIndex: 0,
-        version: "1.0.0",
-      })),
+      members: nodes.map(({ id }) => ({ ...memberOf(id), version: "1.0.0" })),
       ...this.status,
     };
   }
@@ -257,6 +281,17 @@ export class ScriptedCluster {
     await cluster.world.scheduler.run({ untilMs: 10 });
     await started;
     return cluster;
+  }
+
+  /** Creates a client. By default it knows the addresses of all nodes. */
+  createClient(options: Partial<RaftClientOptions> = {}): RaftClient {
+    return new RaftClient(this.runtime, { endpoints: this.endpoints, ...options });
+  }
+
+  /** Replaces the default handling of one request type on all nodes, which share one counter. */
+  on(type: ClientRequest["type"], handle: Handler): void {
+    const script = scriptFor(type, handle);
+    for (const node of this.nodes) node.script = script;
   }
 
   /** The addresses of the nodes. */
@@ -307,15 +342,14 @@ export class ScriptedCluster {
     return settle(this.world, promise, withinMs);
   }
 
+  /** Runs the world until `promise` rejects with an instance of `type`, and returns that error. */
+  rejectionOf<Expected>(promise: Promise<unknown>, type: ErrorClass<Expected>): Promise<Expected> {
+    return this.settle(rejectionOf(promise, type));
+  }
+
   /** Runs the world until `promise` rejects, and returns the error. */
-  async rejection(promise: Promise<unknown>, withinMs = 60_000): Promise<Error> {
-    const settled = promise.then(
-      () => assert.fail("the promise is rejected"),
-      (error: unknown) => error,
-    );
-    const error = await this.settle(settled, withinMs);
-    assert.ok(error instanceof Error);
-    return error;
+  rejection(promise: Promise<unknown>, withinMs = 60_000): Promise<Error> {
+    return this.settle(rejectionOf(promise, Error), withinMs);
   }
 }
 

@@ -18,6 +18,7 @@ import {
 } from "../../src/core/state_machine/exactly_once/command_id.ts";
 import { openWatch } from "../../src/client/watch_opener.ts";
 import { CountingWorld, disturb, PEERS } from "./counting_world.ts";
+import { rejectionOf } from "../kit/expected_error.ts";
 
 type Send = SessionHost["propose"];
 type Outcome = Awaited<ReturnType<Send>>;
@@ -247,11 +248,8 @@ describe("a session with a cluster whose leaders fail", () => {
     await run.run(5_000);
     run.world.network.mendAll();
     const late = session.propose(new Uint8Array(0), { timeoutMs: 20_000 });
-    await assert.rejects(run.settle(late), (error) => {
-      assert.ok(error instanceof SessionExpiredError, String(error));
-      assert.equal(error.applied, "no");
-      return true;
-    });
+    const error = await rejectionOf(run.settle(late), SessionExpiredError);
+    assert.equal(error.applied, "no");
     assert.ok(session.isExpired);
     run.client.close();
   });

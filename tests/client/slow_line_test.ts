@@ -2,7 +2,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { requestReportOf } from "../../src/client/pending/request_report.ts";
-import { RaftClient } from "../../src/client/raft_client.ts";
 import { NoQuorumError } from "../../src/base/errors.ts";
 import type { StatusMember } from "../../src/core/wire/messages/node_status.ts";
 import { addressOf, ScriptedCluster } from "./scripted_node.ts";
@@ -44,35 +43,32 @@ describe("RaftClient on a slow line", () => {
     it(`needs three round trips of ${roundTripMs} ms for a first request`, async () => {
       for (const request of ["propose", "query"] as const) {
         const cluster = await far(roundTripMs);
-        const client = new RaftClient(cluster.runtime, { endpoints: cluster.endpoints });
+        using client = cluster.createClient();
         const startMs = cluster.nowMs;
         await cluster.settle<unknown>(client[request](COMMAND, { timeoutMs: 10_000 }));
         const trips = (cluster.nowMs - startMs) / roundTripMs;
         assert.ok(trips >= 3 && trips < 3.1, `${request}: ${trips} round trips`);
-        client.close();
       }
     });
   }
 
   it("asks every member in two round trips", async () => {
     const cluster = await far(1_200);
-    const client = new RaftClient(cluster.runtime, { endpoints: cluster.endpoints });
+    using client = cluster.createClient();
     const startMs = cluster.nowMs;
     const all = await cluster.settle(client.statusOfAll({ patienceMs: 1_500 }));
     assert.deepEqual(all.map(({ status }) => status?.nodeId), [1, 2, 3]);
     assert.ok(cluster.nowMs - startMs < 2_500, `${cluster.nowMs - startMs} ms`);
-    client.close();
   });
 
   it("keeps a connection whose answers take longer than a silence of others", async () => {
     const cluster = await far(2_500);
-    const client = new RaftClient(cluster.runtime, { endpoints: cluster.endpoints });
+    using client = cluster.createClient();
     for (let sent = 0; sent < 3; sent++) {
       await cluster.settle(client.propose(COMMAND, { timeoutMs: 20_000 }));
     }
     assert.equal(cluster.node(1).hellos.length, 2, "one for each try before the first answer");
     assert.equal(cluster.received("propose").length, 3);
-    client.close();
   });
 });
 
@@ -88,13 +84,12 @@ describe("RaftClient.statusOfAll with a dead member", () => {
       const cluster = await ScriptedCluster.start();
       leaderReaches(cluster, reachable);
       cutOff(cluster, 3);
-      const client = new RaftClient(cluster.runtime, { endpoints: cluster.endpoints });
+      using client = cluster.createClient();
       const startMs = cluster.nowMs;
       const all = await cluster.settle(client.statusOfAll(options));
       assert.deepEqual(all.map(({ status }) => status !== null), [true, true, false]);
       const tookMs = cluster.nowMs - startMs;
       assert.ok(tookMs >= expectedMs && tookMs < expectedMs + 20, `${tookMs} ms`);
-      client.close();
     });
   }
 
@@ -102,14 +97,13 @@ describe("RaftClient.statusOfAll with a dead member", () => {
     const cluster = await ScriptedCluster.start();
     leaderReaches(cluster, true);
     cutOff(cluster, 3);
-    const client = new RaftClient(cluster.runtime, { endpoints: cluster.endpoints });
+    using client = cluster.createClient();
     const startMs = cluster.nowMs;
     const asked = client.statusOfAll({ timeoutMs: 60_000 });
     await cluster.run(2_500);
     leaderReaches(cluster, false);
     await cluster.settle(asked);
     assert.ok(cluster.nowMs - startMs < 3_600, `${cluster.nowMs - startMs} ms`);
-    client.close();
   });
 });
 
@@ -117,25 +111,22 @@ describe("RaftClient without a way to the leader", () => {
   it("says so, and where the leader is", async () => {
     const cluster = await ScriptedCluster.start();
     cutOff(cluster, 1);
-    const client = new RaftClient(cluster.runtime, { endpoints: [addressOf(2)] });
-    const error = await cluster.rejection(client.propose(COMMAND));
-    assert.ok(error instanceof NoQuorumError);
+    using client = cluster.createClient({ endpoints: [addressOf(2)] });
+    const error = await cluster.rejectionOf(client.propose(COMMAND), NoQuorumError);
     assert.match(error.message, /^Cannot reach the leader, node 1 at n1:7238: /);
     assert.match(
       requestReportOf(error)?.why[0] ?? "",
       /^2 of 3 voters responded within 5s, but this client cannot reach their leader, node 1$/,
     );
-    client.close();
   });
 
   it("finds the leader again within the time, at the address where it comes back", async () => {
     const cluster = await ScriptedCluster.start();
     cutOff(cluster, 1);
-    const client = new RaftClient(cluster.runtime, { endpoints: cluster.endpoints });
+    using client = cluster.createClient();
     const proposed = client.propose(COMMAND);
     await cluster.run(3_100);
     cluster.world.network.mendAll();
     await cluster.settle(proposed);
-    client.close();
   });
 });

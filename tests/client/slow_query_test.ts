@@ -1,7 +1,7 @@
 /** A query that blocks its node must not block other nodes too. A dead node is still failed over. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { RaftClient } from "../../src/client/raft_client.ts";
+import type { RaftClient } from "../../src/client/raft_client.ts";
 import { OverloadedError } from "../../src/base/errors.ts";
 import { queryNotice } from "../../src/core/wire/messages/query_notice.ts";
 import { addressOf, type Exchange, ScriptedCluster, sendMessage } from "./scripted_node.ts";
@@ -20,7 +20,7 @@ async function start({ sendsNotice = true } = {}): Promise<{
   readonly unblock: () => void;
 }> {
   const cluster = await ScriptedCluster.start();
-  const client = new RaftClient(cluster.runtime, { endpoints: cluster.endpoints });
+  const client = cluster.createClient();
   await cluster.settle(client.propose(FAST));
   const blocking: Exchange[] = [];
   for (const node of cluster.nodes) {

@@ -12,11 +12,10 @@ describe("a client that is turned away until its deadline", () => {
     const reason = "127.0.0.1 has reached the limit of 6";
     cluster.node(1).helloReply = { refusal: "tooManyConnections", reason };
     const { runtime, endpoints } = cluster;
-    const client = new RaftClient(runtime, { endpoints, timeoutMs: 1_000 });
+    using client = new RaftClient(runtime, { endpoints, timeoutMs: 1_000 });
     const error = await cluster.rejection(client.propose(new Uint8Array([1])));
     assert.ok(error instanceof UnreachableError, error.name);
     assert.equal(error.applied, "no");
     assert.match(requestReportOf(error)?.why.join("\n") ?? "", new RegExp(reason));
-    client.close();
   });
 });

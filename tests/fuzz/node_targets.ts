@@ -23,13 +23,14 @@ import { ScriptedCluster } from "../client/scripted_node.ts";
 import { ClusterWorld } from "../server/node/cluster_world.ts";
 import {
   clientMessages,
+  encodeClient,
   hello,
   kvCommands,
   kvQueries,
   kvWatches,
 } from "../core/wire/wire_samples.ts";
 import type { Target } from "./fuzzer.ts";
-import { clientFrame, peerFrames, repairFrame } from "./wire_targets.ts";
+import { peerFrames, repairFrame } from "./wire_targets.ts";
 
 const PORT = 7238;
 
@@ -39,7 +40,7 @@ const CLIENT_PATIENCE_MS = 500;
 /** How long the node has for what came, in milliseconds of virtual time. */
 const WORK_MS = 300;
 
-const clientHello = clientFrame({
+const clientHello = encodeClient({
   type: "hello",
   hello: {
     ...hello,
@@ -135,7 +136,7 @@ const conversations: readonly (readonly ClientMessage[])[] = [
 /** What nodes answer, to the first requests of a connection. */
 const answers = clientMessages.flatMap((message) =>
   /answer|snapshot(Opened|Data)/i.test(message.type)
-    ? [1, 2, 3].map((requestId) => clientFrame({ ...message, requestId } as ClientMessage))
+    ? [1, 2, 3].map((requestId) => encodeClient({ ...message, requestId } as ClientMessage))
     : []
 );
 
@@ -167,7 +168,7 @@ export const nodeTargets: readonly Target[] = [
   {
     name: "node",
     samples: () =>
-      conversations.map((messages) => joinBytes([clientHello, ...messages.map(clientFrame)])),
+      conversations.map((messages) => joinBytes([clientHello, ...messages.map(encodeClient)])),
     repair: repairStream,
     read: async (input) => {
       const world = new ClusterWorld(1, { nodeCount: 1 });

@@ -6,7 +6,6 @@
 import assert from "node:assert/strict";
 import { getUint32, putUint32 } from "../../src/base/bytes.ts";
 import { ProtocolError } from "../../src/base/errors.ts";
-import { ByteBuilder } from "../../src/core/wire/format/byte_builder.ts";
 import {
   CHECKSUM_OFFSET,
   FRAME_HEADER_BYTES,
@@ -14,11 +13,7 @@ import {
   rootOffset,
   sealFrame,
 } from "../../src/core/wire/format/frame.ts";
-import {
-  decodeClientMessage,
-  writeClientMessage,
-} from "../../src/core/wire/messages/client_codec.ts";
-import type { ClientMessage } from "../../src/core/wire/messages/client_messages.ts";
+import { decodeClientMessage } from "../../src/core/wire/messages/client_codec.ts";
 import type { Hello, HelloReply } from "../../src/core/wire/messages/hello.ts";
 import {
   decodeHelloFrame,
@@ -39,6 +34,7 @@ import {
   appendEntries,
   bytesOf,
   clientMessages,
+  encodeClient,
   hello,
   helloReply,
   kvCommands,
@@ -84,14 +80,7 @@ function seal(frame: Uint8Array): void {
   putUint32(frame, offset, checksum);
 }
 
-/** The bytes of a message between a client and a node. */
-export function clientFrame(message: ClientMessage): Uint8Array {
-  const builder = new ByteBuilder();
-  writeClientMessage(builder, message);
-  return builder.take();
-}
-
-const clientFrames = [...clientMessages, ...spareMessages].map(clientFrame);
+const clientFrames = [...clientMessages, ...spareMessages].map(encodeClient);
 /** What nodes say to each other. */
 export const peerFrames = [
   ...peerMessages.map((message) => encodePeerMessage(message)),
@@ -167,7 +156,7 @@ export const wireTargets: readonly Target[] = [
     samples: () => clientFrames,
     repair: repairFrame,
     read: decodeClientMessage,
-    write: clientFrame,
+    write: encodeClient,
     refusals,
   },
   {

@@ -53,8 +53,7 @@ describe("RaftClient.openSnapshot", () => {
   it("refuses a consistency and an endpoint that are none, and asks nobody", async () => {
     const { cluster, client } = await start();
     for (const options of [{ consistency: "fresh" as "stale" }, { endpoint: "nowhere" }]) {
-      const refused = await cluster.rejection(client.openSnapshot(options));
-      assert.ok(refused instanceof InvalidRequestError, `${refused}`);
+      await cluster.rejectionOf(client.openSnapshot(options), InvalidRequestError);
     }
     assert.deepEqual(cluster.received("openSnapshot"), []);
     client.close();
@@ -62,17 +61,11 @@ describe("RaftClient.openSnapshot", () => {
 
   it("gives up when its time is over, and where the client was closed", async () => {
     const { cluster, client } = await start();
-    cluster.node(1).script = (exchange) => {
-      if (exchange.request.type !== "openSnapshot") return false;
-      exchange.refuse("noQuorum");
-      return true;
-    };
-    const late = await cluster.rejection(client.openSnapshot({ timeoutMs: 1_000 }));
-    assert.ok(late instanceof NoQuorumError, `${late}`);
+    cluster.node(1).on("openSnapshot", (exchange) => exchange.refuse("noQuorum"));
+    await cluster.rejectionOf(client.openSnapshot({ timeoutMs: 1_000 }), NoQuorumError);
     client.close();
     for (const consistency of ["linearizable", "stale"] as const) {
-      const closed = await cluster.rejection(client.openSnapshot({ consistency }));
-      assert.ok(closed instanceof ShutdownError, `${closed}`);
+      await cluster.rejectionOf(client.openSnapshot({ consistency }), ShutdownError);
     }
   });
 });

@@ -130,7 +130,7 @@ describe("SnapshotDownload", () => {
     await source.cluster.settle(chunks.next());
     await source.cluster.run(1_000);
     abort.abort();
-    assert.ok(await source.cluster.rejection(chunks.next()) instanceof AbortedError);
+    await source.cluster.rejectionOf(chunks.next(), AbortedError);
     await source.cluster.run(5_000);
     assert.equal(source.cluster.world.network.connectionCount, 0);
   });
@@ -202,8 +202,7 @@ describe("SnapshotDownload", () => {
     const source = await Source.start();
     const denied = source.cluster.node(1);
     denied.helloReply = { refusal: "wrongCluster", reason: "another cluster" };
-    const refused = await source.cluster.rejection(source.open());
-    assert.ok(refused instanceof DeniedError, `${refused}`);
+    const refused = await source.cluster.rejectionOf(source.open(), DeniedError);
     assert.match(refused.message, /Refused by n1:7238: another cluster/);
     const unreachable = await source.cluster.rejection(source.open("n1:9"));
     assert.match(unreachable.message, /Cannot reach n1:9/);

@@ -20,11 +20,7 @@ import {
 
 /** A query, and what became of it. */
 class RecordedRequest implements ConnectionRequest {
-  readonly message: { type: "query"; requestId: number } & {
-    readonly consistency: "linearizable";
-    readonly maxAgeMs: number;
-    readonly query: Uint8Array;
-  };
+  readonly message: Extract<ConnectionRequest["message"], { type: "query" }>;
   readonly deadlineMs: number;
   answer: ClientAnswer | null = null;
   failure: SendFailure | null = null;
@@ -164,11 +160,7 @@ describe("ClientConnection", () => {
 
   it("fails each request at its own deadline, exactly, and ignores its late answer", async () => {
     const cluster = await ScriptedCluster.start(1);
-    const exchanges: Exchange[] = [];
-    cluster.node(1).script = (exchange) => {
-      if (exchange.request.type === "query") exchanges.push(exchange);
-      return exchange.request.type === "query";
-    };
+    cluster.node(1).script = ({ request }) => request.type === "query";
     const { connection } = connect(cluster);
     await cluster.run(100);
     const startMs = cluster.runtime.clock.nowMs();
@@ -184,7 +176,7 @@ describe("ClientConnection", () => {
     }
     await cluster.run(900);
     assert.deepEqual(failedMs, [300, 500, 700]);
-    for (const { refuse } of exchanges) refuse("noQuorum");
+    for (const { refuse } of cluster.received("query")) refuse("noQuorum");
     await cluster.run(100);
     assert.equal(connection.isOpen, true);
     assert.ok(requests.every(({ answer }) => answer === null));
@@ -220,11 +212,7 @@ describe("ClientConnection", () => {
 
   it("never sends what failed while the connection was being made", async () => {
     const cluster = await ScriptedCluster.start(1);
-    const seen: Exchange[] = [];
-    cluster.node(1).script = (exchange) => {
-      seen.push(exchange);
-      return true;
-    };
+    cluster.node(1).script = () => true;
     const { connection } = connect(cluster);
     const now = cluster.runtime.clock.nowMs();
     // Sooner than a hello can be answered.
@@ -235,6 +223,7 @@ describe("ClientConnection", () => {
     await cluster.run(100);
     assert.deepEqual([early.failure?.kind, early.failure?.sent], ["deadline", false]);
     assert.equal(connection.isOpen, true);
+    const seen = cluster.node(1).exchanges;
     assert.equal(seen.length, 1, "the node saw a request that was reported as not sent");
     connection.close();
     await cluster.run(5_000);

@@ -1,7 +1,7 @@
 /** A client whose endpoints lead to two clusters writes to neither. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { RaftClient } from "../../../src/client/raft_client.ts";
+import type { RaftClient } from "../../../src/client/raft_client.ts";
 import { commandFixOf, DeniedError } from "../../../src/base/errors.ts";
 import { ScriptedCluster } from "../scripted_node.ts";
 
@@ -27,16 +27,11 @@ function found(cluster: ScriptedCluster): void {
 async function split(): Promise<{ cluster: ScriptedCluster; client: RaftClient }> {
   const cluster = await ScriptedCluster.start();
   found(cluster);
-  return { cluster, client: clientOf(cluster) };
-}
-
-function clientOf(cluster: ScriptedCluster): RaftClient {
-  return new RaftClient(cluster.runtime, { endpoints: cluster.endpoints });
+  return { cluster, client: cluster.createClient() };
 }
 
 async function checkRefused(cluster: ScriptedCluster, asked: Promise<unknown>): Promise<void> {
-  const error = await cluster.rejection(asked);
-  assert.ok(error instanceof DeniedError, String(error));
+  const error = await cluster.rejectionOf(asked, DeniedError);
   assert.match(
     error.message,
     /^The endpoints belong to different clusters, so the request was not sent/,
@@ -105,7 +100,7 @@ describe("a client whose endpoints lead to two clusters", () => {
 
   it("stays with its cluster once it knows it, and passes the other one by", async () => {
     const cluster = await ScriptedCluster.start();
-    const client = clientOf(cluster);
+    using client = cluster.createClient();
     await cluster.settle(client.propose(COMMAND));
     cluster.node(1).kill();
     found(cluster);
@@ -117,16 +112,14 @@ describe("a client whose endpoints lead to two clusters", () => {
     }
     assert.equal(cluster.applied.length, 21);
     assert.equal(cluster.node(1).received("propose").length, before);
-    client.close();
   });
 
   it("waits for no member that is out of reach", async () => {
     const cluster = await ScriptedCluster.start();
     cluster.world.network.cut({ from: ["client"], to: ["n3"], bothWays: true });
-    const client = clientOf(cluster);
+    using client = cluster.createClient();
     const startedMs = cluster.nowMs;
     await cluster.settle(client.propose(COMMAND));
     assert.ok(cluster.nowMs - startedMs < 100, `it took ${cluster.nowMs - startedMs} ms`);
-    client.close();
   });
 });

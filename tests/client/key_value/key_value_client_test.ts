@@ -4,7 +4,6 @@ import { describe, it } from "node:test";
 import { ConditionFailedError } from "../../../src/client/key_value/key_value_answer.ts";
 import { KeyValueClient } from "../../../src/client/key_value/key_value_client.ts";
 import type { Compare, Transaction } from "../../../src/client/key_value/transaction.ts";
-import { RaftClient } from "../../../src/client/raft_client.ts";
 import {
   AnswerForgottenError,
   InternalError,
@@ -40,7 +39,7 @@ async function startStore() {
     }
     return false;
   };
-  const client = new RaftClient(cluster.runtime, { endpoints: cluster.endpoints });
+  const client = cluster.createClient();
   return { cluster, client, keyValue: new KeyValueClient(client) };
 }
 
@@ -78,16 +77,13 @@ describe("KeyValueClient", () => {
     const { cluster, client, keyValue } = await startStore();
     await cluster.settle(keyValue.put("a", "one"));
     const put = keyValue.put("a", "two", { condition: { type: "absent" } });
-    const error = await cluster.rejection(put);
-    assert.ok(error instanceof ConditionFailedError);
+    const error = await cluster.rejectionOf(put, ConditionFailedError);
     assert.equal(error.applied, "no");
     assert.equal(error.revision, 1);
     assert.equal(decoder.decode(error.current?.value), "one");
     const condition = { type: "revision", revision: 1 } as const;
     await cluster.settle(keyValue.put("a", "two", { condition }));
-    assert.ok(
-      await cluster.rejection(keyValue.delete("a", { condition })) instanceof ConditionFailedError,
-    );
+    await cluster.rejectionOf(keyValue.delete("a", { condition }), ConditionFailedError);
     client.close();
   });
 
@@ -121,7 +117,7 @@ describe("KeyValueClient", () => {
   it("writes only what nobody else has written since it was read", async () => {
     const { cluster, client, keyValue } = await startStore();
     const fails = async (write: Promise<unknown>) =>
-      assert.ok(await cluster.rejection(write) instanceof ConditionFailedError);
+      await cluster.rejectionOf(write, ConditionFailedError);
     const none = await cluster.settle(keyValue.getItem("owner"));
     await cluster.settle(keyValue.put("owner", "me", { ifUnchanged: none }));
     await fails(keyValue.put("owner", "you", { ifUnchanged: none }));
@@ -199,8 +195,10 @@ describe("KeyValueClient", () => {
       [{ compare: [{ key: "a", revision: "1" }] }, /expected an integer/],
     ];
     for (const [transaction, reason] of wrong) {
-      const error = await cluster.rejection(keyValue.transaction(transaction as Transaction));
-      assert.ok(error instanceof InvalidRequestError, String(error));
+      const error = await cluster.rejectionOf(
+        keyValue.transaction(transaction as Transaction),
+        InvalidRequestError,
+      );
       assert.match(error.message, reason);
     }
     client.close();
@@ -211,11 +209,9 @@ describe("KeyValueClient", () => {
     const large = "x".repeat(5 * 1024 * 1024);
     for (const key of ["a", "b"]) await cluster.settle(keyValue.put(key, large));
     const reads = [{ get: "a" }, { get: "b" }] as const;
-    const read = await cluster.rejection(keyValue.transaction({ then: reads }));
-    assert.ok(read instanceof TooLargeError);
+    await cluster.rejectionOf(keyValue.transaction({ then: reads }), TooLargeError);
     const written = { then: [{ put: "c", value: "1" }, ...reads] } as const;
-    const write = await cluster.rejection(keyValue.transaction(written));
-    assert.ok(write instanceof AnswerForgottenError);
+    const write = await cluster.rejectionOf(keyValue.transaction(written), AnswerForgottenError);
     assert.equal(write.applied, "yes");
     client.close();
   });
@@ -236,13 +232,14 @@ describe("KeyValueClient", () => {
     assert.deepEqual(await cluster.settle(walk()), ["b=old", "c=old", "d=old"]);
     assert.equal(await cluster.settle(keyValue.getText("b", { revision })), "old");
     assert.equal(await cluster.settle(keyValue.getText("b")), null);
-    const future = await cluster.rejection(keyValue.getItem("a", { revision: 99 }));
-    assert.ok(future instanceof NotFoundError);
+    await cluster.rejectionOf(keyValue.getItem("a", { revision: 99 }), NotFoundError);
     const { keptFrom } = await cluster.settle(keyValue.compactHistory(revision + 2));
     assert.equal(keptFrom, revision + 2);
     assert.equal((await cluster.settle(keyValue.compactHistory(revision))).keptFrom, keptFrom);
-    const gone = await cluster.rejection(keyValue.getItem("a", { revision }));
-    assert.ok(gone instanceof RevisionCompactedError);
+    const gone = await cluster.rejectionOf(
+      keyValue.getItem("a", { revision }),
+      RevisionCompactedError,
+    );
     assert.equal(gone.keptFrom, keptFrom);
     const kept = await cluster.settle(keyValue.keepHistory({ changesMax: 5, bytesMax: 1000 }));
     assert.deepEqual([kept.changes, kept.changesMax, kept.bytesMax], [1, 5, 1000]);
@@ -273,10 +270,9 @@ describe("KeyValueClient", () => {
     assert.equal((await cluster.settle(keyValue.increment("n"))).value, 1);
     assert.equal((await cluster.settle(keyValue.increment("n", { amount: -5 }))).value, -4);
     await cluster.settle(keyValue.put("text", "x"));
-    const error = await cluster.rejection(keyValue.increment("text"));
-    assert.ok(error instanceof InvalidRequestError);
+    await cluster.rejectionOf(keyValue.increment("text"), InvalidRequestError);
     const fraction = keyValue.increment("n", { amount: 0.5 });
-    assert.ok(await cluster.rejection(fraction) instanceof InvalidRequestError);
+    await cluster.rejectionOf(fraction, InvalidRequestError);
     client.close();
   });
 
@@ -304,17 +300,13 @@ describe("KeyValueClient", () => {
 
   it("tells an answer that is not kept, or not of this kind, from a failure", async () => {
     const { cluster, client, keyValue } = await startStore();
-    cluster.node(1).script = (exchange) => {
-      if (exchange.request.type !== "propose") return false;
+    cluster.node(1).on("propose", (exchange) => {
       exchange.refuse("answerForgotten", { applied: "yes" });
-      return true;
-    };
-    const forgotten = await cluster.rejection(keyValue.put("a", "b"));
-    assert.ok(forgotten instanceof AnswerForgottenError);
+    });
+    const forgotten = await cluster.rejectionOf(keyValue.put("a", "b"), AnswerForgottenError);
     assert.equal(forgotten.applied, "yes");
     cluster.node(1).script = null;
-    const strange = await cluster.rejection(keyValue.put("a", "b"));
-    assert.ok(strange instanceof InternalError);
+    const strange = await cluster.rejectionOf(keyValue.put("a", "b"), InternalError);
     assert.equal(strange.applied, "yes");
     client.close();
   });

@@ -67,6 +67,10 @@ class WatchedWorld {
     }
     return revisions;
   }
+
+  [Symbol.dispose](): void {
+    this.client.close();
+  }
 }
 
 function tell({ reply }: Exchange, revision: number, changes: readonly KvChange[] = []): void {
@@ -149,7 +153,7 @@ describe("KeyValueClient.watch", () => {
   });
 
   it("goes on at another node, in the middle of a revision if need be", async () => {
-    const world = await WatchedWorld.start();
+    using world = await WatchedWorld.start();
     const watch = world.store.watch("key", { from: 5 });
     const first = watch.next();
     const { exchange, node, from } = await world.asked();
@@ -169,11 +173,10 @@ describe("KeyValueClient.watch", () => {
     tell(next.exchange, 7, values.slice(1));
     assert.deepEqual((await world.cluster.settle(waiting)).value?.value, Uint8Array.of(3));
     assert.equal(watch.revision, 7);
-    world.client.close();
   });
 
   it("leaves a node that refuses, hangs or is silent, however long that takes", async () => {
-    const world = await WatchedWorld.start();
+    using world = await WatchedWorld.start();
     const watch = world.store.watch("key");
     const waiting = watch.next();
     const first = await world.asked();
@@ -193,11 +196,10 @@ describe("KeyValueClient.watch", () => {
     await world.cluster.settle(back.start());
     tell((await world.asked(3)).exchange, 11, [changeOf(11)]);
     assert.equal((await world.cluster.settle(waiting)).value?.revision, 11);
-    world.client.close();
   });
 
   it("does without a node while its program is busy", async () => {
-    const world = await WatchedWorld.start(1);
+    using world = await WatchedWorld.start(1);
     const watch = world.store.watch("key", { from: 1 });
     const first = watch.next();
     const { exchange } = await world.asked();
@@ -216,11 +218,10 @@ describe("KeyValueClient.watch", () => {
     assert.equal(again.from, 4);
     tell(again.exchange, 4, [changeOf(4)]);
     assert.equal((await world.cluster.settle(waiting)).value?.revision, 4);
-    world.client.close();
   });
 
   it("begins with what is there, page by page as of one revision", async () => {
-    const world = await WatchedWorld.start(1);
+    using world = await WatchedWorld.start(1);
     const entries = ["a", "b", "c"].map((name): KvEntry => ({
       ...changeOf(name.charCodeAt(0) - 90),
       key: new TextEncoder().encode(name),
@@ -247,22 +248,20 @@ describe("KeyValueClient.watch", () => {
     assert.equal(from, 21);
     tell(exchange, 21, [changeOf(21)]);
     assert.equal((await world.cluster.settle(waiting)).value?.revision, 21);
-    world.client.close();
   });
 
   it("says after its end from where another one goes on", async () => {
-    const world = await WatchedWorld.start();
+    using world = await WatchedWorld.start();
     const watch = world.store.watch("key", { from: 5 });
     const first = watch.next();
     tell((await world.asked()).exchange, 9, [changeOf(5), changeOf(6), changeOf(8)]);
     await world.cluster.settle(first);
     watch.close();
     assert.equal(watch.revision, 5);
-    world.client.close();
   });
 
   it("ends where the loop is left, and tells the node so", async () => {
-    const world = await WatchedWorld.start(1);
+    using world = await WatchedWorld.start(1);
     const watch = world.store.watch("key");
     const left = (async () => {
       for await (const { revision } of watch) return revision;
@@ -281,7 +280,6 @@ describe("KeyValueClient.watch", () => {
     await world.asked(1);
     waiting.close();
     assert.equal((await world.cluster.settle(nothing, 0)).done, true);
-    world.client.close();
   });
 
   it("fails where no node can help, after what was told", async () => {
@@ -295,8 +293,7 @@ describe("KeyValueClient.watch", () => {
     assert.equal((await world.cluster.settle(first)).value?.revision, 2);
     await world.cluster.run(10);
     assert.deepEqual(await world.take(watch, 1), [2]);
-    const error = await world.cluster.rejection(watch.next());
-    assert.ok(error instanceof RevisionCompactedError);
+    const error = await world.cluster.rejectionOf(watch.next(), RevisionCompactedError);
     assert.equal(error.keptFrom, 40);
 
     const abort = new AbortController();
@@ -314,7 +311,7 @@ describe("KeyValueClient.watch", () => {
   });
 
   it("says in time that nobody serves it", async () => {
-    const world = await WatchedWorld.start(2);
+    using world = await WatchedWorld.start(2);
     world.cluster.node(2).helloReply = { protocol: 4 };
     const old = new RaftClient({ runtime: world.cluster.runtime, endpoints: [addressOf(2)] });
     const early = await world.cluster.rejection(new KeyValueClient(old).watch("key").next(), 100);
@@ -325,14 +322,12 @@ describe("KeyValueClient.watch", () => {
 
     for (const { id } of world.cluster.nodes) world.cluster.node(id).kill();
     const startMs = world.cluster.nowMs;
-    const error = await world.cluster.rejection(world.store.watch("key").next());
-    assert.ok(error instanceof UnreachableError, String(error));
+    await world.cluster.rejectionOf(world.store.watch("key").next(), UnreachableError);
     assert.equal(world.cluster.nowMs - startMs, 5_000);
-    world.client.close();
   });
 
   it("is spread over the nodes, and shares its answers with others", async () => {
-    const world = await WatchedWorld.start();
+    using world = await WatchedWorld.start();
     const watches = Array.from({ length: 6 }, () => world.store.watch("key"));
     const first = Promise.all(watches.map((watch) => watch.next()));
     await world.asked(5);
@@ -344,13 +339,12 @@ describe("KeyValueClient.watch", () => {
     }
     const told = await world.cluster.settle(first);
     assert.deepEqual(told.map(({ value }) => value?.revision), Array(6).fill(9));
-    world.client.close();
   });
 
   it("knows where to go when all nodes were replaced meanwhile", async () => {
-    const world = await WatchedWorld.start();
+    using world = await WatchedWorld.start();
     const { cluster } = world;
-    const client = new RaftClient({ runtime: cluster.runtime, endpoints: [addressOf(1)] });
+    using client = new RaftClient({ runtime: cluster.runtime, endpoints: [addressOf(1)] });
     const waiting = new KeyValueClient(client).watch("key").next();
     tell((await world.asked()).exchange, 10);
     // Nothing changes, and nobody asks anything.
@@ -360,7 +354,5 @@ describe("KeyValueClient.watch", () => {
     assert.equal(from, 11);
     tell(exchange, 11, [changeOf(11)]);
     assert.equal((await cluster.settle(waiting)).value?.revision, 11);
-    client.close();
-    world.client.close();
   });
 });

@@ -16,7 +16,7 @@ async function failureAfter(
 ): Promise<ProbeFailure | null> {
   const cluster = await ScriptedCluster.start();
   prepare(cluster);
-  const client = new RaftClient(cluster.runtime, { endpoints: [addressOf(1)] });
+  const client = cluster.createClient({ endpoints: [addressOf(1)] });
   const all = await cluster.settle(client.statusOfAll());
   client.close();
   return all.find(({ id }) => id === 3)!.failure;
@@ -94,7 +94,7 @@ describe("EndpointObservation", () => {
     const cluster = await ScriptedCluster.start();
     cluster.node(3).kill();
     cluster.node(1).script = ({ request }) => request.type === "propose";
-    const client = new RaftClient(cluster.runtime, { endpoints: cluster.endpoints });
+    const client = cluster.createClient();
     await cluster.settle(client.statusOfAll());
     const error = await cluster.settle(client.propose(new Uint8Array(1)).catch((error) => error));
     client.close();

@@ -141,7 +141,7 @@ describe("a client that is open", () => {
   it("gives up dials that nobody waits for", async () => {
     const { cluster, watched, client } = await start();
     cluster.world.network.cut({ from: ["client"], to: ["n1", "n2", "n3"], bothWays: true });
-    assert.ok(await cluster.rejection(client.propose(COMMAND)) instanceof UnreachableError);
+    await cluster.rejectionOf(client.propose(COMMAND), UnreachableError);
     await cluster.run(300);
     assert.equal(watched.keepsAlive, false);
     client.close();

@@ -32,6 +32,7 @@ import type { ProposalOutcome } from "../../../src/core/wire/messages/client_mes
 import { encodeConfiguration } from "../../../src/core/wire/messages/storage_codec.ts";
 import { CounterMachine } from "../state_machine/counter_machine.ts";
 import { HandClock } from "../../kit/hand_clock.ts";
+import { configurationWith } from "../../kit/configurations.ts";
 
 export const ELECTION_TIMEOUT_MS = 1_000;
 
@@ -370,7 +371,7 @@ function configurationOf(count: number): Configuration {
     address: `node-${i + 1}:7238`,
     instanceId: "0123456789abcdef0123456789abcdef",
   }));
-  return { voters, votersOld: [], learners: [], promotions: [], drained: [], format: 1 };
+  return configurationWith(voters);
 }
 
 /** A durable log with a configuration, and maybe three entries more. */

@@ -3,27 +3,21 @@ import { describe, it } from "node:test";
 import type {
   AppendEntriesRequest,
   RequestVoteRequest,
-  RequestVoteResponse,
 } from "../../../src/core/consensus/messages.ts";
 import type { ReceivedRecords } from "../../../src/core/driver/message_intake.ts";
 import { NoQuorumError, StorageError } from "../../../src/base/errors.ts";
 import { createBatch, readBatch } from "../../../src/tools/testing/log_batches.ts";
 import { EntryKind } from "../../../src/base/types.ts";
 import { DriverWorld, ELECTION_TIMEOUT_MS } from "./driver_world.ts";
+import {
+  accepted,
+  appendEntries as heartbeat,
+  requestVote,
+  vote,
+} from "../../kit/core_messages.ts";
 
 function voteRequest(term: number): RequestVoteRequest {
-  return {
-    type: "requestVoteRequest",
-    term,
-    lastLogIndex: 100,
-    lastLogTerm: term - 1,
-    preVote: false,
-    leadershipTransfer: false,
-  };
-}
-
-function vote(term: number, preVote = false): RequestVoteResponse {
-  return { type: "requestVoteResponse", term, voteGranted: true, preVote };
+  return requestVote({ term, lastLogIndex: 100, lastLogTerm: term - 1 });
 }
 
 /** Entries of a leader, or a heartbeat. */
@@ -46,18 +40,8 @@ function appendEntries(
     configurations: [],
     source,
   };
-  return {
-    type: "appendEntriesRequest",
-    term,
-    prevLogIndex,
-    prevLogTerm,
-    leaderCommit: 0,
-    readSequence: 0,
-    session: 1,
-    provenToken: 0,
-    isNotice: false,
-    entries: count === 0 ? null : entries,
-  };
+  const message = heartbeat({ term, prevLogIndex, prevLogTerm, session: 1 });
+  return count === 0 ? message : { ...message, entries };
 }
 
 function start(oldTerm?: number, voters = 3): Promise<DriverWorld> {
@@ -68,9 +52,9 @@ function start(oldTerm?: number, voters = 3): Promise<DriverWorld> {
 async function startLeader(): Promise<DriverWorld> {
   const world = await start();
   await world.expire("election");
-  await world.receive(2, vote(2, true));
+  await world.receive(2, vote({ term: 2, preVote: true }));
   await world.saved();
-  await world.receive(2, vote(2));
+  await world.receive(2, vote({ term: 2 }));
   await world.synced();
   assert.equal(world.consensus.isLeader, true);
   world.takeEvents();
@@ -101,7 +85,7 @@ describe("effect order", () => {
       "send preVote requestVoteRequest of term 2 to 2",
       "send preVote requestVoteRequest of term 2 to 3",
     ]);
-    await world.receive(3, vote(2, true));
+    await world.receive(3, vote({ term: 2, preVote: true }));
     assert.deepEqual(world.takeEvents(), ["save term 2 vote 1"]);
     await world.saved();
     assert.deepEqual(world.takeEvents(), [
@@ -168,17 +152,7 @@ describe("effect order", () => {
 
   it("a leader sends its entries before its own sync, and counts itself after it", async () => {
     const world = await startLeader();
-    await world.receive(2, {
-      type: "appendEntriesResponse",
-      accepted: true,
-      term: 2,
-      matchIndex: 2,
-      readSequence: 0,
-      session: 1,
-      promiseMs: 0,
-      storageFull: false,
-      ageToken: 0,
-    });
+    await world.receive(2, accepted({ term: 2, matchIndex: 2, session: 1 }));
     world.takeEvents();
     const proposal = world.propose();
     await world.clock.settle();
@@ -187,17 +161,7 @@ describe("effect order", () => {
     const sentAt = events.indexOf("send appendEntriesRequest of term 2 to 2");
     assert.ok(sentAt > 0 && sentAt < events.indexOf("sync"), events.join(", "));
     assert.equal(world.unflushedAtSync, 0, "the entries leave before the log is written");
-    await world.receive(2, {
-      type: "appendEntriesResponse",
-      accepted: true,
-      term: 2,
-      matchIndex: 3,
-      readSequence: 0,
-      session: 1,
-      promiseMs: 0,
-      storageFull: false,
-      ageToken: 0,
-    });
+    await world.receive(2, accepted({ term: 2, matchIndex: 3, session: 1 }));
     assert.equal(world.endings.size, 0, "trap 24: the leader's own copy is not durable");
     await world.synced();
     const ending = world.endings.get(proposal)!;
@@ -208,17 +172,7 @@ describe("effect order", () => {
   it("asks at once for the reads that came while those before them were confirmed", async () => {
     const world = await startLeader();
     const acknowledge = (readSequence: number) =>
-      world.receive(2, {
-        type: "appendEntriesResponse",
-        accepted: true,
-        term: 2,
-        matchIndex: 2,
-        readSequence,
-        session: 1,
-        promiseMs: 0,
-        storageFull: false,
-        ageToken: 0,
-      });
+      world.receive(2, accepted({ term: 2, matchIndex: 2, readSequence, session: 1 }));
     await acknowledge(0);
     const first = world.query();
     await world.clock.settle();
@@ -360,8 +314,8 @@ describe("a driver loop that fails", () => {
   it("applies nothing after it stopped, also what it was reading", async () => {
     const world = await start(2);
     world.reading = () => world.driver.stop();
-    const heartbeat = appendEntries(2, { prevLogIndex: 4, prevLogTerm: 2, count: 0 });
-    await world.receive(2, { ...heartbeat, leaderCommit: 4 });
+    const message = appendEntries(2, { prevLogIndex: 4, prevLogTerm: 2, count: 0 });
+    await world.receive(2, { ...message, leaderCommit: 4 });
     assert.equal(world.driver.appliedIndex, 0);
     assert.deepEqual(world.failures, []);
   });

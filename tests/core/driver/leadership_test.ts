@@ -8,6 +8,7 @@ import { accepted, appendEntries, vote } from "../../kit/core_messages.ts";
 import { CounterMachine } from "../state_machine/counter_machine.ts";
 import { metaOf } from "../storage/snapshots/snapshot_world.ts";
 import { DriverWorld, ELECTION_TIMEOUT_MS } from "./driver_world.ts";
+import { drawAll } from "../state_machine/async_chunks.ts";
 
 /** The replication session of members from the first configuration on, which is entry 1. */
 const SESSION = 1;
@@ -23,6 +24,14 @@ async function startLeader(promiseMs = 0): Promise<DriverWorld> {
   await acknowledge(world);
   assert.equal(world.driver.appliedIndex, 2);
   world.takeEvents();
+  return world;
+}
+
+/** A leader whose followers have granted it a lease for one election timeout. */
+async function startLeaderWithLease(): Promise<DriverWorld> {
+  const world = await startLeader(ELECTION_TIMEOUT_MS);
+  await world.expire("heartbeat");
+  await acknowledge(world, 1, ELECTION_TIMEOUT_MS);
   return world;
 }
 
@@ -98,11 +107,7 @@ describe("leadership transfer by a driver", () => {
     const allowed = new Promise<void>((resolve) => restore = resolve);
     world.snapshotState = async function* () {
       await allowed;
-      for (const chunks = new CommandGate(new CounterMachine()).takeSnapshot();;) {
-        const { done, value } = chunks.next();
-        if (done === true) return;
-        yield value;
-      }
+      yield* drawAll(new CommandGate(new CounterMachine()).takeSnapshot());
     };
     const meta = {
       ...metaOf(9),
@@ -128,9 +133,7 @@ describe("leadership transfer by a driver", () => {
 
 describe("lease reads by a driver", () => {
   it("answers without a message while the promises last, then asks a quorum", async () => {
-    const world = await startLeader(ELECTION_TIMEOUT_MS);
-    await world.expire("heartbeat");
-    await acknowledge(world, 1, ELECTION_TIMEOUT_MS);
+    const world = await startLeaderWithLease();
     world.takeEvents();
     const first = world.query("lease");
     assert.equal(world.queryEndings.get(first), "answered", "in the call itself");
@@ -146,9 +149,7 @@ describe("lease reads by a driver", () => {
   });
 
   it("trap 41: waits until everything committed is applied", async () => {
-    const world = await startLeader(ELECTION_TIMEOUT_MS);
-    await world.expire("heartbeat");
-    await acknowledge(world, 1, ELECTION_TIMEOUT_MS);
+    const world = await startLeaderWithLease();
     world.propose();
     await world.clock.settle();
     await acknowledge(world, 1, ELECTION_TIMEOUT_MS);
@@ -160,9 +161,7 @@ describe("lease reads by a driver", () => {
   });
 
   it("trap 42: uses no lease during a transfer", async () => {
-    const world = await startLeader(ELECTION_TIMEOUT_MS);
-    await world.expire("heartbeat");
-    await acknowledge(world, 1, ELECTION_TIMEOUT_MS);
+    const world = await startLeaderWithLease();
     void world.driver.transferLeadership(2);
     await world.clock.settle();
     const query = world.query("lease");

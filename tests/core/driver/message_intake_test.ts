@@ -18,17 +18,16 @@ import {
 import { EntryKind } from "../../../src/base/types.ts";
 import type { AppendEntriesFrame } from "../../../src/core/wire/messages/peer_hot_codec.ts";
 import { encodeConfiguration } from "../../../src/core/wire/messages/storage_codec.ts";
+import { thrownBy } from "../../kit/expected_error.ts";
+import { configurationWith } from "../../kit/configurations.ts";
 
 const INSTANCE = "0123456789abcdef0123456789abcdef";
 
-const configuration = {
-  voters: [{ id: 1, address: "10.0.0.1:7238", instanceId: INSTANCE }],
-  votersOld: [],
-  learners: [],
-  promotions: [],
-  drained: [],
-  format: 1,
-};
+const configuration = configurationWith([{
+  id: 1,
+  address: "10.0.0.1:7238",
+  instanceId: INSTANCE,
+}]);
 
 /** Entries 5 and 6 of term 2, 7 of term 3, which is a configuration, and 8 of term 3. */
 function records(): Uint8Array {
@@ -58,6 +57,17 @@ function frame(changes: Partial<AppendEntriesFrame> = {}): AppendEntriesFrame {
     records: records(),
     ...changes,
   };
+}
+
+/** A frame with one record for each of these entries. */
+function frameOfEntries(...entries: { index: number; term: number }[]): AppendEntriesFrame {
+  const batches = entries.map(({ index, term }) =>
+    createBatch({ firstIndex: index, count: 1, term })
+  );
+  return frame({
+    entryCount: entries.length,
+    records: joinBytes(batches.map(({ bytes }) => bytes)),
+  });
 }
 
 /** The entries of a frame that is good. */
@@ -132,35 +142,17 @@ const bad: readonly { name: string; source: AppendEntriesFrame; reason: RegExp }
   },
   {
     name: "trap 26: a hole between records",
-    source: frame({
-      entryCount: 2,
-      records: joinBytes([
-        createBatch({ firstIndex: 5, count: 1, term: 2 }).bytes,
-        createBatch({ firstIndex: 7, count: 1, term: 2 }).bytes,
-      ]),
-    }),
+    source: frameOfEntries({ index: 5, term: 2 }, { index: 7, term: 2 }),
     reason: /is out of sequence: index 7, expected 6/,
   },
   {
     name: "trap 26: the same record twice",
-    source: frame({
-      entryCount: 2,
-      records: joinBytes([
-        createBatch({ firstIndex: 5, count: 1, term: 2 }).bytes,
-        createBatch({ firstIndex: 5, count: 1, term: 2 }).bytes,
-      ]),
-    }),
+    source: frameOfEntries({ index: 5, term: 2 }, { index: 5, term: 2 }),
     reason: /is out of sequence: index 5, expected 6/,
   },
   {
     name: "terms that fall",
-    source: frame({
-      entryCount: 2,
-      records: joinBytes([
-        createBatch({ firstIndex: 5, count: 1, term: 3 }).bytes,
-        createBatch({ firstIndex: 6, count: 1, term: 2 }).bytes,
-      ]),
-    }),
+    source: frameOfEntries({ index: 5, term: 3 }, { index: 6, term: 2 }),
     reason: /is out of sequence: index 6, expected 6; term 2 after 3/,
   },
   {
@@ -220,11 +212,8 @@ describe("verifiedMessage", () => {
 
   for (const { name, source, reason } of bad) {
     it(`trap 55: refuses ${name}`, () => {
-      assert.throws(() => verifiedMessage(source), (error: Error) => {
-        assert.ok(error instanceof ProtocolError, String(error));
-        assert.match(error.message, reason);
-        return true;
-      });
+      const error = thrownBy(() => verifiedMessage(source), ProtocolError);
+      assert.match(error.message, reason);
     });
   }
 

@@ -6,6 +6,7 @@ import type { Random } from "../../../src/base/runtime/runtime.ts";
 import { configurationOf } from "../../../src/tools/simulator/cores/log.ts";
 import { MembershipWorld } from "../../server/node/cluster/membership_world.ts";
 import { HandClock } from "../../kit/hand_clock.ts";
+import { configurationWith } from "../../kit/configurations.ts";
 
 const OPTIONS = { heartbeatMs: 100, electionTimeoutMs: 1_000 };
 
@@ -122,13 +123,8 @@ describe("Timers", () => {
   });
 
   it("draw the election timeout between one and two of it", () => {
-    for (
-      const [fraction, fromMs, toMs] of [[0, 1_000, 1_000], [0.5, 1_499, 1_501], [
-        1,
-        1_999,
-        2_000,
-      ]] as const
-    ) {
+    const cases = [[0, 1_000, 1_000], [0.5, 1_499, 1_501], [1, 1_999, 2_000]] as const;
+    for (const [fraction, fromMs, toMs] of cases) {
       const world = new TimersWorld();
       world.fraction = fraction;
       world.arm("election");
@@ -322,14 +318,7 @@ async function untilSucceeded(world: MembershipWorld, id: number): Promise<numbe
 describe("SuccessionTurns", () => {
   it("come by id, and later each time until somebody leads", () => {
     const voters = [1, 2, 3].map((id) => ({ id, address: `node-${id}:1`, instanceId: "" }));
-    const configuration = {
-      voters,
-      votersOld: [],
-      learners: [],
-      promotions: [],
-      drained: [],
-      format: 1,
-    };
+    const configuration = configurationWith(voters);
     const consensus = { nodeId: 3, leaderId: 1 as number | null, configuration };
     const random = { uint32: () => 0, fill: (target: Uint8Array) => target };
     const turns = new SuccessionTurns({ consensus, random, heartbeatMs: 100 });

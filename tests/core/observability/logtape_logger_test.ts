@@ -4,15 +4,18 @@ import { LOG_CHARACTERS_WAITING_MAX } from "../../../src/base/limits.ts";
 import { silentLogger } from "../../../src/core/observability/logger.ts";
 import { createLogtapeLogger, LogOutput } from "../../../src/core/observability/logtape_logger.ts";
 
+type Options = Parameters<typeof createLogtapeLogger>[0];
+
+/** A logger, and the lines that it writes. */
+function recordingLogger(options: Pick<Options, "level" | "format"> & Partial<Options>) {
+  const lines: string[] = [];
+  const write = (line: string) => lines.push(line);
+  return { lines, logger: createLogtapeLogger({ isColored: false, write, ...options }) };
+}
+
 describe("createLogtapeLogger", () => {
   it("writes text with the fields behind the message", () => {
-    const lines: string[] = [];
-    const logger = createLogtapeLogger({
-      level: "info",
-      format: "text",
-      isColored: false,
-      write: (line) => lines.push(line),
-    });
+    const { logger, lines } = recordingLogger({ level: "info", format: "text" });
     logger.info("Connected", { peer: 2, address: "a:1", reason: "two words", list: [1, 2] });
     logger.warn("Slow");
     assert.match(
@@ -23,13 +26,7 @@ describe("createLogtapeLogger", () => {
   });
 
   it("writes one JSON object a line", () => {
-    const lines: string[] = [];
-    const logger = createLogtapeLogger({
-      level: "debug",
-      format: "json",
-      isColored: true,
-      write: (line) => lines.push(line),
-    });
+    const { logger, lines } = recordingLogger({ level: "debug", format: "json", isColored: true });
     logger.error("Braces {are} text", { reason: new Error("broken\nline"), peer: 3 });
     assert.equal(lines.length, 1);
     assert.equal(lines[0]?.indexOf("\n"), (lines[0]?.length ?? 0) - 1);
@@ -44,13 +41,7 @@ describe("createLogtapeLogger", () => {
   });
 
   it("keeps the record's own time, level and message if fields have these names", () => {
-    const lines: string[] = [];
-    const logger = createLogtapeLogger({
-      level: "info",
-      format: "json",
-      isColored: false,
-      write: (line) => lines.push(line),
-    });
+    const { logger, lines } = recordingLogger({ level: "info", format: "json" });
     logger.warn("Own", { time: "then", level: 3, message: "other" });
     const { time, ...line } = JSON.parse(lines[0] ?? "");
     assert.ok(Date.parse(time) > 0);
@@ -64,13 +55,7 @@ describe("createLogtapeLogger", () => {
   });
 
   it("drops what is below the level, which can change", () => {
-    const lines: string[] = [];
-    const logger = createLogtapeLogger({
-      level: "warn",
-      format: "text",
-      isColored: false,
-      write: (line) => lines.push(line),
-    });
+    const { logger, lines } = recordingLogger({ level: "warn", format: "text" });
     logger.info("one");
     logger.setLevel("debug");
     logger.debug("two");

@@ -17,6 +17,7 @@ import {
 import type { ApplyContext, StateMachine } from "../../../src/core/state_machine/state_machine.ts";
 import { encodeKvCommand } from "../../../src/core/wire/messages/kv_codec.ts";
 import type { KvCommand } from "../../../src/core/wire/messages/kv_messages.ts";
+import { drawAll } from "./async_chunks.ts";
 
 const encode = (text: string) => new TextEncoder().encode(text);
 
@@ -59,7 +60,7 @@ class RegisterWorld {
   }
 
   snapshot(): Uint8Array[] {
-    return [...{ [Symbol.iterator]: () => this.gate.takeSnapshot() }];
+    return drawAll(this.gate.takeSnapshot());
   }
 }
 
@@ -75,7 +76,7 @@ describe("the snapshot of a state machine", () => {
     const chunks = world.gate.takeSnapshot();
     world.apply("after!!");
     const restored = new RegisterWorld();
-    await restored.gate.restoreSnapshot(each([...{ [Symbol.iterator]: () => chunks }]));
+    await restored.gate.restoreSnapshot(each(drawAll(chunks)));
     assert.deepEqual(restored.register.value, encode("before!"));
   });
 
@@ -150,7 +151,7 @@ describe("the snapshot of a state machine", () => {
     const store = new Noting();
     const chunks = new CommandGate(store).takeSnapshot();
     const restored = new CommandGate(new KeyValueStore());
-    await restored.restoreSnapshot(each([...{ [Symbol.iterator]: () => chunks }]));
+    await restored.restoreSnapshot(each(drawAll(chunks)));
     assert.equal(store.takenCount, 1);
   });
 

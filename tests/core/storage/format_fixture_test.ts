@@ -31,6 +31,7 @@ import {
   FIXTURE_SEGMENT_BYTES,
   FIXTURES,
 } from "./format_fixture.ts";
+import { rejectionOf } from "../../kit/expected_error.ts";
 
 const fixtures = join(dirname(dirname(dirname(dirname(fileURLToPath(import.meta.url))))), FIXTURES);
 
@@ -160,16 +161,16 @@ describe("the formats on disk", () => {
     it(`refuses ${name} of a newer version, and names both versions`, () =>
       withCopy(async (path) => {
         makeNewer(path, file);
-        await assert.rejects(describeDirectory(await detectRuntime(), path), (error) => {
-          assert.ok(error instanceof BadDataError, `${error}`);
-          const said =
-            `format version is ${NEWER}, but this program supports only versions up to [1-${FORMAT_MAX}]$`;
-          assert.match(error.message, new RegExp(said));
-          assert.deepEqual(error.fix, [
-            "run the newer version of the program that wrote this file",
-          ]);
-          return true;
-        });
+        const error = await rejectionOf(
+          describeDirectory(await detectRuntime(), path),
+          BadDataError,
+        );
+        const said =
+          `format version is ${NEWER}, but this program supports only versions up to [1-${FORMAT_MAX}]$`;
+        assert.match(error.message, new RegExp(said));
+        assert.deepEqual(error.fix, [
+          "run the newer version of the program that wrote this file",
+        ]);
       }));
   }
 });

@@ -6,20 +6,22 @@ import { SegmentedLog } from "../../../src/core/storage/log/segmented_log.ts";
 import { createBatch } from "../../../src/tools/testing/log_batches.ts";
 import { readRange, syncLog } from "../../../src/tools/testing/log_contract.ts";
 import { DATA_PATH, LogMachine } from "./log/simulated_log_machine.ts";
+import { appendDurably } from "./log/append_durably.ts";
 
 const OPTIONS = { path: DATA_PATH, segmentBytes: 64 * 1024, create: true };
 
 describe("SegmentedLog on a full disk", () => {
   it("trap 49: stops on a full disk, and has everything when there is room", async () => {
-    const machine = new LogMachine(1, { capacityBytes: 150_000 });
-    await machine.start();
+    const machine = await LogMachine.started(1, { capacityBytes: 150_000 });
     let durable = 0;
     await machine.run(async () => {
       const log = await SegmentedLog.open(machine.runtime!, OPTIONS);
       const fill = async () => {
         for (let index = 1; index < 100; index += 1) {
-          log.append(createBatch({ firstIndex: index, count: 1, term: 1, payloadBytes: 5_000 }));
-          await syncLog(log);
+          await appendDurably(
+            log,
+            createBatch({ firstIndex: index, count: 1, term: 1, payloadBytes: 5_000 }),
+          );
           durable = index;
         }
       };
@@ -29,8 +31,7 @@ describe("SegmentedLog on a full disk", () => {
     });
     assert.ok(durable >= 20 && durable < 40, `${durable} entries are durable`);
     machine.disk.faults.capacityBytes = Infinity;
-    const runtime = machine.reboot();
-    await machine.run(async () => {
+    await machine.rebootAndRun(async (runtime) => {
       const log = await SegmentedLog.open(runtime, OPTIONS);
       assert.equal(log.lastIndex, durable);
       await readRange(log, 1, durable);
@@ -41,14 +42,15 @@ describe("SegmentedLog on a full disk", () => {
 
 describe("SegmentedLog.firstIndexWithin", () => {
   it("says how far back so many bytes of files reach", async () => {
-    const machine = new LogMachine(1);
-    await machine.start();
+    const machine = await LogMachine.started(1);
     await machine.run(async () => {
       const log = await SegmentedLog.open(machine.runtime!, OPTIONS);
       // Six entries a segment, so that 1, 7, 13 and 19 are first.
       for (let index = 1; index <= 20; index += 1) {
-        log.append(createBatch({ firstIndex: index, count: 1, term: 1, payloadBytes: 10_000 }));
-        await syncLog(log);
+        await appendDurably(
+          log,
+          createBatch({ firstIndex: index, count: 1, term: 1, payloadBytes: 10_000 }),
+        );
       }
       const { segmentBytes } = OPTIONS;
       assert.equal(log.usage.segments, 4);

@@ -10,7 +10,6 @@ import type { SegmentedLog } from "../../../src/core/storage/log/segmented_log.t
 import type { SnapshotDirectory } from "../../../src/core/storage/snapshots/snapshot_directory.ts";
 import { checkNoGap, discardStaleLog, restartLog } from "../../../src/core/storage/stores.ts";
 import { createBatch } from "../../../src/tools/testing/log_batches.ts";
-import { syncLog } from "../../../src/tools/testing/log_contract.ts";
 import { CrashDisk } from "../../kit/crash_disk.ts";
 import type { CrashOperation } from "../../kit/crash_points.ts";
 import { makeDataDirectory } from "./log/log_crash_operations.ts";
@@ -25,6 +24,7 @@ import {
   verifySnapshot,
   writeSnapshot,
 } from "./snapshots/snapshot_world.ts";
+import { appendDurably } from "./log/append_durably.ts";
 
 const HARD_STATE_PATH = `${DATA_PATH}/hard_state`;
 const CLUSTER_ID = "0123456789abcdef0123456789abcdef";
@@ -90,8 +90,7 @@ async function goOnInDirectory(runtime: Runtime): Promise<string> {
   const currentTerm = file.state.currentTerm + 1;
   await file.save({ currentTerm, votedFor: 1 });
   const log = await directory.openLog({ segmentBytes: DIRECTORY.segmentBytes });
-  log.append(createBatch({ firstIndex: log.lastIndex + 1, count: 1, term: 1 }));
-  await syncLog(log);
+  await appendDurably(log, createBatch({ firstIndex: log.lastIndex + 1, count: 1, term: 1 }));
   return JSON.stringify({ identity, currentTerm, last: log.lastIndex });
 }
 
@@ -240,8 +239,7 @@ const snapshotOperations: readonly CrashOperation[] = Object.entries(snapshotScr
 async function fillLog(log: SegmentedLog, count: number): Promise<void> {
   for (let i = 0; i < count; i += 1) {
     const firstIndex = log.lastIndex + 1;
-    log.append(createBatch({ firstIndex, count: 1, term: 1, payloadBytes: 20_000 }));
-    await syncLog(log);
+    await appendDurably(log, createBatch({ firstIndex, count: 1, term: 1, payloadBytes: 20_000 }));
   }
 }
 
@@ -252,22 +250,22 @@ async function recoverBoth(runtime: Runtime): Promise<() => Promise<string>> {
   const meta = store.latest?.meta ?? null;
   checkNoGap(log, meta);
   if (meta !== null) await discardStaleLog(log, meta);
-  return async () => {
-    const { firstIndex, lastIndex, entries } = await readLog(log);
-    const terms = entries.map(({ index, term }) => `${index}:${term}`).join(" ");
-    return JSON.stringify({ snapshot: await readStore(store), firstIndex, lastIndex, terms });
-  };
+  return () => describeBoth(store, log);
+}
+
+/** The index of the snapshot, the bounds of the log and the term of each entry, as JSON. */
+async function describeBoth(store: SnapshotDirectory, log: SegmentedLog): Promise<string> {
+  const { firstIndex, lastIndex, entries } = await readLog(log);
+  const terms = entries.map(({ index, term }) => `${index}:${term}`).join(" ");
+  return JSON.stringify({ snapshot: await readStore(store), firstIndex, lastIndex, terms });
 }
 
 /** Appends behind what is there. */
 async function goOnInLog(runtime: Runtime): Promise<string> {
   const log = await openLog(runtime);
   const store = await openStore(runtime);
-  log.append(createBatch({ firstIndex: log.lastIndex + 1, count: 1, term: 99 }));
-  await syncLog(log);
-  const { firstIndex, lastIndex, entries } = await readLog(log);
-  const terms = entries.map(({ index, term }) => `${index}:${term}`).join(" ");
-  return JSON.stringify({ snapshot: await readStore(store), firstIndex, lastIndex, terms });
+  await appendDurably(log, createBatch({ firstIndex: log.lastIndex + 1, count: 1, term: 99 }));
+  return await describeBoth(store, log);
 }
 
 /** A log of four entries, and nothing else. */
@@ -315,8 +313,7 @@ const install: CrashOperation = {
     await receiveSnapshot(store);
     promised = { snapshot: 30, lastIndex: 30 };
     await restartLog(log, 30);
-    log.append(createBatch({ firstIndex: 31, count: 2, term: 3 }));
-    await syncLog(log);
+    await appendDurably(log, createBatch({ firstIndex: 31, count: 2, term: 3 }));
     promised = { snapshot: 30, lastIndex: 32 };
     await log.close();
     await store.close();

@@ -18,6 +18,7 @@ import {
   HandListener,
   helloFrom,
   PORT,
+  readRequest,
   replyBytes,
   replyOf,
   TransportWorld,
@@ -25,6 +26,9 @@ import {
 import { appendEntries } from "../../kit/core_messages.ts";
 
 const SILENCE_MS = 3_000;
+
+/** The handshake response of a peer that sends keepalives. */
+const KEEPALIVE_REPLY = replyBytes({ ...replyOf(2), protocol: SIGN_OF_LIFE_PROTOCOL });
 
 /** Node 1 with a link to node 2, which the test plays. */
 class LinkWorld extends TransportWorld {
@@ -79,8 +83,8 @@ class LinkWorld extends TransportWorld {
   }
 
   /** A link whose hello was accepted. */
-  async connected(): Promise<PeerLink> {
-    await this.listen();
+  async connected(answer?: Uint8Array): Promise<PeerLink> {
+    await this.listen(answer);
     const link = this.link();
     await this.until(() => link.isConnected);
     return link;
@@ -101,10 +105,6 @@ function assertBackedOff(pausesMs: readonly number[], extraMs: number): void {
   }
 }
 
-function readRequest(readId: number) {
-  return { type: "readIndexRequest", term: 1, readId } as const;
-}
-
 /** An AppendEntries with one record of so many bytes. */
 function appendOne(payloadBytes: number, index = 1) {
   const batch = createBatch({ firstIndex: index, count: 1, term: 1, payloadBytes });
@@ -119,6 +119,17 @@ function appendOne(payloadBytes: number, index = 1) {
     },
   };
   return { message, records: [batch.bytes] };
+}
+
+function sendRead(link: PeerLink, readId: number): void {
+  link.send(readRequest(readId), []);
+  link.flush();
+}
+
+function sendEntry(link: PeerLink, payloadBytes: number, index: number): void {
+  const { message, records } = appendOne(payloadBytes, index);
+  link.send(message, records);
+  link.flush();
 }
 
 describe("PeerLink", () => {
@@ -219,12 +230,10 @@ describe("PeerLink", () => {
   it("drops what is sent while no connection stands, also later", async () => {
     const world = new LinkWorld("drop");
     const link = world.link();
-    link.send(readRequest(1), []);
-    link.flush();
+    sendRead(link, 1);
     await world.listen();
     await world.until(() => link.isConnected);
-    link.send(readRequest(2), []);
-    link.flush();
+    sendRead(link, 2);
     await world.until(() => world.peer.last.received.length === 2);
     assert.deepEqual(world.peer.last.received[1], readRequest(2));
   });
@@ -234,12 +243,10 @@ describe("PeerLink", () => {
     await world.listen(null);
     const link = world.link();
     await world.until(() => world.peer.ends.length === 1 && world.peer.last.received.length === 1);
-    link.send(readRequest(1), []);
-    link.flush();
+    sendRead(link, 1);
     world.peer.last.write(replyBytes(replyOf(2)));
     await world.until(() => link.isConnected);
-    link.send(readRequest(2), []);
-    link.flush();
+    sendRead(link, 2);
     await world.until(() => world.peer.last.received.length === 2);
     assert.deepEqual(world.peer.last.received[1], readRequest(2));
   });
@@ -254,8 +261,7 @@ describe("PeerLink", () => {
     world.peer.last.stream.destroy();
     await world.until(() => world.events.includes("lost"));
     await world.until(() => link.isConnected);
-    link.send(readRequest(2), []);
-    link.flush();
+    sendRead(link, 2);
     await world.until(() => world.peer.last.received.length === 2);
     assert.deepEqual(world.peer.last.types, ["hello", "readIndexRequest"]);
     assert.deepEqual(world.peer.last.received[1], readRequest(2));
@@ -286,16 +292,14 @@ describe("PeerLink", () => {
       const world = new LinkWorld(how);
       const greeting = world.peer.listen(world, world.peerRuntime, (end) => {
         const isFirst = world.peer.ends.length === 1;
-        if (isFirst) end.write(replyBytes({ ...replyOf(2), protocol: SIGN_OF_LIFE_PROTOCOL }));
+        if (isFirst) end.write(KEEPALIVE_REPLY);
         else if (how === "refuses") end.write(replyBytes(replyOf(2, "tooManyConnections")));
       });
       await world.result(greeting);
       const link = world.link();
       await world.until(() => link.isConnected);
       for (const index of [1, 2]) {
-        const { message, records } = appendOne(500_000, index);
-        link.send(message, records);
-        link.flush();
+        sendEntry(link, 500_000, index);
       }
       await world.pass(SILENCE_MS / 2);
       link.checkSilence();
@@ -311,20 +315,13 @@ describe("PeerLink", () => {
 
   it("needs no second connection for what a quick line carries at once", async () => {
     const world = new LinkWorld("quick");
-    await world.listen(replyBytes({ ...replyOf(2), protocol: SIGN_OF_LIFE_PROTOCOL }));
-    const link = world.link();
-    await world.until(() => link.isConnected);
-    const send = (payloadBytes: number, index: number): void => {
-      const { message, records } = appendOne(payloadBytes, index);
-      link.send(message, records);
-      link.flush();
-    };
-    send(200_000, 1);
+    const link = await world.connected(KEEPALIVE_REPLY);
+    sendEntry(link, 200_000, 1);
     await world.pass(60);
     const sign = { type: "signOfLife", receivedBytes: 200_000, intervalMs: 500 } as const;
     world.peer.last.write(encodePeerMessage(sign));
     await world.pass(10);
-    send(500_000, 2);
+    sendEntry(link, 500_000, 2);
     await world.pass(100);
     assert.equal(world.peer.ends.length, 1);
   });
@@ -354,8 +351,7 @@ describe("PeerLink", () => {
     await world.pass(100);
     assert.equal(link.isConnected, true, "nothing was asked, so nothing is owed");
 
-    link.send(readRequest(1), []);
-    link.flush();
+    sendRead(link, 1);
     await world.pass(2_900);
     link.checkSilence();
     assert.deepEqual(world.events, ["connected"]);
@@ -365,8 +361,7 @@ describe("PeerLink", () => {
     await world.pass(100);
     assert.deepEqual(world.events, ["connected"], "the peer was heard meanwhile");
 
-    link.send(readRequest(2), []);
-    link.flush();
+    sendRead(link, 2);
     await world.pass(3_100);
     link.checkSilence();
     await world.until(() => world.events.includes("lost"), 100);
@@ -375,9 +370,7 @@ describe("PeerLink", () => {
 
   it("gives up a connection without signs of life, whatever is heard elsewhere", async () => {
     const world = new LinkWorld("signs");
-    await world.listen(replyBytes({ ...replyOf(2), protocol: SIGN_OF_LIFE_PROTOCOL }));
-    const link = world.link();
-    await world.until(() => link.isConnected);
+    const link = await world.connected(KEEPALIVE_REPLY);
     const sign = (receivedBytes: number) =>
       world.peer.last.write(
         encodePeerMessage({ type: "signOfLife", receivedBytes, intervalMs: 500 }),
@@ -400,8 +393,7 @@ describe("PeerLink", () => {
     assert.match(world.errors[0]!.message, /Peer 2 unresponsive for 3/);
 
     // The peer is heard on this connection, and what is sent to it does not arrive.
-    link.send(readRequest(1), []);
-    link.flush();
+    sendRead(link, 1);
     for (let round = 0; round < 2; round += 1) {
       await spend(1_000);
       sign(0);
@@ -413,9 +405,7 @@ describe("PeerLink", () => {
 
   it("waits longer for a peer whose signs of life come more seldom", async () => {
     const world = new LinkWorld("seldom");
-    await world.listen(replyBytes({ ...replyOf(2), protocol: SIGN_OF_LIFE_PROTOCOL }));
-    const link = world.link();
-    await world.until(() => link.isConnected);
+    const link = await world.connected(KEEPALIVE_REPLY);
     world.peer.last.write(
       encodePeerMessage({ type: "signOfLife", receivedBytes: 0, intervalMs: 5_000 }),
     );

@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { InvalidRequestError } from "../../../src/base/errors.ts";
 import { type PemContent, readPem } from "../../../src/core/transport/pem_file.ts";
+import { thrownBy } from "../../kit/expected_error.ts";
 
 const encode = (text: string): Uint8Array => new TextEncoder().encode(text);
 const block = (label: string, base64 = "MAYwADAAAwA="): string =>
@@ -60,12 +61,9 @@ describe("readPem", () => {
       ["hello", "certificate", /it is neither PEM nor DER/],
     ];
     for (const [content, wanted, message] of refused) {
-      assert.throws(() => read(content, wanted), (error) => {
-        assert(error instanceof InvalidRequestError);
-        assert.match(error.message, message);
-        assert.equal(error.fix.length, 1, error.message);
-        return true;
-      });
+      const error = thrownBy(() => read(content, wanted), InvalidRequestError);
+      assert.match(error.message, message);
+      assert.equal(error.fix.length, 1, error.message);
     }
   });
 });

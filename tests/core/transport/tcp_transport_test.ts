@@ -18,6 +18,7 @@ import {
   HandListener,
   helloFrom,
   PORT,
+  readRequest,
   replyBytes,
   replyOf,
   TransportWorld,
@@ -76,13 +77,13 @@ class TransportNode {
 
   /** Sends a message and writes it. */
   send(to: number, readId: number): void {
-    this.transport.send(to, readRequest(readId), []);
+    this.sendMessage(to, readRequest(readId));
+  }
+
+  sendMessage(to: number, message: Message, records: Uint8Array[] = []): void {
+    this.transport.send(to, message, records);
     this.transport.flush();
   }
-}
-
-function readRequest(readId: number): Message {
-  return { type: "readIndexRequest", term: 1, readId };
 }
 
 /** An AppendEntries that carries a batch from the start of the log on. */
@@ -128,10 +129,15 @@ class NodesWorld extends TransportWorld {
   }
 }
 
+/** Starts a world in which only node 1 runs. Node 1 connects to `peers`. */
+async function startNodeOne(seed: string, peers: number[] = []) {
+  const world = new NodesWorld(seed);
+  return { world, one: await world.node(1, ...peers) };
+}
+
 /** Nodes 1 and 2, connected both ways. */
 async function connectedPair(seed: string) {
-  const world = new NodesWorld(seed);
-  const one = await world.node(1, 1, 2);
+  const { world, one } = await startNodeOne(seed, [1, 2]);
   const two = await world.node(2, 1, 2);
   await world.until(() => one.transport.isConnected(2) && two.transport.isConnected(1));
   return { world, one, two };
@@ -162,8 +168,7 @@ describe("TcpTransport", () => {
   });
 
   it("takes large messages, and what comes right behind a hello", async () => {
-    const world = new NodesWorld("behind");
-    const one = await world.node(1, 2);
+    const { world, one } = await startNodeOne("behind", [2]);
     const end = await world.result(dial(world.boot(2), "node-1"));
     const frames = [
       encodePeerMessage({ type: "hello", hello: helloFrom(2, 1) }),
@@ -178,8 +183,7 @@ describe("TcpTransport", () => {
   });
 
   it("drops messages to peers that it does not know or reach", async () => {
-    const world = new NodesWorld("nobody");
-    const one = await world.node(1, 2);
+    const { world, one } = await startNodeOne("nobody", [2]);
     one.send(2, 1);
     one.send(3, 2);
     assert.equal(one.transport.isConnected(3), false);
@@ -191,8 +195,7 @@ describe("TcpTransport", () => {
   });
 
   it("trap 28: an older connection of the same peer is replaced", async () => {
-    const world = new NodesWorld("restart");
-    const one = await world.node(1, 2);
+    const { world, one } = await startNodeOne("restart", [2]);
     const before = await world.dialAs(2);
     before.write(encodePeerMessage(readRequest(1)));
     await world.until(() => one.messages.length === 1);
@@ -207,8 +210,7 @@ describe("TcpTransport", () => {
   });
 
   it("trap 28: what the older connection had sent does not come in behind the newer", async () => {
-    const world = new NodesWorld("late");
-    const one = await world.node(1, 2);
+    const { world, one } = await startNodeOne("late", [2]);
     const before = await world.dialAs(2);
     world.world.network.cut({ from: ["node-2"], to: ["node-1"], bothWays: false });
     before.write(encodePeerMessage(readRequest(1)));
@@ -222,8 +224,7 @@ describe("TcpTransport", () => {
   });
 
   it("an inbound connection that ends takes nothing with it", async () => {
-    const world = new NodesWorld("end");
-    const one = await world.node(1, 2);
+    const { world, one } = await startNodeOne("end", [2]);
     const first = await world.dialAs(2);
     first.stream.close();
     await world.pass(100);
@@ -249,8 +250,7 @@ describe("TcpTransport", () => {
     ] as const
   ) {
     it(`trap 55: ${name} behind the hello ends that connection alone`, async () => {
-      const world = new NodesWorld(name);
-      const one = await world.node(1, 2, 3);
+      const { world, one } = await startNodeOne(name, [2, 3]);
       const bad = await world.dialAs(2);
       const good = await world.dialAs(3);
       bad.write(encodePeerMessage(readRequest(1)));
@@ -269,8 +269,7 @@ describe("TcpTransport", () => {
   }
 
   it("trap 55: a message that the node refuses ends that connection alone", async () => {
-    const world = new NodesWorld("refuse");
-    const one = await world.node(1, 2);
+    const { world, one } = await startNodeOne("refuse", [2]);
     const end = await world.dialAs(2);
     one.fault = new ProtocolError("Record at offset 0 is bad");
     end.write(encodePeerMessage(readRequest(1)));
@@ -294,8 +293,7 @@ describe("TcpTransport", () => {
   });
 
   it("finds out that idle connections are forgotten, while new ones pass", async () => {
-    const world = new NodesWorld("forgotten");
-    const one = await world.node(1);
+    const { world, one } = await startNodeOne("forgotten");
     const two = await world.node(2);
     one.protocol = SIGN_OF_LIFE_PROTOCOL;
     two.protocol = SIGN_OF_LIFE_PROTOCOL;
@@ -314,8 +312,7 @@ describe("TcpTransport", () => {
   });
 
   it("keeps the connection to a peer with ten times its timeouts", async () => {
-    const world = new NodesWorld("timeouts");
-    const one = await world.node(1);
+    const { world, one } = await startNodeOne("timeouts");
     world.silenceMs = 10 * SILENCE_MS;
     const two = await world.node(2);
     two.protocol = SIGN_OF_LIFE_PROTOCOL;
@@ -325,8 +322,7 @@ describe("TcpTransport", () => {
   });
 
   it("says on a connection that it stands, and what came in, to who knows of it", async () => {
-    const world = new NodesWorld("signs");
-    const one = await world.node(1);
+    const { world, one } = await startNodeOne("signs");
     const old = await world.dialAs(2);
     one.protocol = SIGN_OF_LIFE_PROTOCOL;
     const end = await world.result(dial(world.boot(3), "node-1"));
@@ -359,8 +355,7 @@ describe("TcpTransport", () => {
     const { world, one, two } = await connectedPair("notices");
     const notice = appendEntries({ isNotice: true });
     for (let round = 0; round < 10; round += 1) {
-      one.transport.send(2, notice, []);
-      one.transport.flush();
+      one.sendMessage(2, notice);
       await world.pass(SILENCE_MS / 2);
     }
     assert.equal(two.messages.length, 10);
@@ -368,8 +363,7 @@ describe("TcpTransport", () => {
   });
 
   it("a peer that dials is dialed at once, without the rest of the pause", async () => {
-    const world = new NodesWorld("hurry");
-    const one = await world.node(1, 2);
+    const { world, one } = await startNodeOne("hurry", [2]);
     await world.until(() => one.errors.length >= 8);
     const two = await world.node(2, 1);
     await world.until(() => two.transport.isConnected(1));
@@ -379,8 +373,7 @@ describe("TcpTransport", () => {
   });
 
   it("setPeers dials who is new, ends who is gone, and leaves the others alone", async () => {
-    const world = new NodesWorld("peers");
-    const one = await world.node(1, 1, 2, 3);
+    const { world, one } = await startNodeOne("peers", [1, 2, 3]);
     const two = await world.node(2);
     const three = await world.node(3);
     const four = await world.node(4);
@@ -397,8 +390,7 @@ describe("TcpTransport", () => {
   });
 
   it("setPeers ends what a peer dialed that is none any more: it is to hear so", async () => {
-    const world = new NodesWorld("removed");
-    const one = await world.node(1, 2, 3);
+    const { world, one } = await startNodeOne("removed", [2, 3]);
     const [removed, kept] = [await world.dialAs(2), await world.dialAs(3)];
     one.transport.setPeers(addresses(3));
     await world.until(() => removed.isClosed);
@@ -408,8 +400,7 @@ describe("TcpTransport", () => {
   });
 
   it("setPeers dials a peer at its new address", async () => {
-    const world = new NodesWorld("moved");
-    const one = await world.node(1, 2);
+    const { world, one } = await startNodeOne("moved", [2]);
     const old = new HandListener();
     await world.result(
       old.listen(world, world.boot(2), (end) => end.write(replyBytes(replyOf(2)))),
@@ -441,8 +432,7 @@ describe("TcpTransport", () => {
 describe("TcpTransport: large messages", () => {
   /** Nodes 1 and 2 that speak protocol 3, and what came in at node 2 by prevLogIndex. */
   async function pair(seed: string, bytesPerMs = Infinity) {
-    const world = new NodesWorld(seed);
-    const one = await world.node(1);
+    const { world, one } = await startNodeOne(seed);
     const two = await world.node(2);
     two.protocol = SIGN_OF_LIFE_PROTOCOL;
     one.transport.setPeers(addresses(2));
@@ -456,12 +446,10 @@ describe("TcpTransport: large messages", () => {
       );
     const append = (firstIndex: number, payloadBytes: number): void => {
       const batch = createBatch({ firstIndex, count: 1, term: 1, payloadBytes });
-      one.transport.send(2, appendOf(batch), [batch.bytes]);
-      one.transport.flush();
+      one.sendMessage(2, appendOf(batch), [batch.bytes]);
     };
     const heartbeat = (prevLogIndex: number): void => {
-      one.transport.send(2, { ...appendEntries({}), prevLogIndex }, []);
-      one.transport.flush();
+      one.sendMessage(2, { ...appendEntries({}), prevLogIndex });
     };
     return { world, one, two, arrived, append, heartbeat };
   }
@@ -498,8 +486,7 @@ describe("TcpTransport: large messages", () => {
   it("go the way of all others to an older node", async () => {
     const { world, one, two } = await connectedPair("old");
     const batch = createBatch({ firstIndex: 1, count: 1, term: 1, payloadBytes: 1_000_000 });
-    one.transport.send(2, appendOf(batch), [batch.bytes]);
-    one.transport.flush();
+    one.sendMessage(2, appendOf(batch), [batch.bytes]);
     await world.until(() => two.messages.length === 1);
     assert.equal(world.world.network.connectionCount, 2, "one each way");
   });

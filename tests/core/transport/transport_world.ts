@@ -15,6 +15,7 @@ import {
 import type { SignOfLife } from "../../../src/core/wire/messages/peer_hot_codec.ts";
 import { drain } from "../../kit/microtask_drain.ts";
 import { plainHello, plainReply } from "../../kit/plain_messages.ts";
+import type { Message } from "../../../src/core/consensus/messages.ts";
 
 /** The port on which everything listens. */
 export const PORT = 7238;
@@ -59,6 +60,11 @@ export function replyOf(nodeId: number, refusal: HelloReply["refusal"] = "none")
 /** The answer to a hello as bytes. */
 export function replyBytes(reply: HelloReply): Uint8Array {
   return encodePeerMessage({ type: "helloReply", reply });
+}
+
+/** A small message that tests identify by its `readId`. */
+export function readRequest(readId: number): Message {
+  return { type: "readIndexRequest", term: 1, readId };
 }
 
 /** A world, and waiting in it. */

@@ -38,6 +38,7 @@ import {
 } from "./wire_samples.ts";
 import { fc } from "../../kit/fast_check.ts";
 import { unicodeCharacter } from "../../kit/unicode_text.ts";
+import { tagged } from "../../kit/tagged_record.ts";
 
 /** Plain objects: deep equality tells those without a prototype apart. */
 function record<T>(model: { [Key in keyof T]: fc.Arbitrary<T[Key]> }): fc.Arbitrary<T> {
@@ -55,16 +56,14 @@ const requestId = integer;
 const bool = fc.boolean();
 
 const peerMessage: fc.Arbitrary<PeerWord | SignOfLife> = fc.oneof(
-  record({
-    type: fc.constant("requestVoteRequest" as const),
+  tagged("requestVoteRequest", {
     term: integer,
     lastLogIndex: integer,
     lastLogTerm: integer,
     preVote: bool,
     leadershipTransfer: bool,
   }),
-  record({
-    type: fc.constant("appendEntriesResponse" as const),
+  tagged("appendEntriesResponse", {
     accepted: fc.constant(true as const),
     term: integer,
     matchIndex: integer,
@@ -74,8 +73,7 @@ const peerMessage: fc.Arbitrary<PeerWord | SignOfLife> = fc.oneof(
     storageFull: fc.boolean(),
     ageToken: fc.nat(0xffffffff),
   }).chain((response) => fc.constantFrom(response, { ...response, isApplyBehind: true })),
-  record({
-    type: fc.constant("appendEntriesResponse" as const),
+  tagged("appendEntriesResponse", {
     accepted: fc.constant(false as const),
     term: integer,
     prevLogIndex: integer,
@@ -86,20 +84,10 @@ const peerMessage: fc.Arbitrary<PeerWord | SignOfLife> = fc.oneof(
     promiseMs: fc.nat(0xffff),
     storageFull: fc.boolean(),
   }),
-  record({
-    type: fc.constant("readIndexResponse" as const),
-    term: integer,
-    readId: integer,
-    readIndex: fc.option(integer),
-  }),
-  record({ type: fc.constant("timeoutNow" as const), term: integer }),
-  record({
-    type: fc.constant("signOfLife" as const),
-    receivedBytes: integer,
-    intervalMs: fc.nat(0xffffffff),
-  }),
-  record({
-    type: fc.constant("stateHash" as const),
+  tagged("readIndexResponse", { term: integer, readId: integer, readIndex: fc.option(integer) }),
+  tagged("timeoutNow", { term: integer }),
+  tagged("signOfLife", { receivedBytes: integer, intervalMs: fc.nat(0xffffffff) }),
+  tagged("stateHash", {
     term: integer,
     index: integer,
     tables: fc.nat(0xffffffff),
@@ -108,8 +96,7 @@ const peerMessage: fc.Arbitrary<PeerWord | SignOfLife> = fc.oneof(
     machineVersion: fc.nat(),
     deviatesSince: integer,
   }),
-  record({
-    type: fc.constant("installSnapshotResponse" as const),
+  tagged("installSnapshotResponse", {
     term: integer,
     snapshotId: hexId,
     lastIncludedIndex: integer,
@@ -117,8 +104,7 @@ const peerMessage: fc.Arbitrary<PeerWord | SignOfLife> = fc.oneof(
     session: fc.nat(),
     status: fc.constantFrom("receiving" as const, "installed" as const, "refused" as const),
   }),
-  record({
-    type: fc.constant("installSnapshotRequest" as const),
+  tagged("installSnapshotRequest", {
     term: integer,
     snapshotId: hexId,
     lastIncludedIndex: integer,
@@ -159,52 +145,38 @@ const memberChange: fc.Arbitrary<MemberChange> = record({
 });
 
 const clientMessage: fc.Arbitrary<ClientMessage> = fc.oneof(
-  record({
-    type: fc.constant("changeMembership" as const),
+  tagged("changeMembership", {
     requestId,
     changes: fc.array(memberChange, { minLength: 1, maxLength: 4 }),
     force: bool,
   }),
-  record({ type: fc.constant("transferLeadership" as const), requestId, target: integer }),
-  record({ type: fc.constant("triggerSnapshot" as const), requestId }),
-  record({
-    type: fc.constant("membershipAnswer" as const),
-    requestId,
-    configurationIndex: integer,
-  }),
-  record({
-    type: fc.constant("transferAnswer" as const),
-    requestId,
-    leaderId: integer,
-    term: integer,
-  }),
-  record({ type: fc.constant("snapshotAnswer" as const), requestId, index: integer }),
-  record({ type: fc.constant("propose" as const), requestId, commandId: id, command: bytes }),
-  record({
-    type: fc.constant("query" as const),
+  tagged("transferLeadership", { requestId, target: integer }),
+  tagged("triggerSnapshot", { requestId }),
+  tagged("membershipAnswer", { requestId, configurationIndex: integer }),
+  tagged("transferAnswer", { requestId, leaderId: integer, term: integer }),
+  tagged("snapshotAnswer", { requestId, index: integer }),
+  tagged("propose", { requestId, commandId: id, command: bytes }),
+  tagged("query", {
     requestId,
     consistency: fc.constantFrom("linearizable" as const, "lease" as const, "stale" as const),
     maxAgeMs: integer,
     query: bytes,
   }),
-  record({
-    type: fc.constant("proposeAnswer" as const),
+  tagged("proposeAnswer", {
     requestId,
     index: integer,
     term: integer,
     duplicate: bool,
     result: bytes,
   }),
-  record({
-    type: fc.constant("queryAnswer" as const),
+  tagged("queryAnswer", {
     requestId,
     servedBy: integer,
     index: integer,
     ageMs: integer,
     result: bytes,
   }),
-  record({
-    type: fc.constant("statusAnswer" as const),
+  tagged("statusAnswer", {
     requestId,
     nodeId: integer,
     role: fc.constantFrom("follower" as const, "candidate" as const, "leader" as const),
@@ -237,21 +209,15 @@ const clientMessage: fc.Arbitrary<ClientMessage> = fc.oneof(
 
 const condition: fc.Arbitrary<KvCondition> = fc.oneof(
   fc.constantFrom({ type: "none" as const }, { type: "absent" as const }),
-  record({ type: fc.constant("revision" as const), revision: integer }),
-  record({ type: fc.constant("value" as const), value: bytes }),
+  tagged("revision", { revision: integer }),
+  tagged("value", { value: bytes }),
 );
 
 const kvCommand: fc.Arbitrary<KvCommand> = fc.oneof(
-  record({
-    type: fc.constant("put" as const),
-    key: bytes,
-    value: bytes,
-    condition,
-    returnPrevious: bool,
-  }),
-  record({ type: fc.constant("delete" as const), key: bytes, condition }),
-  record({ type: fc.constant("deletePrefix" as const), prefix: bytes, dryRun: bool }),
-  record({ type: fc.constant("increment" as const), key: bytes, amount: fc.maxSafeInteger() }),
+  tagged("put", { key: bytes, value: bytes, condition, returnPrevious: bool }),
+  tagged("delete", { key: bytes, condition }),
+  tagged("deletePrefix", { prefix: bytes, dryRun: bool }),
+  tagged("increment", { key: bytes, amount: fc.maxSafeInteger() }),
 );
 
 const kvItem: fc.Arbitrary<KvItem> = record({
@@ -263,37 +229,18 @@ const kvItem: fc.Arbitrary<KvItem> = record({
 });
 
 const kvResult: fc.Arbitrary<KvResult> = fc.oneof(
-  record({
-    type: fc.constant("put" as const),
-    revision: integer,
-    created: bool,
-    previous: fc.option(kvItem),
-  }),
-  record({
-    type: fc.constant("increment" as const),
-    revision: integer,
-    value: fc.maxSafeInteger(),
-  }),
-  record({
-    type: fc.constant("conditionFailed" as const),
-    revision: integer,
-    current: fc.option(kvItem),
-  }),
-  record({ type: fc.constant("invalid" as const), message: text }),
-  record({
-    type: fc.constant("get" as const),
+  tagged("put", { revision: integer, created: bool, previous: fc.option(kvItem) }),
+  tagged("increment", { revision: integer, value: fc.maxSafeInteger() }),
+  tagged("conditionFailed", { revision: integer, current: fc.option(kvItem) }),
+  tagged("invalid", { message: text }),
+  tagged("get", {
     found: fc.constant(true),
     revision: integer,
     createRevision: integer,
     version: integer,
     value: bytes,
   }),
-  record({
-    type: fc.constant("list" as const),
-    revision: integer,
-    items: fc.array(kvItem, { maxLength: 6 }),
-    more: bool,
-  }),
+  tagged("list", { revision: integer, items: fc.array(kvItem, { maxLength: 6 }), more: bool }),
 );
 
 test("property: what is encoded is what is decoded", () => {

@@ -52,6 +52,7 @@ import {
   spareMessages,
   witnessConfiguration,
 } from "./wire_samples.ts";
+import type { Configuration } from "../../../src/base/types.ts";
 
 /** The same message with a word of nothing behind it: no hand-placed reader knows that layout. */
 function withUnknownLayout(frame: Uint8Array): Uint8Array {
@@ -72,6 +73,22 @@ function received(
   const { entries, ...rest } = message;
   const entryCount = entries === null ? 0 : entries.lastIndex - entries.firstIndex + 1;
   return { ...rest, entryCount, records: recordBytes };
+}
+
+/** Asserts that the header of a base snapshot with this configuration decodes unchanged. */
+function assertBaseHeaderRoundTrips(configuration: Configuration): void {
+  const header = {
+    formatVersion: 1,
+    clusterId: identity.clusterId,
+    snapshotId: identity.instanceId,
+    lastIncludedIndex: 7,
+    lastIncludedTerm: 2,
+    logTimeMs: 9,
+    configurationIndex: 1,
+    configuration,
+    isBase: true,
+  } as const;
+  assert.deepEqual(storage.decodeSnapshotHeader(storage.encodeSnapshotHeader(header)), header);
 }
 
 test("peer messages decode to what was encoded, by hand and by table", () => {
@@ -271,18 +288,7 @@ test("what is stored of a witness decodes to what was encoded, and it must be a 
   assert.throws(() => storage.encodeConfiguration(tooEarly), AssertionError);
   const own = { ...identity, isWitness: true } as const;
   assert.deepEqual(storage.decodeIdentity(storage.encodeIdentity(own)), own);
-  const base = {
-    formatVersion: 1,
-    clusterId: identity.clusterId,
-    snapshotId: identity.instanceId,
-    lastIncludedIndex: 7,
-    lastIncludedTerm: 2,
-    logTimeMs: 9,
-    configurationIndex: 1,
-    configuration: witnessConfiguration,
-    isBase: true,
-  } as const;
-  assert.deepEqual(storage.decodeSnapshotHeader(storage.encodeSnapshotHeader(base)), base);
+  assertBaseHeaderRoundTrips(witnessConfiguration);
 });
 
 test("what is asked and said of a witness decodes to what was encoded", () => {
@@ -339,19 +345,7 @@ test("spares and the last id decode to what was encoded, and a spare must be a l
   for (const one of [spareConfiguration, withoutSpares, withoutLastId]) {
     assert.deepEqual(through(one), one);
     assert.throws(() => through({ ...one, format: 7 }), AssertionError);
-    const { clusterId, instanceId: snapshotId } = identity;
-    const header = {
-      formatVersion: 1,
-      clusterId,
-      snapshotId,
-      lastIncludedIndex: 7,
-      lastIncludedTerm: 2,
-      logTimeMs: 9,
-      configurationIndex: 1,
-      configuration: one,
-      isBase: true as const,
-    };
-    assert.deepEqual(storage.decodeSnapshotHeader(storage.encodeSnapshotHeader(header)), header);
+    assertBaseHeaderRoundTrips(one);
   }
   assert.throws(
     () => through({ ...spareConfiguration, spares: [1] }),

@@ -23,6 +23,7 @@ import {
 } from "../../../../src/base/runtime/shared/lock_record.ts";
 import { runtimeCommand } from "../../../kit/runtime_command.ts";
 import { needsTool } from "../../../kit/tools.ts";
+import { rejectionOf } from "../../../kit/expected_error.ts";
 
 const noProc = { skip: existsSync("/proc/self/stat") ? false : "there is no /proc here" };
 
@@ -107,12 +108,9 @@ test("lock refuses while another process holds it, and takes over once it is kil
     const holder = await startStarter(path);
     go(holder);
     assert.equal(await holder.answer, "held");
-    await assert.rejects(files.lock(path), (error: unknown) => {
-      assert.ok(error instanceof LockedError);
-      assert.equal(error.holderPid, holder.child.pid);
-      assert.ok(error.message.includes(`"${path}"`), error.message);
-      return true;
-    });
+    const error = await rejectionOf(files.lock(path), LockedError);
+    assert.equal(error.holderPid, holder.child.pid);
+    assert.ok(error.message.includes(`"${path}"`), error.message);
     await kill(holder);
     const lock = await files.lock(path);
     await lock.release();

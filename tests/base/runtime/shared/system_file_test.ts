@@ -13,6 +13,7 @@ import {
   writeEach,
 } from "../../../../src/base/runtime/shared/system_files.ts";
 import { createRealHarness, runningRuntime } from "../real_harness.ts";
+import { thrownBy } from "../../../kit/expected_error.ts";
 
 /** Runs `body` with a new file whose writes go through `writeParts`. */
 async function withFile(
@@ -52,11 +53,8 @@ test("write goes on where the system took a part", async () => {
 
 test("write fails where the system takes nothing", async () => {
   await withFile(() => 0, (file) => {
-    assert.throws(() => file.write([new Uint8Array(10)], 0), (error: unknown) => {
-      assert.ok(error instanceof FileError);
-      assert.equal(error.code, "EIO");
-      return true;
-    });
+    const error = thrownBy(() => file.write([new Uint8Array(10)], 0), FileError);
+    assert.equal(error.code, "EIO");
   });
 });
 

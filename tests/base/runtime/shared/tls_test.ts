@@ -30,6 +30,7 @@ import { makeCertificates } from "../test_certificates.ts";
 
 const missing = needsTool("openssl");
 const skip = { skip: missing };
+const host = "127.0.0.1";
 
 const NO_CERTIFICATE: TlsOptions = { ca: "", certificate: "", key: "" };
 const [server = NO_CERTIFICATE, client = NO_CERTIFICATE, second = NO_CERTIFICATE] =
@@ -94,7 +95,6 @@ async function dial(
     return refusal(reason);
   };
   const { network } = await detectRuntime();
-  const host = "127.0.0.1";
   let heard = "";
   let ended = (_: string): void => {};
   const listener = new Promise<string>((resolve) => ended = resolve);
@@ -150,7 +150,7 @@ test("tls lets a listener end whoever hangs in the handshake", skip, async () =>
   const { network } = await detectRuntime();
   const streams: ByteStream[] = [];
   const { port, close } = await network.listen({
-    host: "127.0.0.1",
+    host,
     port: 0,
     tls: server,
     onConnection: (stream) => {
@@ -158,7 +158,7 @@ test("tls lets a listener end whoever hangs in the handshake", skip, async () =>
       stream.start({ data: () => {}, closed: () => {} });
     },
   });
-  const target = { host: "127.0.0.1", port, timeoutMs: 10_000 };
+  const target = { host, port, timeoutMs: 10_000 };
   const hanging = await network.connect(target);
   const ended = new Promise<void>((resolve) => {
     hanging.start({ data: () => {}, closed: () => resolve() });
@@ -379,7 +379,6 @@ test("tls says of a listener without it that it speaks none", skip, async () => 
 
 test("tls lets nobody in who shows no certificate", skip, async () => {
   const { network } = await detectRuntime();
-  const host = "127.0.0.1";
   let end = (_: Error | null): void => {};
   const ended = new Promise<Error | null>((resolve) => end = resolve);
   const onConnection = (stream: ByteStream): void => {
@@ -396,7 +395,6 @@ test("tls lets nobody in who shows no certificate", skip, async () => {
 
 test("tls has a program hear whom it refuses, where it wants to", skip, async () => {
   const { network } = await detectRuntime();
-  const host = "127.0.0.1";
   const onConnection = (stream: ByteStream): void => {
     const data = (chunk: Uint8Array): void => {
       stream.write(
@@ -423,7 +421,6 @@ test("tls has a program hear whom it refuses, where it wants to", skip, async ()
 
 test("tls shows new dialers a new certificate, and keeps those that are there", skip, async () => {
   const { network } = await detectRuntime();
-  const host = "127.0.0.1";
   const listener = await network.listen({
     host,
     port: 0,
@@ -452,7 +449,6 @@ test("tls shows new dialers a new certificate, and keeps those that are there", 
 
 test("tls rejects where key and certificate cannot be used", skip, async () => {
   const { network } = await detectRuntime();
-  const host = "127.0.0.1";
   const unusable: readonly (readonly [TlsOptions, RegExp])[] = [
     [{ ...server, key: "no key" }, /the private key is not valid PEM/],
     [{ ...server, certificate: "none" }, /the certificate is not valid PEM/],
@@ -470,7 +466,6 @@ test("tls rejects where key and certificate cannot be used", skip, async () => {
 test("tls agrees on a protocol that both sides speak", skip, async () => {
   const { network } = await detectRuntime();
   let protocols = ["h2", "http/1.1"];
-  const host = "127.0.0.1";
   const listener = await network.listen({
     host,
     port: 0,

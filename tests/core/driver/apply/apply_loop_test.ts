@@ -36,6 +36,7 @@ import { EntryKind } from "../../../../src/base/types.ts";
 import { encodePlainPut } from "../../../../src/core/wire/messages/kv_codec.ts";
 import { CounterMachine } from "../../state_machine/counter_machine.ts";
 import { DriverClock } from "../driver_world.ts";
+import { drawAll } from "../../state_machine/async_chunks.ts";
 
 interface Entry {
   readonly payload: Uint8Array;
@@ -227,5 +228,5 @@ describe("CommandsAheadOf", () => {
 
 /** Everything that a gate remembers. */
 function drawn(gate: CommandGate): Uint8Array[] {
-  return [...{ [Symbol.iterator]: () => gate.takeSnapshot() }];
+  return drawAll(gate.takeSnapshot());
 }

@@ -20,6 +20,8 @@ import { NO_CONDITION } from "../../../../src/core/wire/messages/kv_messages.ts"
 import { encodeConfiguration } from "../../../../src/core/wire/messages/storage_codec.ts";
 import { LogMachine } from "../../storage/log/simulated_log_machine.ts";
 import { numbersOf } from "../../../kit/slice.ts";
+import { configurationWith } from "../../../kit/configurations.ts";
+import { saveHardState } from "../../storage/directory/save_hard_state.ts";
 
 const PATH = "/data/node";
 const CLUSTER = "c".repeat(32);
@@ -41,21 +43,12 @@ async function makeRecovered(runtime: Runtime, isStartedByOlder = false): Promis
     log.append(encodeEntry(EntryKind.command, payload, at(i)));
   }
   const members = [{ id: 1, address: "n1:7238", instanceId }];
-  const alone = {
-    voters: members,
-    votersOld: [],
-    learners: [],
-    promotions: [],
-    drained: [],
-    format: 1,
-  };
+  const alone = configurationWith(members);
   log.append(encodeEntry(EntryKind.configuration, encodeConfiguration(alone), at(PUTS + 1)));
   if (isStartedByOlder) log.append(encodeEntry(EntryKind.noop, new Uint8Array(0), at(PUTS + 2)));
   await syncLog(log);
   await log.close();
-  const hardState = await directory.openHardState();
-  await hardState.save({ currentTerm: 1, votedFor: 1 });
-  await hardState.close();
+  await saveHardState(directory, { currentTerm: 1, votedFor: 1 });
   const born = { clusterId: CLUSTER, born: true, members, renumberTo: RENUMBER_TO };
   await directory.saveIdentity({ ...directory.identity, ...born });
   await directory.close();
@@ -89,17 +82,12 @@ describe("restoreState", () => {
       let calls = 0;
       for (const call of numbersOf({ oneIn: 13 })) {
         calls = call;
-        const machine = new LogMachine(`renumber ${calls} ${kind}`);
-        await machine.start();
+        const machine = await LogMachine.started(`renumber ${calls} ${kind}`);
         await machine.run(() => makeRecovered(machine.runtime!));
-        const at = machine.disk.callCount + calls;
-        if (kind === "kill") machine.killAtCall(at);
-        else machine.disk.faults.onCall = ({ number }) => number === at ? kind : "ok";
-        const { runtime } = machine;
-        const isComplete = await machine.run(async () => void await start(runtime!));
-        machine.disk.faults.onCall = null;
-        const next = kind === "kill" ? machine.restartProcess() : machine.reboot();
-        await machine.run(async () => {
+        const isComplete = await machine.runWithCrash({ call, kind }, async (runtime) => {
+          await start(runtime);
+        });
+        await machine.run(async (next) => {
           assert.deepEqual(await start(next), { last: RENUMBER_TO, keys: PUTS }, `call ${calls}`);
         });
         if (isComplete) break;
@@ -109,10 +97,8 @@ describe("restoreState", () => {
   }
 
   it("leaves the numbers alone where an older build was started meanwhile", async () => {
-    const machine = new LogMachine("older");
-    await machine.start();
-    const runtime = machine.runtime!;
-    await machine.run(async () => {
+    const machine = await LogMachine.started("older");
+    await machine.run(async (runtime) => {
       await makeRecovered(runtime, true);
       assert.deepEqual(await start(runtime), { last: PUTS + 2, keys: 0 });
     });

@@ -12,6 +12,7 @@ import { encodeKvCommand, encodeKvQuery } from "../../../../src/core/wire/messag
 import { NO_CONDITION } from "../../../../src/core/wire/messages/kv_messages.ts";
 import { ClusterWorld } from "../../../server/node/cluster_world.ts";
 import { NotingDriver } from "../driver_world.ts";
+import { configurationWith } from "../../../kit/configurations.ts";
 
 function member(id: NodeId, instance = id): Member {
   return { id, address: `n${id}:1`, instanceId: String(instance).padStart(32, "0") };
@@ -19,14 +20,7 @@ function member(id: NodeId, instance = id): Member {
 
 function configurationOf(voters: readonly NodeId[], learners: readonly NodeId[]): Configuration {
   const members = (ids: readonly NodeId[]) => ids.map((id) => member(id));
-  return {
-    voters: members(voters),
-    votersOld: [],
-    learners: members(learners),
-    promotions: [],
-    drained: [],
-    format: 1,
-  };
+  return { ...configurationWith(members(voters)), learners: members(learners) };
 }
 
 /** A few nodes whose states are numbers, and who tell each other of them at once. */

@@ -50,12 +50,15 @@ class Proposer {
   }
 }
 
+function emptyQueue(): { proposer: Proposer; proposals: Proposals } {
+  return { proposer: new Proposer(), proposals: new Proposals() };
+}
+
 const ids = (list: readonly Proposal[]) => list.map(({ requestId }) => requestId);
 
 describe("Proposals", () => {
   it("hands out what waits, in order, about so many bytes of it", () => {
-    const proposer = new Proposer();
-    const proposals = new Proposals();
+    const { proposer, proposals } = emptyQueue();
     assert.equal(proposals.isWaiting, false);
     for (const bytes of [30, 30, 30, 500, 10, 10]) proposals.add(proposer.make(bytes));
     assert.equal(proposals.isWaiting, true);
@@ -67,15 +70,13 @@ describe("Proposals", () => {
   });
 
   it("takes what does not end for want of bytes: commands of nothing", () => {
-    const proposals = new Proposals();
-    const proposer = new Proposer();
+    const { proposer, proposals } = emptyQueue();
     for (let i = 0; i < 5; i += 1) proposals.add(proposer.make(0));
     assert.equal(proposals.takeWaiting(1).length, 5);
   });
 
   it("has the clients take turns where more wait than a batch holds", () => {
-    const proposer = new Proposer();
-    const proposals = new Proposals();
+    const { proposer, proposals } = emptyQueue();
     const sinks = [proposer.make().sink, proposer.make().sink];
     const make = (client: number) => ({ ...proposer.make(), sink: sinks[client]! });
     const flood = Array.from({ length: 3 * PROPOSALS_BATCH_MAX }, () => make(0));
@@ -95,8 +96,7 @@ describe("Proposals", () => {
   });
 
   it("trap 30: refuses more commands than the queue holds, as not applied", () => {
-    const proposer = new Proposer();
-    const proposals = new Proposals();
+    const { proposer, proposals } = emptyQueue();
     for (let i = 0; i <= PROPOSALS_WAITING_MAX; i += 1) proposals.add(proposer.make(1));
     assert.deepEqual([...proposer.failures.keys()], [PROPOSALS_WAITING_MAX]);
     const error = proposer.failures.get(PROPOSALS_WAITING_MAX)!;
@@ -107,8 +107,7 @@ describe("Proposals", () => {
   });
 
   it("trap 30: refuses more bytes than the queue holds, but takes one of any size", () => {
-    const proposer = new Proposer();
-    const proposals = new Proposals();
+    const { proposer, proposals } = emptyQueue();
     const [huge, small, more] = [PROPOSALS_WAITING_BYTES_MAX + 1, 1, 1].map((bytes) =>
       proposer.make(bytes)
     );
@@ -121,8 +120,7 @@ describe("Proposals", () => {
   });
 
   it("finds the proposal of each entry, and none for entries of others", () => {
-    const proposer = new Proposer();
-    const proposals = new Proposals();
+    const { proposer, proposals } = emptyQueue();
     assert.equal(proposals.takeLogged(1), null);
     proposals.logged(proposer.batch(2), 5);
     proposals.logged(proposer.batch(1), 7);
@@ -141,8 +139,7 @@ describe("Proposals", () => {
   });
 
   it("keeps thousands of batches apart", () => {
-    const proposer = new Proposer();
-    const proposals = new Proposals();
+    const { proposer, proposals } = emptyQueue();
     for (let i = 0; i < 5_000; i += 1) proposals.logged(proposer.batch(1), i + 1);
     for (let i = 0; i < 4_000; i += 1) {
       assert.equal(proposals.takeLogged(i + 1)?.requestId, i);
@@ -152,8 +149,7 @@ describe("Proposals", () => {
   });
 
   it("answers what waits as not applied, each with an error of its own", () => {
-    const proposer = new Proposer();
-    const proposals = new Proposals();
+    const { proposer, proposals } = emptyQueue();
     proposals.add(proposer.make());
     proposals.add(proposer.make());
     proposals.failWaiting(() => new ShutdownError("The node is stopping"));
@@ -163,8 +159,7 @@ describe("Proposals", () => {
   });
 
   it("ancestor A10: answers what is in the log as unknown when leadership ends", () => {
-    const proposer = new Proposer();
-    const proposals = new Proposals();
+    const { proposer, proposals } = emptyQueue();
     proposals.logged(proposer.batch(3), 5);
     proposals.logged(proposer.batch(2), 8);
     proposals.takeLogged(5);
@@ -184,8 +179,7 @@ describe("Proposals", () => {
   });
 
   it("counts what became of them", () => {
-    const proposer = new Proposer();
-    const proposals = new Proposals();
+    const { proposer, proposals } = emptyQueue();
     const counts = () => Object.values(proposals.readings);
     proposals.logged(proposer.batch(3), 10);
     proposals.logged(proposer.batch(2), 13);

@@ -86,6 +86,12 @@ class ReadsWorld {
     };
   }
 
+  /** Advances the applied index and notifies the queue. */
+  applyUpTo(index: number): void {
+    this.driver.appliedIndex = index;
+    this.reads.applied();
+  }
+
   /** Confirms a read. */
   confirm(readId: number, readIndex: number): void {
     this.reads.outcome({ readId, readIndex });
@@ -135,8 +141,7 @@ describe("Reads with slow queries", () => {
     world.confirm(world.reads.ask(), 11);
     world.add();
     world.confirm(world.reads.ask(), 12);
-    world.driver.appliedIndex = 11;
-    world.reads.applied();
+    world.applyUpTo(11);
     await world.clock.settle();
     assert.deepEqual(world.served, [0, 1, 2]);
   });
@@ -172,8 +177,7 @@ describe("Reads", () => {
     world.reads.addConfirmed(world.makeQuery(), 12);
     const said = [world.reads.hasQueries];
     for (const index of [11, 12]) {
-      world.driver.appliedIndex = index;
-      world.reads.applied();
+      world.applyUpTo(index);
       said.push(world.reads.hasQueries);
     }
     assert.deepEqual([said, world.served], [[true, true, false], [0]]);
@@ -229,14 +233,11 @@ describe("Reads", () => {
     assert.deepEqual(world.served, []);
     world.add(1);
     world.confirm(world.reads.ask(), 13);
-    world.driver.appliedIndex = 11;
-    world.reads.applied();
+    world.applyUpTo(11);
     assert.deepEqual(world.served, []);
-    world.driver.appliedIndex = 12;
-    world.reads.applied();
+    world.applyUpTo(12);
     assert.deepEqual(world.served, [0, 1]);
-    world.driver.appliedIndex = 13;
-    world.reads.applied();
+    world.applyUpTo(13);
     assert.deepEqual(world.served, [0, 1, 2]);
   });
 
@@ -328,8 +329,7 @@ describe("Reads", () => {
     assert.deepEqual([...world.failures.keys()], [0]);
     assert.equal(world.failures.get(0)!.code, "no_quorum");
     assert.match(world.failures.get(0)!.message, /did not apply entry 11 within 5000 ms/);
-    world.driver.appliedIndex = 12;
-    world.reads.applied();
+    world.applyUpTo(12);
     assert.deepEqual([world.served, world.failures.size], [[1], 1]);
     assert.equal(world.reads.isEmpty, true);
   });
@@ -340,8 +340,7 @@ describe("Reads", () => {
     assert.deepEqual(world.served, [0]);
     world.reads.addConfirmed(world.makeQuery(), 11);
     assert.deepEqual(world.served, [0]);
-    world.driver.appliedIndex = 11;
-    world.reads.applied();
+    world.applyUpTo(11);
     assert.deepEqual(world.served, [0, 1]);
   });
 
@@ -394,8 +393,7 @@ describe("Reads", () => {
     world.reads.failAll(() => new ShutdownError("The node is stopping"));
     assert.deepEqual([...world.failures.keys()], [0, 1, 2]);
     assert.equal(world.reads.isEmpty, true);
-    world.driver.appliedIndex = 99;
-    world.reads.applied();
+    world.applyUpTo(99);
     assert.deepEqual(world.served, []);
   });
 
@@ -417,8 +415,7 @@ describe("Reads", () => {
     world.reads.addStale(query(7), 0);
     assert.deepEqual([world.served, world.servedStale], [[], []]);
     world.driver.isRestoring = false;
-    world.driver.appliedIndex = 20;
-    world.reads.applied();
+    world.applyUpTo(20);
     assert.deepEqual([world.served, world.servedStale, stale], [[0], [7], []]);
     world.driver.isRestoring = true;
     world.reads.addStale(query(8), 0);

@@ -24,6 +24,7 @@ import type {
 } from "../../../../src/core/storage/snapshots/snapshot_store.ts";
 import type { Transport } from "../../../../src/core/transport/transport.ts";
 import { DriverClock, ELECTION_TIMEOUT_MS, NotingDriver } from "../driver_world.ts";
+import { configurationWith } from "../../../kit/configurations.ts";
 
 const EFFECT = { to: 2, term: 3, session: 1 };
 
@@ -35,14 +36,7 @@ function metaOf(lastIncludedIndex: number): SnapshotMeta {
     lastIncludedTerm: 2,
     logTimeMs: 1,
     configurationIndex: 1,
-    configuration: {
-      voters: [],
-      votersOld: [],
-      learners: [],
-      promotions: [],
-      drained: [],
-      format: 1,
-    },
+    configuration: configurationWith([]),
   };
 }
 
@@ -127,13 +121,18 @@ class Exchange {
     return this.driver.inputs.filter(({ type }) => type === "snapshotEnded");
   }
 
+  /** Delivers the pending requests, then the responses to them. */
+  async roundTrip(): Promise<void> {
+    for (const request of this.requests.splice(0)) this.intake.take({ from: 1, request });
+    await this.clock.settle();
+    for (const response of this.responses.splice(0)) this.sender.answered(2, response);
+    await this.clock.settle();
+  }
+
   /** Carries everything until nothing moves; the core at the follower answers at the end. */
   async settle(): Promise<void> {
     do {
-      for (const request of this.requests.splice(0)) this.intake.take({ from: 1, request });
-      await this.clock.settle();
-      for (const response of this.responses.splice(0)) this.sender.answered(2, response);
-      await this.clock.settle();
+      await this.roundTrip();
     } while (this.requests.length > 0 || this.responses.length > 0);
   }
 
@@ -201,12 +200,7 @@ describe("sending and receiving a snapshot", () => {
       assert.ok(lost < 20, "it never ends");
       exchange.sender.send(EFFECT);
       for (let hop = 0; hop < 2 + lost % 3; hop += 1) {
-        for (const request of exchange.requests.splice(0)) {
-          exchange.intake.take({ from: 1, request });
-        }
-        await exchange.clock.settle();
-        for (const answer of exchange.responses.splice(0)) exchange.sender.answered(2, answer);
-        await exchange.clock.settle();
+        await exchange.roundTrip();
       }
       exchange.requests = [];
       exchange.responses = [];
@@ -222,10 +216,7 @@ describe("sending and receiving a snapshot", () => {
     const seen: InstallSnapshotRequest[] = [];
     for (let hop = 0; hop < 3; hop += 1) {
       seen.push(...exchange.requests);
-      for (const request of exchange.requests.splice(0)) exchange.intake.take({ from: 1, request });
-      await exchange.clock.settle();
-      for (const answer of exchange.responses.splice(0)) exchange.sender.answered(2, answer);
-      await exchange.clock.settle();
+      await exchange.roundTrip();
     }
     for (const request of seen.reverse()) exchange.intake.take({ from: 1, request });
     await exchange.clock.settle();
@@ -250,10 +241,7 @@ describe("sending and receiving a snapshot", () => {
     const first = exchange.bytes;
     exchange.sender.send(EFFECT);
     for (const _ of [1, 2]) {
-      for (const request of exchange.requests.splice(0)) exchange.intake.take({ from: 1, request });
-      await exchange.clock.settle();
-      for (const answer of exchange.responses.splice(0)) exchange.sender.answered(2, answer);
-      await exchange.clock.settle();
+      await exchange.roundTrip();
     }
     exchange.sender.connectionLost(2);
     exchange.requests = [];

@@ -13,6 +13,8 @@ import {
 } from "../../../../src/core/wire/messages/kv_codec.ts";
 import { DATA_PATH, LogMachine } from "../../storage/log/simulated_log_machine.ts";
 import { numbersOf } from "../../../kit/slice.ts";
+import { rejectionOf } from "../../../kit/expected_error.ts";
+import { LIST_ALL, plainPut } from "../../state_machine/key_value/store_replica.ts";
 
 const SNAPSHOTS = `${DATA_PATH}/snapshots`;
 const SETTINGS = { snapshotEvery: 20, trailingEntries: 5 };
@@ -40,32 +42,20 @@ function idOf(number: number): Uint8Array {
 
 /** Adds 1 to a counter; the values are long, so that the log fills segments. */
 function put(raft: Raft, number: number): ReturnType<Raft["propose"]> {
-  const command = encodeKvCommand({
-    type: "put",
-    key: new TextEncoder().encode(`key ${number % 7}`),
-    value: new Uint8Array(4_000).fill(number),
-    condition: { type: "none" },
-    returnPrevious: false,
-  });
+  const key = new TextEncoder().encode(`key ${number % 7}`);
+  const command = encodeKvCommand(plainPut(key, new Uint8Array(4_000).fill(number)));
   return raft.propose(command, idOf(number));
 }
 
 /** Everything that the store of a node holds. */
 async function stateOf(raft: Raft): Promise<unknown> {
-  const { result } = await raft.query(encodeKvQuery({
-    type: "list",
-    prefix: new Uint8Array(0),
-    after: new Uint8Array(0),
-    limit: 0,
-    withValues: true,
-  }));
+  const { result } = await raft.query(encodeKvQuery(LIST_ALL));
   return decodeKvResult(result);
 }
 
 /** A machine whose node has written `count` commands and stopped. */
 async function stoppedMachine(count: number): Promise<{ machine: LogMachine; state: unknown }> {
-  const machine = new LogMachine(`restart ${count}`);
-  await machine.start();
+  const machine = await LogMachine.started(`restart ${count}`);
   let state: unknown = null;
   await machine.run(async () => {
     const raft = await startNode(machine.runtime!);
@@ -86,8 +76,7 @@ function snapshotName(machine: LogMachine): string {
 describe("a node with a snapshot", () => {
   it("trap 46, trap 52: starts with its state, its answers and its log", async () => {
     const { machine, state } = await stoppedMachine(110);
-    const runtime = machine.reboot();
-    await machine.run(async () => {
+    await machine.rebootAndRun(async (runtime) => {
       const raft = await startNode(runtime);
       const before = raft.status();
       assert.ok(before.snapshotIndex > 80, `the snapshot is of ${before.snapshotIndex}`);
@@ -107,8 +96,7 @@ describe("a node with a snapshot", () => {
 
   it("trap 35: starts with the configuration, whose entry is no longer in the log", async () => {
     const { machine } = await stoppedMachine(110);
-    const runtime = machine.reboot();
-    await machine.run(async () => {
+    await machine.rebootAndRun(async (runtime) => {
       const raft = await startNode(runtime);
       const { configurationIndex, members } = raft.status();
       assert.equal(configurationIndex, 1);
@@ -139,8 +127,7 @@ describe("a node with a snapshot", () => {
         await raft.stop();
       });
       machine.disk.faults.onCall = null;
-      const next = machine.reboot();
-      await machine.run(async () => {
+      await machine.rebootAndRun(async (next) => {
         const raft = await startNode(next);
         for (let number = 1; number <= acknowledged; number += 1) {
           assert.ok((await put(raft, number)).duplicate, `${number} is lost, call ${calls}`);
@@ -156,22 +143,17 @@ describe("a node with a snapshot", () => {
 describe("a node whose snapshot and log do not fit together", () => {
   /** Starts a node and fails unless it refuses its data, with a way out. */
   async function refuses(machine: LogMachine, wanted: RegExp): Promise<void> {
-    const runtime = machine.reboot();
-    await machine.run(async () => {
-      await assert.rejects(startNode(runtime), (error: Error) => {
-        assert.ok(error instanceof BadDataError, String(error));
-        assert.match(error.message, wanted);
-        assert.ok(error.fix.length > 0, "no way out");
-        return true;
-      });
+    await machine.rebootAndRun(async (runtime) => {
+      const error = await rejectionOf(startNode(runtime), BadDataError);
+      assert.match(error.message, wanted);
+      assert.ok(error.fix.length > 0, "no way out");
     });
   }
 
   it("does not start without the snapshot that its log goes on from", async () => {
     const { machine } = await stoppedMachine(110);
     const name = snapshotName(machine);
-    const runtime = machine.reboot();
-    await machine.run(async () => {
+    await machine.rebootAndRun(async (runtime) => {
       await runtime.files.remove(`${SNAPSHOTS}/${name}`);
       await runtime.files.syncDirectory(SNAPSHOTS);
     });
@@ -189,8 +171,7 @@ describe("a node whose snapshot and log do not fit together", () => {
     await refuses(machine, /The snapshot in ".*" is damaged at offset \d+/);
     assert.deepEqual(machine.disk.list(`${DATA_PATH}/log`), names);
     machine.disk.corrupt({ path, offset: 5_000, mask: 4 });
-    const runtime = machine.reboot();
-    await machine.run(async () => {
+    await machine.rebootAndRun(async (runtime) => {
       const raft = await startNode(runtime);
       assert.ok((await put(raft, 110)).duplicate);
       await raft.stop();
@@ -202,8 +183,7 @@ describe("a node whose snapshot and log do not fit together", () => {
     const { machine: other } = await stoppedMachine(60);
     const name = snapshotName(other);
     const bytes = other.disk.content(`${SNAPSHOTS}/${name}`)!;
-    const runtime = machine.reboot();
-    await machine.run(async () => {
+    await machine.rebootAndRun(async (runtime) => {
       const file = await runtime.files.open(`${SNAPSHOTS}/${name}`, "write");
       file.write([bytes], 0);
       await new Promise((resolve) => file.sync(resolve));

@@ -190,8 +190,7 @@ describe("SnapshotTaker", () => {
     assert.deepEqual(world.indexes, []);
     world.applied(12);
     assert.deepEqual(world.indexes, [12]);
-    world.store.complete();
-    await world.clock.settle();
+    await world.complete();
     world.applied(21);
     assert.deepEqual(world.indexes, [12]);
     world.applied(22);
@@ -202,8 +201,7 @@ describe("SnapshotTaker", () => {
     const world = new TakerWorld({ snapshotEvery: 10 });
     world.store.totalBytes = SNAPSHOT_BYTES_APART_MIN;
     world.applied(10);
-    world.store.complete();
-    await world.clock.settle();
+    await world.complete();
     const due = 10 + Math.ceil(SNAPSHOT_BYTES_APART_MIN / RECORD_BYTES);
     world.applied(due - 1);
     assert.deepEqual(world.indexes, [10]);
@@ -216,8 +214,7 @@ describe("SnapshotTaker", () => {
     world.chance = 2 ** 31;
     world.store.totalBytes = SNAPSHOT_BYTES_APART_MIN;
     world.applied(10);
-    world.store.complete();
-    await world.clock.settle();
+    await world.complete();
     const due = 10 + Math.ceil(1.125 * SNAPSHOT_BYTES_APART_MIN / RECORD_BYTES);
     world.applied(due - 1);
     assert.deepEqual(world.indexes, [10]);
@@ -231,8 +228,7 @@ describe("SnapshotTaker", () => {
     assert.deepEqual(world.indexes, []);
     world.applied(5);
     assert.deepEqual(world.indexes, [5]);
-    world.store.complete();
-    await world.clock.settle();
+    await world.complete();
     world.applied(9);
     world.applied(10);
     assert.deepEqual(world.indexes, [5, 10]);
@@ -257,8 +253,7 @@ describe("SnapshotTaker", () => {
     world.applied(10);
     world.applied(30);
     assert.deepEqual(world.indexes, [10]);
-    world.store.complete();
-    await world.clock.settle();
+    await world.complete();
     world.applied(31);
     assert.deepEqual(world.indexes, [10, 31]);
   });
@@ -268,8 +263,7 @@ describe("SnapshotTaker", () => {
     world.applied(20);
     await world.clock.settle();
     assert.equal(world.log.firstIndex, 1, "nothing goes before the snapshot is durable");
-    world.store.complete();
-    await world.clock.settle();
+    await world.complete();
     assert.equal(world.log.firstIndex, 18);
     assert.deepEqual(world.compacted, [17]);
   });
@@ -278,12 +272,10 @@ describe("SnapshotTaker", () => {
     const world = new TakerWorld({ snapshotEvery: 2 });
     world.driver.compactableIndex = 5;
     world.applied(20);
-    world.store.complete();
-    await world.clock.settle();
+    await world.complete();
     assert.equal(world.log.firstIndex, 6);
     world.applied(60);
-    world.store.complete();
-    await world.clock.settle();
+    await world.complete();
     // Ten times as many entries as lie between two snapshots.
     assert.equal(world.log.firstIndex, 41);
   });
@@ -296,8 +288,7 @@ describe("SnapshotTaker", () => {
       return bytesMax === TRAILING_BYTES_DEFAULT ? 15 : 1;
     };
     world.applied(20);
-    world.store.complete();
-    await world.clock.settle();
+    await world.complete();
     assert.equal(world.log.firstIndex, 15);
     assert.ok(asked.includes(20) && asked.includes(TRAILING_BYTES_DEFAULT));
   });
@@ -306,8 +297,7 @@ describe("SnapshotTaker", () => {
     const world = new TakerWorld({ snapshotEvery: 20, trailingEntries: 50 });
     world.driver.compactableIndex = 12;
     world.applied(20);
-    world.store.complete();
-    await world.clock.settle();
+    await world.complete();
     assert.equal(world.log.firstIndex, 1);
     world.store.free = ROOM_CHECK_BYTES;
     world.taker.applied({ ...positionAt(21), appliedBytes: 2 * ROOM_CHECK_BYTES });
@@ -332,8 +322,7 @@ describe("SnapshotTaker", () => {
   it("trap 49: takes the next snapshot while it fits", async () => {
     const world = new TakerWorld({ snapshotEvery: 20 });
     world.applied(20);
-    world.store.complete();
-    await world.clock.settle();
+    await world.complete();
     world.store.free = 20 * ROOM_CHECK_BYTES;
     world.taker.applied({ ...positionAt(21), appliedBytes: 2 * ROOM_CHECK_BYTES });
     await world.clock.settle();
@@ -357,8 +346,7 @@ describe("SnapshotTaker", () => {
     await world.clock.pass(60_000);
     world.applied(51);
     assert.deepEqual(world.indexes, [10, 51]);
-    world.store.complete();
-    await world.clock.settle();
+    await world.complete();
     assert.equal(world.log.firstIndex, 49);
   });
 
@@ -371,8 +359,7 @@ describe("SnapshotTaker", () => {
     assert.equal(kept[0], 2 * stateBytes + ROOM_RESERVE_BYTES, "there is none that will go");
     assert.ok(kept.at(-1)! < kept[0]!, "what is written needs no room any more");
     world.store.totalBytes = 1_000;
-    world.store.complete();
-    await world.clock.settle();
+    await world.complete();
     assert.equal(kept.at(-1), 1_000 + ROOM_RESERVE_BYTES);
   });
 
@@ -403,8 +390,7 @@ describe("SnapshotTaker", () => {
     world.applied(7);
     const triggered = world.taker.trigger();
     assert.deepEqual(world.indexes, [7]);
-    world.store.complete();
-    await world.clock.settle();
+    await world.complete();
     assert.equal((await triggered).meta.lastIncludedIndex, 7);
     // Nothing was applied since.
     assert.equal((await world.taker.trigger()).meta.lastIncludedIndex, 7);
@@ -417,11 +403,9 @@ describe("SnapshotTaker", () => {
     void world.taker.trigger();
     world.applied(8);
     const triggered = [world.taker.trigger(), world.taker.trigger()];
-    world.store.complete();
-    await world.clock.settle();
+    await world.complete();
     assert.deepEqual(world.indexes, [7, 8]);
-    world.store.complete();
-    await world.clock.settle();
+    await world.complete();
     for (const snapshot of await Promise.all(triggered)) {
       assert.equal(snapshot.meta.lastIncludedIndex, 8);
     }
@@ -454,8 +438,7 @@ describe("SnapshotTaker", () => {
     world.driver.isRestoring = false;
     world.taker.restored(positionAt(30));
     assert.deepEqual(world.indexes, [30]);
-    world.store.complete();
-    await world.clock.settle();
+    await world.complete();
     assert.equal((await triggered).meta.lastIncludedIndex, 30);
   });
 
@@ -465,8 +448,7 @@ describe("SnapshotTaker", () => {
     const rejected = assert.rejects(world.taker.trigger(), ShutdownError);
     world.taker.stop();
     await rejected;
-    world.store.complete();
-    await world.clock.settle();
+    await world.complete();
     assert.equal(world.log.firstIndex, 1);
     await assert.rejects(world.taker.trigger(), ShutdownError);
   });
@@ -475,8 +457,7 @@ describe("SnapshotTaker", () => {
     const world = new TakerWorld({ snapshotEvery: 10 });
     world.log.truncatePrefix = () => Promise.reject(new StorageError("broken by a test"));
     world.applied(20);
-    world.store.complete();
-    await world.clock.settle();
+    await world.complete();
     assert.equal(world.driver.failures.length, 1);
     assert.deepEqual(world.compacted, []);
   });

@@ -13,6 +13,7 @@ import {
 } from "../../../../src/core/wire/messages/kv_codec.ts";
 import { decodePeerFrame } from "../../../../src/core/wire/messages/peer_codec.ts";
 import { drain } from "../../../kit/microtask_drain.ts";
+import { LIST_ALL, plainPut } from "../../state_machine/key_value/store_replica.ts";
 
 const VALUE_BYTES = 8 * 1024;
 const KEYS = 200;
@@ -88,14 +89,9 @@ export class SnapshotTransferWorld {
   async put(count: number): Promise<void> {
     for (let i = 0; i < count; i += 1) {
       this.#puts += 1;
-      const text = new TextEncoder();
-      const command = encodeKvCommand({
-        type: "put",
-        key: text.encode(`key ${this.#puts % this.#keys}`),
-        value: new Uint8Array(VALUE_BYTES).fill(this.#puts),
-        condition: { type: "none" },
-        returnPrevious: false,
-      });
+      const key = new TextEncoder().encode(`key ${this.#puts % this.#keys}`);
+      const value = new Uint8Array(VALUE_BYTES).fill(this.#puts);
+      const command = encodeKvCommand(plainPut(key, value));
       let done = false;
       while (!done) {
         await this.until(() => this.cluster.leader !== null);
@@ -144,13 +140,7 @@ export class SnapshotTransferWorld {
 
   /** Every node answers with the same state. */
   async checkStates(): Promise<void> {
-    const query = encodeKvQuery({
-      type: "list",
-      prefix: new Uint8Array(0),
-      after: new Uint8Array(0),
-      limit: 0,
-      withValues: false,
-    });
+    const query = encodeKvQuery({ ...LIST_ALL, withValues: false });
     const states: unknown[] = [];
     for (const node of this.cluster.nodes) {
       const freshness = { consistency: "stale", maxAgeMs: 0 } as const;

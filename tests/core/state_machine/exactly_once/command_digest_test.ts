@@ -17,6 +17,7 @@ import {
   type KvPut,
   NO_CONDITION,
 } from "../../../../src/core/wire/messages/kv_messages.ts";
+import { asyncChunks, drawAll } from "../async_chunks.ts";
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 
@@ -42,16 +43,9 @@ class World {
   }
 
   async restored(machine: StateMachine): Promise<World> {
-    const chunks: Uint8Array[] = [];
-    const snapshot = this.gate.takeSnapshot();
-    for (let next = snapshot.next(); next.done !== true; next = snapshot.next()) {
-      chunks.push(next.value);
-    }
-    async function* all(): AsyncGenerator<Uint8Array, void> {
-      yield* chunks;
-    }
+    const chunks = drawAll(this.gate.takeSnapshot());
     const world = new World(machine);
-    await world.gate.restoreSnapshot(all(), { format: this.gate.format });
+    await world.gate.restoreSnapshot(asyncChunks(chunks), { format: this.gate.format });
     world.index = this.index;
     return world;
   }

@@ -13,7 +13,7 @@ import {
 import { DEDUPLICATION_LIMITS } from "../../../../src/core/state_machine/exactly_once/deduplication.ts";
 import type { StateMachine } from "../../../../src/core/state_machine/state_machine.ts";
 import { CounterMachine, decodeSum } from "../counter_machine.ts";
-import { asyncChunks } from "../async_chunks.ts";
+import { asyncChunks, drawAll } from "../async_chunks.ts";
 
 const QUERY = new Uint8Array(0);
 
@@ -27,10 +27,6 @@ function at(index: number, logTimeMs = index): { index: number; term: number; lo
 
 function payload(id: Uint8Array, ...command: number[]): Uint8Array {
   return encodeCommandPayload(id, Uint8Array.from(command));
-}
-
-function drawAll(chunks: Iterator<Uint8Array, void>): Uint8Array[] {
-  return [...{ [Symbol.iterator]: () => chunks }];
 }
 
 describe("command_gate", () => {

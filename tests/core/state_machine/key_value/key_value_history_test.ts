@@ -42,6 +42,8 @@ import {
   NO_CONDITION,
 } from "../../../../src/core/wire/messages/kv_messages.ts";
 import { seedsOf } from "../../../kit/slice.ts";
+import { bytesOf, textOf } from "./latin1.ts";
+import { asyncChunks, drawAll } from "../async_chunks.ts";
 
 /** What a key holds, as it is compared. */
 type Held = string;
@@ -58,25 +60,10 @@ interface Seen {
 
 const EVERYTHING = prefixRange(new Uint8Array(0));
 
-function textOf(bytes: Uint8Array): string {
-  // Several times faster than spreading the bytes.
-  return Reflect.apply(String.fromCharCode, null, bytes);
-}
-
-function bytesOf(text: string): Uint8Array {
-  const bytes = new Uint8Array(text.length);
-  for (let at = 0; at < text.length; at += 1) bytes[at] = text.charCodeAt(at);
-  return bytes;
-}
-
 function heldOf(entry: KeyValueEntry): Held {
   const { value, createRevision, revision, version, leaseId } = entry;
   const text = textOf(value.subarray(0, 20));
   return [createRevision, revision, version, leaseId, value.length, text].join();
-}
-
-async function* each(chunks: Iterable<Uint8Array>): AsyncGenerator<Uint8Array, void> {
-  yield* chunks;
 }
 
 /** The parts of a store, with a clock of their own. */
@@ -153,7 +140,7 @@ class Replica {
   }
 
   static async restored(chunks: Iterable<Uint8Array>): Promise<Replica> {
-    return Object.assign(new Replica(), await restoreKeyValueStore(each(chunks)));
+    return Object.assign(new Replica(), await restoreKeyValueStore(asyncChunks(chunks)));
   }
 }
 
@@ -352,13 +339,13 @@ describe("the history of the key-value store", () => {
     for (let index = 1; index < 4_000; index += 1) {
       store.apply(encodeKvCommand(putOf("key", `${index}`)), { index, term: 1, logTimeMs: 0 });
     }
-    const chunks = [...{ [Symbol.iterator]: () => gate.takeSnapshot() }];
-    const source = new ByteSource(each(chunks));
+    const chunks = drawAll(gate.takeSnapshot());
+    const source = new ByteSource(asyncChunks(chunks));
     for (const format of [SESSIONS_FORMAT, ANSWERS_FORMAT, KEY_VALUE_FORMAT]) {
       for await (const _ of readSnapshotFrames(source, format));
     }
     assert.ok(await source.isAtEnd());
-    await new CommandGate(other).restoreSnapshot(each(chunks), { format: FORMAT_MAX });
+    await new CommandGate(other).restoreSnapshot(asyncChunks(chunks), { format: FORMAT_MAX });
     assert.equal(other.history.end, 3_999);
     assert.deepEqual(other.stateHash(), store.stateHash());
   });

@@ -3,13 +3,8 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { BadDataError } from "../../../../src/base/errors.ts";
 import { EXPIRIES_PER_ENTRY_MAX, LIST_ITEMS_MAX, TTL_MS_MAX } from "../../../../src/base/limits.ts";
-import { KeyValueStore } from "../../../../src/core/state_machine/key_value/key_value_store.ts";
 import { FORMAT_MAX } from "../../../../src/base/types.ts";
-import {
-  decodeKvResult,
-  encodeKvCommand,
-  encodeKvQuery,
-} from "../../../../src/core/wire/messages/kv_codec.ts";
+import { decodeKvResult, encodeKvCommand } from "../../../../src/core/wire/messages/kv_codec.ts";
 import {
   type KvCommand,
   type KvLifetime,
@@ -18,23 +13,14 @@ import {
   NO_CONDITION,
 } from "../../../../src/core/wire/messages/kv_messages.ts";
 import { valuesOf } from "../../../kit/slice.ts";
-import { INVALID, NaiveKeyValueStore } from "./naive_key_value_store.ts";
+import { NaiveKeyValueStore, plain } from "./naive_key_value_store.ts";
 import { fc } from "../../../kit/fast_check.ts";
-import { asyncChunks } from "../async_chunks.ts";
+import { LIST_ALL, StoreReplica } from "./store_replica.ts";
+import { bytes } from "./watched_replica.ts";
+import { tagged } from "../../../kit/tagged_record.ts";
 
 const DAY_MS = 24 * 60 * 60 * 1000;
 const NO_BYTES = new Uint8Array(0);
-const ALL_KEYS: KvQuery = {
-  type: "list",
-  prefix: NO_BYTES,
-  after: NO_BYTES,
-  limit: 0,
-  withValues: true,
-};
-
-function bytes(text: string): Uint8Array {
-  return new TextEncoder().encode(text);
-}
 
 function put(key: string, lifetime?: KvLifetime): KvCommand {
   const command = { key: bytes(key), value: bytes("v"), condition: NO_CONDITION };
@@ -42,28 +28,10 @@ function put(key: string, lifetime?: KvLifetime): KvCommand {
   return lifetime === undefined ? plain : { ...plain, lifetime };
 }
 
-/** A store, its index and its log time. */
-class Replica {
-  store = new KeyValueStore();
-  index = 0;
-  nowMs = 0;
-
-  get context(): { index: number; term: number; logTimeMs: number } {
-    return { index: this.index, term: 1, logTimeMs: this.nowMs };
-  }
-
-  apply(command: KvCommand): KvResult {
-    this.index += 1;
-    return decodeKvResult(this.store.apply(encodeKvCommand(command), this.context));
-  }
-
+class Replica extends StoreReplica {
   tick(): void {
     this.index += 1;
     this.store.tick(this.context);
-  }
-
-  query(query: KvQuery, logTimeMs = 0): KvResult {
-    return decodeKvResult(this.store.query(encodeKvQuery(query), { logTimeMs }));
   }
 
   grant(ttlMs: number): number {
@@ -73,40 +41,20 @@ class Replica {
   }
 
   get keys(): string[] {
-    const all = this.query(ALL_KEYS);
+    const all = this.query(LIST_ALL);
     assert.ok(all.type === "list");
     return all.items.map(({ key }) => new TextDecoder().decode(key));
   }
-
-  get snapshot(): Uint8Array[] {
-    return [...{ [Symbol.iterator]: () => this.store.takeSnapshot() }];
-  }
-
-  async restart(): Promise<void> {
-    const { snapshot } = this;
-    this.store = new KeyValueStore();
-    await this.store.restoreSnapshot(asyncChunks(snapshot));
-  }
-}
-
-/** Makes results of both stores plain, without the texts for people. */
-function plain(result: KvResult): unknown {
-  return JSON.parse(JSON.stringify(
-    result.type === "invalid" ? INVALID : result,
-    (_name, value) =>
-      value instanceof Uint8Array ? [...value] : typeof value === "bigint" ? String(value) : value,
-  ));
 }
 
 const keyArbitrary = fc.constantFrom("a", "ab", "b", "c", "ca").map(bytes);
 const ttlArbitrary = fc.constantFrom(0, 1, 5, 20, 100, DAY_MS, TTL_MS_MAX + 1);
 const leaseIdArbitrary = fc.integer({ min: 1, max: 25 });
 const lifetimeArbitrary: fc.Arbitrary<KvLifetime> = fc.oneof(
-  fc.record({ type: fc.constant("ttl" as const), ttlMs: ttlArbitrary }),
-  fc.record({ type: fc.constant("lease" as const), leaseId: leaseIdArbitrary }),
+  tagged("ttl", { ttlMs: ttlArbitrary }),
+  tagged("lease", { leaseId: leaseIdArbitrary }),
 );
-const putArbitrary = fc.record({
-  type: fc.constant("put" as const),
+const putArbitrary = tagged("put", {
   key: keyArbitrary,
   value: fc.constantFrom("1", "22").map(bytes),
   condition: fc.constantFrom({ type: "none" as const }, { type: "absent" as const }),
@@ -116,10 +64,9 @@ const commandArbitrary: fc.Arbitrary<KvCommand> = fc.oneof(
   putArbitrary,
   fc.tuple(putArbitrary, lifetimeArbitrary).map(([one, lifetime]) => ({ ...one, lifetime })),
   fc.tuple(putArbitrary, lifetimeArbitrary).map(([one, lifetime]) => ({ ...one, lifetime })),
-  fc.record({ type: fc.constant("leaseGrant" as const), ttlMs: ttlArbitrary }),
-  fc.record({ type: fc.constant("leaseGrant" as const), ttlMs: ttlArbitrary }),
-  fc.record({
-    type: fc.constant("leaseGrantAs" as const),
+  tagged("leaseGrant", { ttlMs: ttlArbitrary }),
+  tagged("leaseGrant", { ttlMs: ttlArbitrary }),
+  tagged("leaseGrantAs", {
     ttlMs: ttlArbitrary,
     // Small ones are indexes of entries as well.
     etcdId: fc.oneof(fc.bigInt(1n, 40n), fc.constantFrom(-1n, 2n ** 63n - 1n, -(2n ** 63n))),
@@ -129,21 +76,12 @@ const commandArbitrary: fc.Arbitrary<KvCommand> = fc.oneof(
     type: fc.constantFrom("leaseKeepAlive" as const, "leaseRevoke" as const),
     leaseId: leaseIdArbitrary,
   }),
-  fc.record({
-    type: fc.constant("delete" as const),
-    key: keyArbitrary,
-    condition: fc.constant(NO_CONDITION),
-  }),
-  fc.record({
-    type: fc.constant("deletePrefix" as const),
+  tagged("delete", { key: keyArbitrary, condition: fc.constant(NO_CONDITION) }),
+  tagged("deletePrefix", {
     prefix: fc.constantFrom("", "a", "c").map(bytes),
     dryRun: fc.boolean(),
   }),
-  fc.record({
-    type: fc.constant("increment" as const),
-    key: keyArbitrary,
-    amount: fc.constant(1),
-  }),
+  tagged("increment", { key: keyArbitrary, amount: fc.constant(1) }),
 );
 const stepArbitrary = fc.record({
   passMs: fc.constantFrom(0, 0, 0, 1, 1, 5, 19, 20, 100, DAY_MS),
@@ -174,7 +112,7 @@ describe("key_value_leases", () => {
               assert.deepEqual(result, plain(naive.apply(command, replica.index, replica.nowMs)));
             }
             const queries: KvQuery[] = [
-              ALL_KEYS,
+              LIST_ALL,
               { type: "leases", afterId: leaseId % 3, limit: 2 },
               { type: "lease", leaseId, after: bytes("a"), limit: 2 },
             ];
@@ -184,7 +122,7 @@ describe("key_value_leases", () => {
             assert.equal(replica.store.nextDeadlineMs(), naive.nextDeadlineMs);
             if (number === cut) await restored.restart();
           }
-          assert.deepEqual(restored.snapshot, replica.snapshot);
+          assert.deepEqual(restored.snapshot(), replica.snapshot());
           assert.deepEqual(restored.store.stateHash(), replica.store.stateHash());
         },
       ),
@@ -305,10 +243,10 @@ describe("key_value_leases", () => {
       assert.equal(one.store.leaseCount, 0);
       assert.ok(one.store.nextDeadlineMs()! <= 100, "another tick is due at once");
     }
-    assert.deepEqual(restored.snapshot, replica.snapshot);
+    assert.deepEqual(restored.snapshot(), replica.snapshot());
     replica.tick();
     restored.tick();
-    assert.deepEqual(restored.snapshot, replica.snapshot);
+    assert.deepEqual(restored.snapshot(), replica.snapshot());
     assert.deepEqual(restored.store.stateHash(), replica.store.stateHash());
     assert.equal(replica.store.keyCount, 0);
     assert.equal(replica.store.nextDeadlineMs(), null);

@@ -8,19 +8,14 @@ import {
   type KvOperation,
   NO_CONDITION,
 } from "../../../../src/core/wire/messages/kv_messages.ts";
+import { plainPut, StoreReplica } from "./store_replica.ts";
+import { asyncChunks, drawAll } from "../async_chunks.ts";
 
 const QUOTA_BYTES = 1_000_000;
 const UTF_8 = new TextEncoder();
 
 function put(name: string, bytes: number): KvCommand & { readonly type: "put" } {
-  const value = new Uint8Array(bytes);
-  return {
-    type: "put",
-    key: UTF_8.encode(name),
-    value,
-    condition: NO_CONDITION,
-    returnPrevious: false,
-  };
+  return plainPut(UTF_8.encode(name), new Uint8Array(bytes));
 }
 
 function step(name: string, bytes: number): KvOperation {
@@ -29,18 +24,12 @@ function step(name: string, bytes: number): KvOperation {
 }
 
 /** A store with a quota, and entries for it. */
-class QuotaWorld {
-  store = new KeyValueStore();
-  #index = 0;
-
+class QuotaWorld extends StoreReplica {
   constructor() {
+    super();
+    this.nowMs = 1;
     this.store.useFormat(3);
     this.apply({ type: "setQuota", quotaBytes: QUOTA_BYTES });
-  }
-
-  apply(command: KvCommand): void {
-    this.#index += 1;
-    this.store.apply(encodeKvCommand(command), { index: this.#index, term: 1, logTimeMs: 1 });
   }
 
   refuses(command: KvCommand): boolean {
@@ -116,12 +105,8 @@ describe("the quota of the key-value store", () => {
     world.apply(put("key 1", 60_000));
     const copy = new KeyValueStore();
     copy.useFormat(3);
-    const chunks = [...{ [Symbol.iterator]: () => world.store.takeSnapshot() }].map((chunk) =>
-      chunk.slice()
-    );
-    await copy.restoreSnapshot((async function* () {
-      yield* chunks;
-    })());
+    const chunks = drawAll(world.store.takeSnapshot()).map((chunk) => chunk.slice());
+    await copy.restoreSnapshot(asyncChunks(chunks));
     assert.deepEqual(copy.quota, world.store.quota);
     assert.equal(copy.quota.fullness, 2);
     assert.deepEqual(copy.stateHash(), world.store.stateHash());

@@ -27,17 +27,15 @@ import {
   type KvCondition,
   type KvLifetime,
   type KvQuery,
-  type KvResult,
   NO_CONDITION,
 } from "../../../../src/core/wire/messages/kv_messages.ts";
 import { valuesOf } from "../../../kit/slice.ts";
-import { INVALID, NaiveKeyValueStore } from "./naive_key_value_store.ts";
+import { NaiveKeyValueStore, plain } from "./naive_key_value_store.ts";
 import { fc } from "../../../kit/fast_check.ts";
-import { asyncChunks } from "../async_chunks.ts";
-
-function bytes(text: string): Uint8Array {
-  return new TextEncoder().encode(text);
-}
+import { asyncChunks, drawAll } from "../async_chunks.ts";
+import { LIST_ALL, plainPut, StoreReplica } from "./store_replica.ts";
+import { bytes } from "./watched_replica.ts";
+import { tagged } from "../../../kit/tagged_record.ts";
 
 function put(key: string, value: string, condition = NO_CONDITION): KvCommand {
   return { type: "put", key: bytes(key), value: bytes(value), condition, returnPrevious: false };
@@ -47,40 +45,11 @@ function increment(key: string, amount: number): KvCommand {
   return { type: "increment", key: bytes(key), amount };
 }
 
-const LIST_ALL: KvQuery = {
-  type: "list",
-  prefix: new Uint8Array(0),
-  after: new Uint8Array(0),
-  limit: 0,
-  withValues: true,
-};
-
-/** A store and its index, spoken to in messages. */
-class Replica {
-  readonly store = new KeyValueStore();
-  index = 0;
-
-  apply(command: KvCommand): KvResult {
-    return this.applyBytes(encodeKvCommand(command));
-  }
-
-  applyBytes(command: Uint8Array): KvResult {
-    this.index += 1;
-    return decodeKvResult(this.store.apply(command, { index: this.index, term: 1, logTimeMs: 0 }));
-  }
-
-  query(query: KvQuery): KvResult {
-    return decodeKvResult(this.store.query(encodeKvQuery(query)));
-  }
-
+class Replica extends StoreReplica {
   get(key: string): string | undefined {
     const result = this.query({ type: "get", key: bytes(key) });
     assert.ok(result.type === "get");
     return result.found ? new TextDecoder().decode(result.value) : undefined;
-  }
-
-  snapshot(): Uint8Array[] {
-    return [...{ [Symbol.iterator]: () => this.store.takeSnapshot() }];
   }
 }
 
@@ -155,52 +124,25 @@ const conditionArbitrary: fc.Arbitrary<KvCondition> = fc.oneof(
   valueArbitrary.map((value): KvCondition => ({ type: "value", value })),
 );
 const commandArbitrary: fc.Arbitrary<KvCommand> = fc.oneof(
-  fc.record({
-    type: fc.constant("put" as const),
+  tagged("put", {
     key: keyArbitrary,
     value: valueArbitrary,
     condition: conditionArbitrary,
     returnPrevious: fc.boolean(),
   }),
-  fc.record({
-    type: fc.constant("delete" as const),
-    key: keyArbitrary,
-    condition: conditionArbitrary,
-  }),
-  fc.record({
-    type: fc.constant("deletePrefix" as const),
-    prefix: keyArbitrary,
-    dryRun: fc.boolean(),
-  }),
-  fc.record({
-    type: fc.constant("increment" as const),
-    key: keyArbitrary,
-    amount: integerArbitrary,
-  }),
+  tagged("delete", { key: keyArbitrary, condition: conditionArbitrary }),
+  tagged("deletePrefix", { prefix: keyArbitrary, dryRun: fc.boolean() }),
+  tagged("increment", { key: keyArbitrary, amount: integerArbitrary }),
 );
 const queryArbitrary: fc.Arbitrary<KvQuery> = fc.oneof(
-  fc.record({ type: fc.constant("get" as const), key: keyArbitrary }),
-  fc.record({
-    type: fc.constant("list" as const),
+  tagged("get", { key: keyArbitrary }),
+  tagged("list", {
     prefix: keyArbitrary,
     after: keyArbitrary,
     limit: fc.nat(4),
     withValues: fc.boolean(),
   }),
 );
-
-/** The result with its text for people taken out. */
-function withoutMessage(result: KvResult): KvResult {
-  return result.type === "invalid" ? INVALID : result;
-}
-
-/** Results hold views of other classes and offsets: makes them plain. */
-function plain(result: KvResult): unknown {
-  return JSON.parse(JSON.stringify(
-    withoutMessage(result),
-    (_name, value) => value instanceof Uint8Array ? [...value] : value,
-  ));
-}
 
 describe("key_value_store", () => {
   it("answers like a naive map, snapshots under way or not", () => {
@@ -222,7 +164,7 @@ describe("key_value_store", () => {
         }
         assert.deepEqual(plain(replica.query(LIST_ALL)), plain(naive.query(LIST_ALL)));
         for (const { view, want } of views) {
-          assert.deepEqual([...{ [Symbol.iterator]: () => view }], want);
+          assert.deepEqual(drawAll(view), want);
         }
       }),
       valuesOf({ whole: 1_000, slice: 50 }),
@@ -294,13 +236,7 @@ describe("key_value_store", () => {
   it("put keeps the limits of keys and values", () => {
     const replica = new Replica();
     const attempt = (keyBytes: number, valueBytes: number): string =>
-      replica.apply({
-        type: "put",
-        key: new Uint8Array(keyBytes),
-        value: new Uint8Array(valueBytes),
-        condition: NO_CONDITION,
-        returnPrevious: false,
-      }).type;
+      replica.apply(plainPut(new Uint8Array(keyBytes), new Uint8Array(valueBytes))).type;
     assert.equal(attempt(0, 1), "invalid");
     assert.equal(attempt(KEY_BYTES_MAX + 1, 1), "invalid");
     assert.equal(attempt(1, VALUE_BYTES_MAX + 1), "invalid");
@@ -335,13 +271,7 @@ describe("key_value_store", () => {
       0,
     ]];
     for (const key of [...keys].reverse()) {
-      replica.apply({
-        type: "put",
-        key: Uint8Array.from(key),
-        value: new Uint8Array(0),
-        condition: NO_CONDITION,
-        returnPrevious: false,
-      });
+      replica.apply(plainPut(Uint8Array.from(key), new Uint8Array(0)));
     }
     const result = replica.query(LIST_ALL);
     assert.ok(result.type === "list");
@@ -356,7 +286,7 @@ describe("key_value_store", () => {
     );
     const first = gate.applyEntry(payload, { index: 1, term: 1, logTimeMs: 5 });
     const restored = new CommandGate(new KeyValueStore());
-    const chunks = [...{ [Symbol.iterator]: () => gate.takeSnapshot() }];
+    const chunks = drawAll(gate.takeSnapshot());
     await restored.restoreSnapshot(asyncChunks(chunks));
     const again = restored.applyEntry(payload, { index: 2, term: 1, logTimeMs: 6 });
     assert.ok(first.type === "applied" && again.type === "duplicate");
@@ -370,8 +300,7 @@ describe("key_value_store", () => {
     const replica = new Replica();
     const value = new Uint8Array(3_000_000).map((_, i) => i * 7);
     for (const key of ["a", "b"]) {
-      const command = { type: "put", condition: NO_CONDITION, returnPrevious: false } as const;
-      replica.apply({ ...command, key: bytes(key), value });
+      replica.apply(plainPut(bytes(key), value));
     }
     const restored = new KeyValueStore();
     await restored.restoreSnapshot(asyncChunks(replica.snapshot()));

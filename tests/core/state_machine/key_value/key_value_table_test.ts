@@ -19,6 +19,7 @@ import {
 import { finish } from "../../../../src/core/state_machine/long_work.ts";
 import { KeyValueSettings } from "../../../../src/core/state_machine/key_value/key_value_settings.ts";
 import { Prng } from "../../../../src/tools/simulator/prng.ts";
+import { bytesOf, textOf } from "./latin1.ts";
 
 /** What a key holds, in the form that is compared. */
 interface Held {
@@ -29,17 +30,6 @@ interface Held {
 }
 
 const NO_BYTES = new Uint8Array(0);
-
-function textOf(bytes: Uint8Array): string {
-  // Several times faster than spreading the bytes.
-  return Reflect.apply(String.fromCharCode, null, bytes);
-}
-
-function bytesOf(text: string): Uint8Array {
-  const bytes = new Uint8Array(text.length);
-  for (let at = 0; at < text.length; at += 1) bytes[at] = text.charCodeAt(at);
-  return bytes;
-}
 
 /** The part of a value that is compared. */
 function beginningOf(value: Uint8Array): string {

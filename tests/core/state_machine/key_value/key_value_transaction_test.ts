@@ -5,30 +5,24 @@ import { TRANSACTION_PARTS_MAX, TRANSACTION_STEPS_MAX } from "../../../../src/ba
 import { keyRange, prefixRange } from "../../../../src/core/state_machine/key_value/key_range.ts";
 import { KeyValueLeases } from "../../../../src/core/state_machine/key_value/key_value_leases.ts";
 import { finish } from "../../../../src/core/state_machine/long_work.ts";
-import { KeyValueStore } from "../../../../src/core/state_machine/key_value/key_value_store.ts";
 import { KeyValueSettings } from "../../../../src/core/state_machine/key_value/key_value_settings.ts";
 import { KeyValueTable } from "../../../../src/core/state_machine/key_value/key_value_table.ts";
 import { applyTransaction } from "../../../../src/core/state_machine/key_value/key_value_transaction.ts";
+import { encodeKvCommand } from "../../../../src/core/wire/messages/kv_codec.ts";
 import {
-  decodeKvResult,
-  encodeKvCommand,
-  encodeKvQuery,
-} from "../../../../src/core/wire/messages/kv_codec.ts";
-import {
-  type KvCommand,
   type KvCompare,
   type KvDeleteOperation,
   type KvOperation,
   type KvOperationResult,
   type KvPutOperation,
-  type KvQuery,
   type KvRange,
   type KvResult,
   type KvTransaction,
   NO_CONDITION,
 } from "../../../../src/core/wire/messages/kv_messages.ts";
+import { StoreReplica } from "./store_replica.ts";
+import { bytes } from "./watched_replica.ts";
 
-const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 const text = (value: Uint8Array): string => new TextDecoder().decode(value);
 const NONE = new Uint8Array(0);
 
@@ -76,20 +70,11 @@ const transaction = (
   } = {},
 ): KvTransaction => ({ type: "transaction", compares, then, else: otherwise });
 
-/** A store of format 3 whose next command is at `index`. */
-class World {
-  readonly store = new KeyValueStore();
-  index = 1;
-  nowMs = 0;
-
+/** A store of format 3. */
+class World extends StoreReplica {
   constructor() {
+    super();
     this.store.useFormat(3);
-  }
-
-  apply(command: KvCommand): KvResult {
-    const context = { index: this.index, term: 1, logTimeMs: this.nowMs };
-    this.index += 1;
-    return decodeKvResult(this.store.apply(encodeKvCommand(command), context));
   }
 
   put(...pairs: readonly string[]): void {
@@ -97,10 +82,6 @@ class World {
       const [key, value] = pair.split("=").map(bytes) as [Uint8Array, Uint8Array];
       this.apply({ type: "put", key, value, condition: NO_CONDITION, returnPrevious: false });
     }
-  }
-
-  query(query: KvQuery): KvResult {
-    return decodeKvResult(this.store.query(encodeKvQuery(query)));
   }
 
   /** All keys, as of a revision: "a=1 b=2". */

@@ -12,6 +12,8 @@ import type { ApplyContext } from "../../../../src/core/state_machine/state_mach
 import { FORMAT_MAX } from "../../../../src/base/types.ts";
 import { encodeKvCommand } from "../../../../src/core/wire/messages/kv_codec.ts";
 import { type KvCommand, NO_CONDITION } from "../../../../src/core/wire/messages/kv_messages.ts";
+import { bytes } from "./watched_replica.ts";
+import { asyncChunks } from "../async_chunks.ts";
 
 /** Enough keys of one kind for three parts. */
 const KEYS = 2_100;
@@ -19,10 +21,6 @@ const KEYS = 2_100;
 const CHANGES_MAX = 1_024;
 const LEASE = 1;
 const EVERYTHING = prefixRange(new Uint8Array(0));
-
-function bytesOf(text: string): Uint8Array {
-  return new TextEncoder().encode(text);
-}
 
 /** A store behind its gate, with thousands of keys of three kinds. */
 class Replica {
@@ -41,7 +39,7 @@ class Replica {
   }
 
   put(key: string, lifetime?: (KvCommand & { type: "put" })["lifetime"]): void {
-    const fields = { key: bytesOf(key), value: bytesOf(key), returnPrevious: false };
+    const fields = { key: bytes(key), value: bytes(key), returnPrevious: false };
     const command = { type: "put", ...fields, condition: NO_CONDITION } as const;
     this.apply(lifetime === undefined ? command : { ...command, lifetime });
   }
@@ -63,11 +61,11 @@ class Replica {
 
 const longCommands: Readonly<Record<string, { command: KvCommand; atMs?: number }>> = {
   "the deletion of a prefix": {
-    command: { type: "deletePrefix", prefix: bytesOf("plain/"), dryRun: false },
+    command: { type: "deletePrefix", prefix: bytes("plain/"), dryRun: false },
   },
   "the end of a lease": { command: { type: "leaseRevoke", leaseId: LEASE } },
   "a command behind the expiry of thousands of keys": {
-    command: { type: "increment", key: bytesOf("count"), amount: 1 },
+    command: { type: "increment", key: bytes("count"), amount: 1 },
     atMs: 5_001,
   },
   "a transaction": {
@@ -110,12 +108,7 @@ describe("KeyValueStore.applyPart", () => {
     const payload = parted.payload({ type: "leaseRevoke", leaseId: LEASE });
     assert.equal(parted.gate.applyPart(payload, parted.next(1), 0, payload.length), null);
     const snapshot = { [Symbol.iterator]: () => gate.takeSnapshot() };
-    await parted.gate.restoreSnapshot(
-      (async function* () {
-        yield* snapshot;
-      })(),
-      { format: FORMAT_MAX },
-    );
+    await parted.gate.restoreSnapshot(asyncChunks(snapshot), { format: FORMAT_MAX });
     assert.equal(parted.store.keyCount, store.keyCount);
     assert.deepEqual(parted.gate.stateHash(), gate.stateHash());
     parted.put("new");
@@ -139,7 +132,7 @@ describe("KeyValueStore.applyPart", () => {
     const store = new Audited();
     store.stepsAtOnce = 1;
     const gate = new CommandGate(store);
-    const command: KvCommand = { type: "deletePrefix", prefix: bytesOf("a"), dryRun: false };
+    const command: KvCommand = { type: "deletePrefix", prefix: bytes("a"), dryRun: false };
     const payload = encodeCommandPayload(
       makeRequestId(1, new Uint8Array(10)),
       encodeKvCommand(command),

@@ -258,3 +258,12 @@ function item({ value, revision, createRevision, version }: NaiveEntry): KvItem 
     version,
   };
 }
+
+/** Makes results of both stores plain, without the texts for people. */
+export function plain(result: KvResult): unknown {
+  return JSON.parse(JSON.stringify(
+    result.type === "invalid" ? INVALID : result,
+    (_name, value) =>
+      value instanceof Uint8Array ? [...value] : typeof value === "bigint" ? String(value) : value,
+  ));
+}

@@ -20,6 +20,7 @@ import {
   type KvWatch,
   NO_CONDITION,
 } from "../../../../src/core/wire/messages/kv_messages.ts";
+import { asyncChunks } from "../async_chunks.ts";
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
@@ -119,9 +120,7 @@ export class Replica {
     for (let next = snapshot.next(); next.done !== true; next = snapshot.next()) {
       chunks.push(next.value.slice());
     }
-    await this.store.restoreSnapshot((async function* (): AsyncGenerator<Uint8Array> {
-      yield* chunks;
-    })());
+    await this.store.restoreSnapshot(asyncChunks(chunks));
     this.index = index;
     this.lastCommand = index;
   }

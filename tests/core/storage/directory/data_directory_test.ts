@@ -13,11 +13,13 @@ import { FileError, type Runtime } from "../../../../src/base/runtime/runtime.ts
 import { openDataDirectory } from "../../../../src/core/storage/directory/data_directory.ts";
 import { readKnownAs } from "../../../../src/core/storage/directory/identity_file.ts";
 import { createBatch } from "../../../../src/tools/testing/log_batches.ts";
-import { syncLog } from "../../../../src/tools/testing/log_contract.ts";
 import { FORMAT_MAX } from "../../../../src/base/types.ts";
 import { createRealDirectory, type RealDirectory } from "../real_log_directory.ts";
 import { sliceOf } from "../../../kit/slice.ts";
 import { SAMPLE_IDENTITY } from "../sample_identity.ts";
+import { rejectionOf } from "../../../kit/expected_error.ts";
+import { appendDurably } from "../log/append_durably.ts";
+import { saveHardState } from "./save_hard_state.ts";
 
 const SEGMENT_BYTES = 64 * 1024;
 const INSTANCE_ID = "0123456789abcdef0123456789abcdef";
@@ -77,12 +79,9 @@ describe("openDataDirectory", () => {
       const clusterId = INSTANCE_ID;
       await directory.saveIdentity({ ...identity, clusterId, born: true, members });
       const log = await directory.openLog({ segmentBytes: SEGMENT_BYTES });
-      log.append(createBatch({ firstIndex: 1, count: 1, term: 1 }));
-      await syncLog(log);
+      await appendDurably(log, createBatch({ firstIndex: 1, count: 1, term: 1 }));
       await log.close();
-      const hardState = await directory.openHardState();
-      await hardState.save({ currentTerm: 1, votedFor: 7 });
-      await hardState.close();
+      await saveHardState(directory, { currentTerm: 1, votedFor: 7 });
       await directory.close();
 
       const again = await openDataDirectory(place.runtime, optionsOf(place, 7));
@@ -123,15 +122,12 @@ describe("openDataDirectory", () => {
   it("refuses a second process, and names the first", () =>
     withDirectory(async (place) => {
       const first = await openDataDirectory(place.runtime, optionsOf(place));
-      await assert.rejects(
+      const error = await rejectionOf(
         openDataDirectory(place.runtime, optionsOf(place)),
-        (error: Error) => {
-          assert.ok(error instanceof BadDataError);
-          assert.match(error.message, /locked by process \d+$/);
-          assert.match(error.fix[0]!, /^another node in this process .*: await its stop/);
-          return true;
-        },
+        BadDataError,
       );
+      assert.match(error.message, /locked by process \d+$/);
+      assert.match(error.fix[0]!, /^another node in this process .*: await its stop/);
       await first.close();
       await (await openDataDirectory(place.runtime, optionsOf(place))).close();
     }));
@@ -161,11 +157,11 @@ describe("openDataDirectory", () => {
       const { path } = optionsOf(place);
       await mkdir(path, { recursive: true });
       await writeFile(`${path}/letter.txt`, "Dear");
-      await assert.rejects(openDataDirectory(place.runtime, optionsOf(place)), (error: Error) => {
-        assert.ok(error instanceof BadDataError);
-        assert.match(error.message, /not empty \(it contains "letter.txt"\)$/);
-        return true;
-      });
+      const error = await rejectionOf(
+        openDataDirectory(place.runtime, optionsOf(place)),
+        BadDataError,
+      );
+      assert.match(error.message, /not empty \(it contains "letter.txt"\)$/);
       assert.deepEqual(await place.runtime.files.readDirectory(path), ["letter.txt"]);
       await rm(`${path}/letter.txt`);
       await mkdir(`${path}/member/snap`, { recursive: true });
@@ -233,13 +229,10 @@ describe("openDataDirectory", () => {
       view.setUint32(8, FORMAT_MAX + 1, true);
       view.setUint32(28, crc32(bytes.subarray(0, 28)), true);
       await writeFile(file, bytes);
-      await assert.rejects(openDataDirectory(place.runtime, options), (error: Error) => {
-        assert.ok(error instanceof BadDataError);
-        const known = `format version is ${
-          FORMAT_MAX + 1
-        }, but this program supports only versions up to ${FORMAT_MAX}`;
-        assert.ok(error.message.endsWith(known), error.message);
-        return true;
-      });
+      const error = await rejectionOf(openDataDirectory(place.runtime, options), BadDataError);
+      const known = `format version is ${
+        FORMAT_MAX + 1
+      }, but this program supports only versions up to ${FORMAT_MAX}`;
+      assert.ok(error.message.endsWith(known), error.message);
     }));
 });

@@ -6,6 +6,7 @@ import { HardStateFile } from "../../../../src/core/storage/directory/hard_state
 import { LogMachine } from "../log/simulated_log_machine.ts";
 import { MemoryFiles } from "../memory_files.ts";
 import { createRealDirectory } from "../real_log_directory.ts";
+import { rejectionOf } from "../../../kit/expected_error.ts";
 
 const PATH = "/data/hard_state";
 
@@ -26,8 +27,7 @@ async function save(files: MemoryFiles, currentTerm: number, votedFor: number): 
 async function onSimulatedDisk(
   body: (machine: LogMachine, file: HardStateFile) => Promise<void>,
 ): Promise<void> {
-  const machine = new LogMachine(1);
-  await machine.start();
+  const machine = await LogMachine.started(1);
   await machine.run(async () => {
     await HardStateFile.create(machine.runtime!, PATH);
     await body(machine, await HardStateFile.open(machine.runtime!, PATH));
@@ -80,11 +80,8 @@ describe("HardStateFile", () => {
     const files = await createFiles();
     await save(files, 7, 2);
     for (const copy of [0, 4096]) files.contents.get(PATH)![copy + 40]! ^= 1;
-    await assert.rejects(HardStateFile.open(files.runtime, PATH), (error: Error) => {
-      assert.ok(error instanceof BadDataError);
-      assert.match(error.message, /both copies of the term and vote are invalid/);
-      return true;
-    });
+    const error = await rejectionOf(HardStateFile.open(files.runtime, PATH), BadDataError);
+    assert.match(error.message, /both copies of the term and vote are invalid/);
     files.contents.delete(PATH);
     await assert.rejects(HardStateFile.open(files.runtime, PATH), BadDataError);
     assert.equal(files.contents.size, 0);

@@ -23,6 +23,8 @@ import {
 } from "./log_script.ts";
 import { DATA_PATH, LogMachine } from "./simulated_log_machine.ts";
 import { numbersOf } from "../../../kit/slice.ts";
+import { rejectionOf } from "../../../kit/expected_error.ts";
+import { appendDurably } from "./append_durably.ts";
 
 const SEGMENT_BYTES = 64 * 1024;
 const OPTIONS = { path: DATA_PATH, segmentBytes: SEGMENT_BYTES, create: true };
@@ -74,8 +76,7 @@ async function verify(machine: LogMachine, { timelines }: Ending, end: "kill" | 
   await machine.run(async () => {
     const log = await SegmentedLog.open(runtime, OPTIONS);
     checkFound(await readLog(log), timelines);
-    log.append(createBatch({ firstIndex: log.lastIndex + 1, count: 1, term: 99 }));
-    await syncLog(log);
+    await appendDurably(log, createBatch({ firstIndex: log.lastIndex + 1, count: 1, term: 99 }));
     await log.close();
   });
 }
@@ -86,11 +87,15 @@ function isBeforeRename({ kind, path }: DiskCall): boolean {
   return path.endsWith(".spare") && ["open", "write", "sync"].includes(kind);
 }
 
+/** Entries of term 1. With the default size, a segment holds two of them. */
+function largeBatch(fields: { firstIndex: number; count: number; payloadBytes?: number }) {
+  return createBatch({ term: 1, payloadBytes: 25_000, ...fields });
+}
+
 /** A log of two entries, whose segment has no place for a third, with a spare and no more room. */
 async function fillDisk(machine: LogMachine): Promise<SegmentedLog> {
   const log = await SegmentedLog.open(machine.runtime!, OPTIONS);
-  log.append(createBatch({ firstIndex: 1, count: 2, term: 1, payloadBytes: 25_000 }));
-  await syncLog(log);
+  await appendDurably(log, largeBatch({ firstIndex: 1, count: 2 }));
   await pass(machine, 1_000);
   machine.disk.faults.capacityBytes = machine.disk.usedBytes;
   return log;
@@ -98,9 +103,13 @@ async function fillDisk(machine: LogMachine): Promise<SegmentedLog> {
 
 /** Runs a test on a machine, for an hour of virtual time at most. */
 async function onMachine(seed: string, body: (machine: LogMachine) => Promise<void>) {
-  const machine = new LogMachine(seed);
-  await machine.start();
+  const machine = await LogMachine.started(seed);
   await machine.run(() => Promise.race([body(machine), hour(machine)]));
+}
+
+/** Runs a test on a log whose disk has no free space. */
+function onFullDisk(seed: string, body: (machine: LogMachine, log: SegmentedLog) => Promise<void>) {
+  return onMachine(seed, async (machine) => body(machine, await fillDisk(machine)));
 }
 
 /** From now on no more than so many files are open; to sync a directory takes one. */
@@ -132,8 +141,7 @@ describe("a log whose disk fails", () => {
       const counts = { waited: 0, failed: 0 };
       for (const script of Object.keys(scripts) as (keyof typeof scripts)[]) {
         for (const call of numbersOf({ oneIn: 5 })) {
-          const machine = new LogMachine(`${script} ${call} ${code}`);
-          await machine.start();
+          const machine = await LogMachine.started(`${script} ${call} ${code}`);
           let hit: DiskCall | null = null;
           const ending = await run(machine, script, () => {
             const first = machine.disk.callCount;
@@ -168,8 +176,7 @@ describe("a log whose disk fails", () => {
     let failed = 0;
     for (const script of Object.keys(scripts) as (keyof typeof scripts)[]) {
       for (const call of numbersOf({ oneIn: 5 })) {
-        const machine = new LogMachine(`${script} ${call} partial`);
-        await machine.start();
+        const machine = await LogMachine.started(`${script} ${call} partial`);
         let isHit = false;
         const ending = await run(machine, script, () => {
           const { faults } = machine.disk;
@@ -193,13 +200,8 @@ describe("a log whose disk fails", () => {
   it("trap 51: goes on by itself, whatever room there was, once there is more", async () => {
     let waited = 0;
     for (const script of Object.keys(scripts) as (keyof typeof scripts)[]) {
-      for (
-        let leftBytes = 0;
-        leftBytes < 6 * SEGMENT_BYTES;
-        leftBytes += 15_000
-      ) {
-        const machine = new LogMachine(`${script} ${leftBytes}`);
-        await machine.start();
+      for (let leftBytes = 0; leftBytes < 6 * SEGMENT_BYTES; leftBytes += 15_000) {
+        const machine = await LogMachine.started(`${script} ${leftBytes}`);
         const ending = await run(machine, script, () => {
           const { faults, usedBytes } = machine.disk;
           faults.capacityBytes = usedBytes + leftBytes;
@@ -227,7 +229,7 @@ describe("a log whose process may open few files", () => {
         await pass(machine, 1_000);
         limitOpenFiles(machine, { openMax, openNow: 2 });
         const append = (index: number) =>
-          log.append(createBatch({ firstIndex: index, count: 1, term: 1, payloadBytes: 40_000 }));
+          log.append(largeBatch({ firstIndex: index, count: 1, payloadBytes: 40_000 }));
         let durable = 0;
         for (let index = 1; index <= 20; index += 1) {
           append(index);
@@ -249,15 +251,11 @@ describe("a log whose process may open few files", () => {
 
 describe("a log whose disk cannot be read", () => {
   it("says which file, hands out nothing, and goes on once it can", async () => {
-    await onMachine("read", async (machine) => {
-      const log = await fillDisk(machine);
+    await onFullDisk("read", async (machine, log) => {
       const range = { firstIndex: 1, lastIndex: 2, bytesMax: 1_000_000 };
       machine.disk.faults.readErrorChance = 1;
-      await assert.rejects(log.read(range), (error) => {
-        assert.ok(error instanceof StorageError);
-        assert.match(error.message, /Cannot read ".*\.segment": input or output error/);
-        return true;
-      });
+      const error = await rejectionOf(log.read(range), StorageError);
+      assert.match(error.message, /Cannot read ".*\.segment": input or output error/);
       machine.disk.faults.readErrorChance = 0;
       assert.equal((await log.read(range)).lastIndex, 2);
       await log.close();
@@ -269,22 +267,19 @@ describe("a log whose disk cannot be read", () => {
 
 describe("a log without room", () => {
   it("takes what fits, acknowledges no more, and says what it lacks", async () => {
-    await onMachine("says", async (machine) => {
-      const log = await fillDisk(machine);
+    await onFullDisk("says", async (machine, log) => {
       const changes: unknown[] = [];
       log.watchShortage(() => void changes.push(log.shortage?.neededBytes ?? null));
       // The spare was prepared while there was room.
       machine.disk.faults.capacityBytes = machine.disk.usedBytes + 1_000;
-      log.append(createBatch({ firstIndex: 3, count: 1, term: 1, payloadBytes: 30_000 }));
-      await syncLog(log);
+      await appendDurably(log, largeBatch({ firstIndex: 3, count: 1, payloadBytes: 30_000 }));
       await pass(machine, 100);
       assert.deepEqual(changes, [SEGMENT_BYTES]);
       assert.match(log.shortage!.reason, /Cannot write ".*\/spare\/\d+\.spare": the disk is full/);
       assert.deepEqual([log.shortage!.isDisk, log.shortage!.freeBytes], [true, 1_000]);
-      log.append(createBatch({ firstIndex: 4, count: 1, term: 1, payloadBytes: 20_000 }));
-      await syncLog(log);
+      await appendDurably(log, largeBatch({ firstIndex: 4, count: 1, payloadBytes: 20_000 }));
       const synced: (Error | null)[] = [];
-      log.append(createBatch({ firstIndex: 5, count: 1, term: 1, payloadBytes: 20_000 }));
+      log.append(largeBatch({ firstIndex: 5, count: 1, payloadBytes: 20_000 }));
       log.sync((error) => void synced.push(error));
       await pass(machine, 60_000);
       assert.deepEqual(synced, [], "what has no place is not acknowledged");
@@ -298,12 +293,10 @@ describe("a log without room", () => {
   });
 
   it("writes nothing while the file system says that it is full", async () => {
-    await onMachine("calm", async (machine) => {
-      const log = await fillDisk(machine);
+    await onFullDisk("calm", async (machine, log) => {
       log.watchShortage(() => {});
       machine.disk.faults.capacityBytes = machine.disk.usedBytes + 40_000;
-      log.append(createBatch({ firstIndex: 3, count: 2, term: 1, payloadBytes: 25_000 }));
-      await syncLog(log);
+      await appendDurably(log, largeBatch({ firstIndex: 3, count: 2 }));
       await pass(machine, 500);
       assert.notEqual(log.shortage, null);
       let writes = 0;
@@ -318,13 +311,10 @@ describe("a log without room", () => {
   });
 
   it("leaves the room to somebody else that is kept free, and no more than there is", async () => {
-    await onMachine("kept", async (machine) => {
-      const log = await fillDisk(machine);
+    await onFullDisk("kept", async (machine, log) => {
       log.watchShortage(() => {});
-      const append = (firstIndex: number): Promise<void> => {
-        log.append(createBatch({ firstIndex, count: 4, term: 1, payloadBytes: 25_000 }));
-        return syncLog(log);
-      };
+      const append = (firstIndex: number) =>
+        appendDurably(log, largeBatch({ firstIndex, count: 4 }));
       machine.disk.faults.capacityBytes = machine.disk.usedBytes + 3 * SEGMENT_BYTES;
       // So much was never there: the log has it.
       log.keepFree(4 * SEGMENT_BYTES);
@@ -349,8 +339,7 @@ describe("a log without room", () => {
   });
 
   it("tries less often where it is not told how much is free", async () => {
-    await onMachine("quota", async (machine) => {
-      const log = await fillDisk(machine);
+    await onFullDisk("quota", async (machine, log) => {
       log.watchShortage(() => {});
       machine.disk.faults.capacityBytes = Infinity;
       let tries = 0;
@@ -360,8 +349,7 @@ describe("a log without room", () => {
         tries += 1;
         return tries === 1 ? "ok" : new FileError("EDQUOT", path, "The quota is used up");
       };
-      log.append(createBatch({ firstIndex: 3, count: 2, term: 1, payloadBytes: 25_000 }));
-      await syncLog(log);
+      await appendDurably(log, largeBatch({ firstIndex: 3, count: 2 }));
       await pass(machine, 100 * ROOM_RETRY_MS_MAX);
       assert.ok(tries > 95 && tries < 115, `tried ${tries} times`);
       machine.disk.faults.onCall = null;
@@ -372,13 +360,11 @@ describe("a log without room", () => {
   });
 
   it("removes a prefix although something waits for room, which gives it some", async () => {
-    await onMachine("prefix", async (machine) => {
-      const log = await fillDisk(machine);
+    await onFullDisk("prefix", async (machine, log) => {
       log.watchShortage(() => {});
       machine.disk.faults.capacityBytes = machine.disk.usedBytes;
-      log.append(createBatch({ firstIndex: 3, count: 2, term: 1, payloadBytes: 25_000 }));
-      await syncLog(log);
-      log.append(createBatch({ firstIndex: 5, count: 1, term: 1, payloadBytes: 25_000 }));
+      await appendDurably(log, largeBatch({ firstIndex: 3, count: 2 }));
+      log.append(largeBatch({ firstIndex: 5, count: 1 }));
       const synced = syncLog(log);
       await pass(machine, 5_000);
       assert.notEqual(log.shortage, null);
@@ -390,12 +376,10 @@ describe("a log without room", () => {
   });
 
   it("ends what waits when it is closed, and fails at once where nobody watches", async () => {
-    await onMachine("closed", async (machine) => {
-      const log = await fillDisk(machine);
+    await onFullDisk("closed", async (machine, log) => {
       log.watchShortage(() => {});
       machine.disk.faults.capacityBytes = 0;
-      log.append(createBatch({ firstIndex: 3, count: 2, term: 1, payloadBytes: 25_000 }));
-      await syncLog(log);
+      await appendDurably(log, largeBatch({ firstIndex: 3, count: 2 }));
       const cut = assert.rejects(log.truncateSuffix(1), /the log is closed/);
       await pass(machine, 5_000);
       await log.close();

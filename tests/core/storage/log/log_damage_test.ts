@@ -17,9 +17,10 @@ import {
   type UnitHeader,
 } from "../../../../src/core/storage/log/unit.ts";
 import { createBatch } from "../../../../src/tools/testing/log_batches.ts";
-import { syncLog } from "../../../../src/tools/testing/log_contract.ts";
 import { sliceOf } from "../../../kit/slice.ts";
 import { MemoryFiles } from "../memory_files.ts";
+import { rejectionOf } from "../../../kit/expected_error.ts";
+import { appendDurably } from "./append_durably.ts";
 
 const SEGMENT_BYTES = 64 * 1024;
 const OPTIONS = { path: "/data", segmentBytes: SEGMENT_BYTES, create: true };
@@ -73,8 +74,7 @@ async function createLog(
   const ends = [SEGMENT_HEADER_BYTES];
   for (const count of counts) {
     const before = log.lastIndex;
-    log.append(createBatch({ firstIndex: before + 1, count, term: 1, payloadBytes }));
-    await syncLog(log);
+    await appendDurably(log, createBatch({ firstIndex: before + 1, count, term: 1, payloadBytes }));
     const found = await recoverLog(files.runtime, { directory: "/data/log", mode: "read" });
     ends.push(found!.segments.at(-1)!.end);
   }
@@ -88,8 +88,7 @@ async function createThreeSegments(): Promise<MemoryFiles> {
   const log = await SegmentedLog.open(files.runtime, OPTIONS);
   const payloadBytes = 20_000;
   for (let index = 1; index <= 8; index += 1) {
-    log.append(createBatch({ firstIndex: index, count: 1, term: 1, payloadBytes }));
-    await syncLog(log);
+    await appendDurably(log, createBatch({ firstIndex: index, count: 1, term: 1, payloadBytes }));
   }
   await log.close();
   const names = await files.readDirectory("/data/log");
@@ -122,8 +121,7 @@ describe("recovery of a flipped byte", () => {
     batch.bytes.fill(0, 40, 3040);
     for (let at = 600; at < 3000; at += 512) batch.bytes[at] = 1;
     sealRecord(batch.bytes, 0, { index: 3, term: 1, timestampMs: 3, kind: 2, payloadBytes: 3000 });
-    log.append(batch);
-    await syncLog(log);
+    await appendDurably(log, batch);
     await log.close();
     const start = ends.at(-1)!;
     const written = sparse.contents.get(pathOf(1))!;
@@ -181,8 +179,7 @@ describe("recovery of a torn tail", () => {
     batch.bytes.fill(0, 40 + 2000, 40 + 6000);
     const entry = { index: 2, term: 1, timestampMs: 2, kind: 2, payloadBytes: 8000 } as const;
     sealRecord(batch.bytes, 0, entry);
-    log.append(batch);
-    await syncLog(log);
+    await appendDurably(log, batch);
     await log.close();
     assert.deepEqual(await recover(files), { lastIndex: 2, tornTailBytes: 0 });
     const position = ends.at(-1)! + 64 + 40;
@@ -224,12 +221,9 @@ describe("damage to an open log", () => {
     const offset = ends[0]! + 64 + 40;
     bytes[offset]! ^= 1;
     const range = { firstIndex: 1, lastIndex: 8, bytesMax: 10_000 };
-    await assert.rejects(log.read(range), (error: Error) => {
-      assert.ok(error instanceof StorageError);
-      assert.ok(error.message.includes(pathOf(1)));
-      assert.ok(error.message.includes(`offset ${offset - 40}`));
-      return true;
-    });
+    const error = await rejectionOf(log.read(range), StorageError);
+    assert.ok(error.message.includes(pathOf(1)));
+    assert.ok(error.message.includes(`offset ${offset - 40}`));
     assert.equal((await log.read({ ...range, firstIndex: 2 })).lastIndex, 8);
     await assert.rejects(log.truncateSuffix(6), StorageError);
     await log.close();
@@ -241,12 +235,9 @@ describe("recovery of missing and foreign segments", () => {
     for (const firstIndex of [4, 7]) {
       const files = await createThreeSegments();
       files.contents.delete(pathOf(firstIndex));
-      await assert.rejects(SegmentedLog.open(files.runtime, OPTIONS), (error: Error) => {
-        assert.ok(error instanceof BadDataError);
-        assert.match(error.message, /is missing/);
-        assert.match(error.message, new RegExp(`starting at index ${firstIndex}:`));
-        return true;
-      });
+      const error = await rejectionOf(SegmentedLog.open(files.runtime, OPTIONS), BadDataError);
+      assert.match(error.message, /is missing/);
+      assert.match(error.message, new RegExp(`starting at index ${firstIndex}:`));
     }
   });
 
@@ -295,8 +286,7 @@ describe("recovery of missing and foreign segments", () => {
     batch.bytes.set(copy, 40);
     const entry = { index: 3, term: 1, timestampMs: 3, kind: 2, payloadBytes: 4096 } as const;
     sealRecord(batch.bytes, 0, entry);
-    log.append(batch);
-    await syncLog(log);
+    await appendDurably(log, batch);
     await log.close();
     assert.deepEqual(await recover(files), { lastIndex: 3, tornTailBytes: 0 });
     const start = ends.at(-1)!;

@@ -6,15 +6,14 @@ import { SegmentedLog } from "../../../../src/core/storage/log/segmented_log.ts"
 import type { SnapshotMeta } from "../../../../src/core/storage/snapshots/snapshot_format.ts";
 import { restartLogBehind } from "../../../../src/core/storage/stores.ts";
 import { createBatch } from "../../../../src/tools/testing/log_batches.ts";
-import { syncLog } from "../../../../src/tools/testing/log_contract.ts";
 import { MemoryFiles } from "../memory_files.ts";
+import { appendDurably } from "./append_durably.ts";
 
 const OPTIONS = { path: "data", segmentBytes: 4 * SEGMENT_BYTES_MIN, create: true };
 
 async function fill(log: SegmentedLog): Promise<void> {
   const firstIndex = log.lastIndex + 1;
-  log.append(createBatch({ firstIndex, count: 60, term: 1, payloadBytes: 10_000 }));
-  await syncLog(log);
+  await appendDurably(log, createBatch({ firstIndex, count: 60, term: 1, payloadBytes: 10_000 }));
 }
 
 function restart(log: SegmentedLog, lastIncludedIndex: number): Promise<void> {

@@ -3,8 +3,9 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { SegmentedLog } from "../../../../src/core/storage/log/segmented_log.ts";
 import { createBatch } from "../../../../src/tools/testing/log_batches.ts";
-import { readRange, syncLog } from "../../../../src/tools/testing/log_contract.ts";
+import { readRange } from "../../../../src/tools/testing/log_contract.ts";
 import { DATA_PATH, LogMachine } from "./simulated_log_machine.ts";
+import { appendDurably } from "./append_durably.ts";
 
 const SEGMENT_BYTES = 64 * 1024;
 const OPTIONS = { path: DATA_PATH, segmentBytes: SEGMENT_BYTES, create: true };
@@ -20,8 +21,7 @@ async function onLog(
   body: (log: SegmentedLog, spares: Spares, machine: LogMachine) => Promise<void>,
   segmentBytes = SEGMENT_BYTES,
 ): Promise<void> {
-  const machine = new LogMachine("spare segments");
-  await machine.start();
+  const machine = await LogMachine.started("spare segments");
   const spares: Spares = { reserved: 0, written: 0 };
   machine.disk.faults.onCall = ({ kind, path }) => {
     if (path.endsWith(".spare") && kind === "reserve") spares.reserved += 1;
@@ -39,8 +39,10 @@ async function onLog(
 /** Appends so many units of one entry each. */
 async function append(log: SegmentedLog, count: number, payloadBytes: number): Promise<void> {
   for (let i = 0; i < count; i += 1) {
-    log.append(createBatch({ firstIndex: log.lastIndex + 1, count: 1, term: 1, payloadBytes }));
-    await syncLog(log);
+    await appendDurably(
+      log,
+      createBatch({ firstIndex: log.lastIndex + 1, count: 1, term: 1, payloadBytes }),
+    );
   }
 }
 
@@ -121,8 +123,7 @@ test("segments do not grow by cuts of the suffix", async () => {
 });
 
 test("a log that is opened again goes on with segments as large as its last", async () => {
-  const machine = new LogMachine("opened again");
-  await machine.start();
+  const machine = await LogMachine.started("opened again");
   const options = { ...OPTIONS, segmentBytes: 16 * SEGMENT_BYTES };
   const isDone = await machine.run(async () => {
     const before = await SegmentedLog.open(machine.runtime!, options);

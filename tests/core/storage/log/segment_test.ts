@@ -14,9 +14,10 @@ import {
 } from "../../../../src/core/storage/log/segment.ts";
 import { SegmentedLog } from "../../../../src/core/storage/log/segmented_log.ts";
 import { createBatch } from "../../../../src/tools/testing/log_batches.ts";
-import { readRange, syncLog } from "../../../../src/tools/testing/log_contract.ts";
+import { readRange } from "../../../../src/tools/testing/log_contract.ts";
 import { MemoryFiles } from "../memory_files.ts";
 import { DATA_PATH, LogMachine } from "./simulated_log_machine.ts";
+import { appendDurably } from "./append_durably.ts";
 
 const PATH = `/data/log/${segmentName(1)}`;
 const OPTIONS = { path: "/data", segmentBytes: 64 * 1024, create: true };
@@ -92,14 +93,15 @@ describe("PositionIndex", () => {
 
 describe("SegmentedLog", () => {
   it("goes on reading where the last read ended", async () => {
-    const machine = new LogMachine("read on");
-    await machine.start();
+    const machine = await LogMachine.started("read on");
     await machine.run(async () => {
       const options = { path: DATA_PATH, segmentBytes: 64 * 1024, create: true };
       const log = await SegmentedLog.open(machine.runtime!, options);
       for (let index = 1; index <= 40; index += 1) {
-        log.append(createBatch({ firstIndex: index, count: 1, term: 1, payloadBytes: 900 }));
-        await syncLog(log);
+        await appendDurably(
+          log,
+          createBatch({ firstIndex: index, count: 1, term: 1, payloadBytes: 900 }),
+        );
       }
       await readRange(log, 1, 30);
       let reads = 0;

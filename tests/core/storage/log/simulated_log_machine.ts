@@ -10,6 +10,9 @@ import { drain } from "../../../kit/microtask_drain.ts";
 /** The data directory of the machine. */
 export const DATA_PATH = "/data";
 
+/** A power loss before or after a disk call, or a kill that preserves the page cache. */
+export type CrashKind = "crash-before" | "crash-after" | "kill";
+
 /** A world of one machine. */
 export class LogMachine {
   readonly #world: SimulatedWorld;
@@ -19,6 +22,13 @@ export class LogMachine {
   constructor(seed: number | string, disk: Partial<DiskFaults> = {}) {
     this.#world = new SimulatedWorld({ seed, drain });
     this.#machine = this.#world.addMachine("one", disk);
+  }
+
+  /** Creates a machine with a running process and a data directory. */
+  static async started(seed: number | string, disk?: Partial<DiskFaults>): Promise<LogMachine> {
+    const machine = new LogMachine(seed, disk);
+    await machine.start();
+    return machine;
   }
 
   /** The disk of the machine. */
@@ -74,9 +84,9 @@ export class LogMachine {
    *
    * @returns Whether it came to its end.
    */
-  async run(body: () => Promise<void>): Promise<boolean> {
+  async run(body: (runtime: Runtime) => Promise<void>): Promise<boolean> {
     let isDone = false;
-    const result = body();
+    const result = body(this.runtime!);
     const finish = () => void (isDone = true);
     result.then(finish, finish);
     const isOver = () => isDone || (this.#machine.runtime === null);
@@ -85,5 +95,30 @@ export class LogMachine {
     if (!isDone) throw new Error(`The body waits for something that never happens: ${end}`);
     await result;
     return true;
+  }
+
+  /** Cuts the power, then runs `body` in a new process. */
+  rebootAndRun(body: (runtime: Runtime) => Promise<void>): Promise<boolean> {
+    this.reboot();
+    return this.run(body);
+  }
+
+  /**
+   * Runs `body` with a crash at disk call number `call`, counted from now, then starts a new process.
+   *
+   * @returns Whether `body` finished before the crash.
+   */
+  async runWithCrash(
+    { call, kind }: { readonly call: number; readonly kind: CrashKind },
+    body: (runtime: Runtime) => Promise<void>,
+  ): Promise<boolean> {
+    const at = this.disk.callCount + call;
+    if (kind === "kill") this.killAtCall(at);
+    else this.disk.faults.onCall = ({ number }) => number === at ? kind : "ok";
+    const isComplete = await this.run(body);
+    this.disk.faults.onCall = null;
+    if (kind === "kill") this.restartProcess();
+    else this.reboot();
+    return isComplete;
   }
 }

@@ -10,6 +10,7 @@ import { SegmentedLog } from "../../../../src/core/storage/log/segmented_log.ts"
 import { createBatch } from "../../../../src/tools/testing/log_batches.ts";
 import { readRange, syncLog } from "../../../../src/tools/testing/log_contract.ts";
 import { DATA_PATH, LogMachine } from "./simulated_log_machine.ts";
+import { appendDurably } from "./append_durably.ts";
 
 const OPTIONS = { path: DATA_PATH, segmentBytes: 64 * 1024, create: true };
 const STATE_PATH = `${DATA_PATH}/hard_state`;
@@ -23,8 +24,7 @@ type Ending = "kill before the sync" | "failed sync";
 async function leaveUnsynced(machine: LogMachine, ending: Ending): Promise<void> {
   await machine.run(async () => {
     const log = await SegmentedLog.open(machine.runtime!, OPTIONS);
-    log.append(createBatch({ firstIndex: 1, count: 3, term: 1 }));
-    await syncLog(log);
+    await appendDurably(log, createBatch({ firstIndex: 1, count: 3, term: 1 }));
     log.append(createBatch({ firstIndex: 4, count: 2, term: 1 }));
     if (ending === "failed sync") {
       machine.disk.failNextSync();
@@ -40,8 +40,7 @@ describe("recovery of what was never synced", () => {
   for (const ending of ["kill before the sync", "failed sync"] as const) {
     it(`makes durable what it found after a ${ending}`, async () => {
       for (let seed = 1; seed <= SEEDS; seed += 1) {
-        const machine = new LogMachine(`${ending} ${seed}`);
-        await machine.start();
+        const machine = await LogMachine.started(`${ending} ${seed}`);
         await leaveUnsynced(machine, ending);
         machine.restartProcess();
         let trusted = 0;
@@ -50,8 +49,7 @@ describe("recovery of what was never synced", () => {
           trusted = log.lastIndex;
         });
         assert.ok(trusted >= 3, `entries up to 3 were synced, found ${trusted}`);
-        const runtime = machine.reboot();
-        await machine.run(async () => {
+        await machine.rebootAndRun(async (runtime) => {
           const log = await SegmentedLog.open(runtime, OPTIONS);
           assert.equal(log.lastIndex, trusted);
           await readRange(log, 1, trusted);
@@ -61,8 +59,7 @@ describe("recovery of what was never synced", () => {
 
     it(`makes durable the hard state that it found after a ${ending}`, async () => {
       for (let seed = 1; seed <= SEEDS; seed += 1) {
-        const machine = new LogMachine(`hard state ${ending} ${seed}`);
-        await machine.start();
+        const machine = await LogMachine.started(`hard state ${ending} ${seed}`);
         await machine.run(async () => {
           await HardStateFile.create(machine.runtime!, STATE_PATH);
           const file = await HardStateFile.open(machine.runtime!, STATE_PATH);
@@ -76,8 +73,7 @@ describe("recovery of what was never synced", () => {
           const file = await HardStateFile.open(machine.runtime!, STATE_PATH);
           trusted = file.state.currentTerm;
         });
-        const runtime = machine.reboot();
-        await machine.run(async () => {
+        await machine.rebootAndRun(async (runtime) => {
           const file = await HardStateFile.open(runtime, STATE_PATH);
           assert.equal(file.state.currentTerm, trusted);
         });

@@ -4,7 +4,6 @@ import { describe, it } from "node:test";
 import { BadDataError, RefusedError } from "../../../../src/base/errors.ts";
 import type { Runtime } from "../../../../src/base/runtime/runtime.ts";
 import { openDataDirectory } from "../../../../src/core/storage/directory/data_directory.ts";
-import { syncLog } from "../../../../src/core/storage/log/log.ts";
 import { encodeEntry } from "../../../../src/core/storage/log/record.ts";
 import {
   recoverDirectory,
@@ -16,9 +15,13 @@ import {
   decodeConfiguration,
   encodeConfiguration,
 } from "../../../../src/core/wire/messages/storage_codec.ts";
-import { LogMachine } from "../log/simulated_log_machine.ts";
+import { type CrashKind, LogMachine } from "../log/simulated_log_machine.ts";
 import { hex, joinHex, metaOf, stateOf } from "../snapshots/snapshot_world.ts";
 import { numbersOf } from "../../../kit/slice.ts";
+import { rejectionOf } from "../../../kit/expected_error.ts";
+import { configurationWith } from "../../../kit/configurations.ts";
+import { appendDurably } from "../log/append_durably.ts";
+import { saveHardState } from "../directory/save_hard_state.ts";
 
 const PATH = "/data/node";
 const OLD = "0".repeat(31) + "1";
@@ -32,7 +35,7 @@ function threeVoters(instanceId: string): Configuration {
     address: `node-${id}:7238`,
     instanceId: id === 2 ? instanceId : String(id).repeat(32),
   }));
-  return { voters, votersOld: [], learners: [], promotions: [], drained: [], format: 1 };
+  return configurationWith(voters);
 }
 
 /** Makes the directory of a member that took a snapshot of index 10 and has entries up to 14. */
@@ -45,12 +48,9 @@ async function makeMember(runtime: Runtime, hasSnapshot: boolean): Promise<void>
   const payload = encodeConfiguration(configuration);
   const first = { firstIndex: 1, term: 1, timestampMs: 1 };
   log.append(encodeEntry(EntryKind.configuration, payload, first));
-  log.append(createBatch({ firstIndex: 2, count: LAST - 1, term: 3 }));
-  await syncLog(log);
+  await appendDurably(log, createBatch({ firstIndex: 2, count: LAST - 1, term: 3 }));
   await log.close();
-  const hardState = await directory.openHardState();
-  await hardState.save({ currentTerm: 5, votedFor: 3 });
-  await hardState.close();
+  await saveHardState(directory, { currentTerm: 5, votedFor: 3 });
   if (hasSnapshot) {
     const store = await directory.openSnapshots();
     const meta = { ...metaOf(10), clusterId: OLD, configurationIndex: 1, configuration };
@@ -69,13 +69,13 @@ async function growAgain(
   const directory = await openDataDirectory(runtime, { path: PATH, nodeId: 2 });
   const { clusterId, instanceId } = directory.identity;
   const configuration = threeVoters(instanceId);
-  const hardState = await directory.openHardState();
-  await hardState.save({ currentTerm: 9, votedFor: 2 });
-  await hardState.close();
+  await saveHardState(directory, { currentTerm: 9, votedFor: 2 });
   const log = await directory.openLog({ segmentBytes: SEGMENT_BYTES });
   const at = { firstIndex: log.lastIndex + 1, term: 9, timestampMs: 1 };
-  log.append(encodeEntry(EntryKind.configuration, encodeConfiguration(configuration), at));
-  await syncLog(log);
+  await appendDurably(
+    log,
+    encodeEntry(EntryKind.configuration, encodeConfiguration(configuration), at),
+  );
   await log.close();
   await directory.close();
   return { directory: { clusterId }, configuration };
@@ -103,14 +103,7 @@ async function look(runtime: Runtime, hasSnapshot: boolean): Promise<"old" | "re
   const { identity } = directory;
   const { clusterId, instanceId } = identity;
   const isOld = clusterId === OLD;
-  const alone = {
-    voters: [{ id: 2, address: "node-2:7238", instanceId }],
-    votersOld: [],
-    learners: [],
-    promotions: [],
-    drained: [],
-    format: 1,
-  };
+  const alone = configurationWith([{ id: 2, address: "node-2:7238", instanceId }]);
   assert.deepEqual(identity.members, isOld ? threeVoters(instanceId).voters : alone.voters);
   assert.deepEqual(identity.formerClusterIds, isOld ? [] : [OLD]);
   const log = await directory.openLog({ segmentBytes: SEGMENT_BYTES });
@@ -140,28 +133,21 @@ async function look(runtime: Runtime, hasSnapshot: boolean): Promise<"old" | "re
 
 interface CrashPoint {
   readonly call: number;
-  readonly kind: "crash-before" | "crash-after" | "kill";
+  readonly kind: CrashKind;
   readonly hasSnapshot: boolean;
   readonly seen: Set<string>;
 }
 
 /** Recovers with a crash at some call, looks, and runs it again; true where none came. */
 async function tryCrash({ call, kind, hasSnapshot, seen }: CrashPoint): Promise<boolean> {
-  const machine = new LogMachine(`recover ${call} ${kind} ${hasSnapshot}`);
-  await machine.start();
-  const runtime = machine.runtime!;
-  await machine.run(() => makeMember(runtime, hasSnapshot));
-  const at = machine.disk.callCount + call;
-  if (kind === "kill") machine.killAtCall(at);
-  else machine.disk.faults.onCall = ({ number }) => number === at ? kind : "ok";
+  const machine = await LogMachine.started(`recover ${call} ${kind} ${hasSnapshot}`);
+  await machine.run((runtime) => makeMember(runtime, hasSnapshot));
   let reported: string | null = null;
-  const isComplete = await machine.run(async () => {
+  const isComplete = await machine.runWithCrash({ call, kind }, async (runtime) => {
     reported = (await recover(runtime)).clusterId;
   });
-  machine.disk.faults.onCall = null;
-  const next = kind === "kill" ? machine.restartProcess() : machine.reboot();
   let clusterId = "";
-  await machine.run(async () => {
+  await machine.run(async (next) => {
     const found = await look(next, hasSnapshot);
     seen.add(found.length === 32 ? "new" : found);
     if (reported !== null) assert.equal(found, reported);
@@ -170,17 +156,16 @@ async function tryCrash({ call, kind, hasSnapshot, seen }: CrashPoint): Promise<
     clusterId = await look(next, hasSnapshot);
     assert.equal(clusterId, outcome.clusterId);
   });
-  const last = machine.reboot();
-  await machine.run(async () => assert.equal(await look(last, hasSnapshot), clusterId));
+  await machine.rebootAndRun(async (last) =>
+    assert.equal(await look(last, hasSnapshot), clusterId)
+  );
   return isComplete;
 }
 
 /** Runs `body` on a machine whose directory is that of a member. */
 async function onMember(body: (runtime: Runtime) => Promise<void>): Promise<void> {
-  const machine = new LogMachine("member");
-  await machine.start();
-  const runtime = machine.runtime!;
-  await machine.run(async () => {
+  const machine = await LogMachine.started("member");
+  await machine.run(async (runtime) => {
     await makeMember(runtime, true);
     await body(runtime);
   });
@@ -206,17 +191,14 @@ describe("recoverDirectory", () => {
   it("says what is given up, and changes nothing without the name of the cluster", () =>
     onMember(async (runtime) => {
       for (const confirm of ["", "green", "f".repeat(32)]) {
-        await assert.rejects(recover(runtime, confirm), (error: Error) => {
-          assert.ok(error instanceof RefusedError);
-          const why = error.why.join("\n");
-          assert.match(
-            why,
-            /its last entry is 14, in term 3; later entries on other nodes will be/,
-          );
-          assert.match(why, /voters: 1, 2, 3; all except node 2 will be permanently excluded/);
-          assert.match(error.fix[2]!, new RegExp(`raft recover apply .* --confirm ${OLD}$`));
-          return true;
-        });
+        const error = await rejectionOf(recover(runtime, confirm), RefusedError);
+        const why = error.why.join("\n");
+        assert.match(
+          why,
+          /its last entry is 14, in term 3; later entries on other nodes will be/,
+        );
+        assert.match(why, /voters: 1, 2, 3; all except node 2 will be permanently excluded/);
+        assert.match(error.fix[2]!, new RegExp(`raft recover apply .* --confirm ${OLD}$`));
         assert.equal(await look(runtime, true), "old");
       }
     }));
@@ -238,11 +220,8 @@ describe("recoverDirectory", () => {
       assert.deepEqual(outcome, expected);
       const again = await recover(runtime);
       assert.deepEqual([again.wasDone, again.clusterId], [true, clusterId]);
-      await assert.rejects(recover(runtime, clusterId), (error: Error) => {
-        assert.ok(error instanceof RefusedError);
-        assert.match(error.message, /node 2 forms a quorum by itself/);
-        return true;
-      });
+      const error = await rejectionOf(recover(runtime, clusterId), RefusedError);
+      assert.match(error.message, /node 2 forms a quorum by itself/);
     }));
 
   it("takes the name of the cluster as well, once: it outlives the recovery", () =>
@@ -250,24 +229,19 @@ describe("recoverDirectory", () => {
       const { formerClusterId } = await recover(runtime, "blue");
       assert.equal(formerClusterId, OLD);
       const { directory, configuration } = await growAgain(runtime);
-      await assert.rejects(recover(runtime, "blue"), (error: Error) => {
-        assert.ok(error instanceof RefusedError);
-        assert.match(
-          error.message,
-          /--confirm blue .* expected its id, because it was recovered before/,
-        );
-        return true;
-      });
+      const error = await rejectionOf(recover(runtime, "blue"), RefusedError);
+      assert.match(
+        error.message,
+        /--confirm blue .* expected its id, because it was recovered before/,
+      );
       assert.equal(configuration.voters.length, 3);
       const again = await recover(runtime, directory.clusterId);
       assert.equal(again.formerClusterId, directory.clusterId);
     }));
 
   it("refuses a directory that is none, and makes none", async () => {
-    const machine = new LogMachine("nothing");
-    await machine.start();
-    const runtime = machine.runtime!;
-    await machine.run(async () => {
+    const machine = await LogMachine.started("nothing");
+    await machine.run(async (runtime) => {
       await assert.rejects(recover(runtime), BadDataError);
       await assert.rejects(runtime.files.readDirectory(PATH));
     });

@@ -14,6 +14,7 @@ import type { CrashOperation } from "../../../kit/crash_points.ts";
 import { bindingTo, SOUND_ENTRIES, writeDamagedLog } from "../log/damaged_log.ts";
 import { DATA_PATH } from "../log/simulated_log_machine.ts";
 import { metaOf, stateOf } from "../snapshots/snapshot_world.ts";
+import { saveHardState } from "../directory/save_hard_state.ts";
 
 const DIRECTORY = { path: DATA_PATH, nodeId: 4, segmentBytes: 64 * 1024 };
 const OLD = { term: 5, entries: "damaged", snapshotIndex: 2 };
@@ -72,9 +73,7 @@ export const rejoining: CrashOperation = {
   name: "set up a damaged directory anew",
   prepare: async (runtime) => {
     const directory = await openDataDirectory(runtime, DIRECTORY);
-    const hardState = await directory.openHardState();
-    await hardState.save({ currentTerm: OLD.term, votedFor: 1 });
-    await hardState.close();
+    await saveHardState(directory, { currentTerm: OLD.term, votedFor: 1 });
     await writeDamagedLog(runtime, { directory, term: OLD.term });
     const snapshots = await directory.openSnapshots();
     const meta = { ...META, configuration: bindingTo(directory.identity) };

@@ -20,6 +20,7 @@ import type { Configuration, Index, InstanceId, Term } from "../../../../src/bas
 import { bindingTo, configurationBatch } from "../log/damaged_log.ts";
 import { DATA_PATH, LogMachine } from "../log/simulated_log_machine.ts";
 import { hex, joinHex, metaOf, stateOf } from "../snapshots/snapshot_world.ts";
+import { saveHardState } from "../directory/save_hard_state.ts";
 
 const DIRECTORY = { path: DATA_PATH, nodeId: 1, segmentBytes: 64 * 1024 };
 /** The cluster of `metaOf`, and the term of its snapshots. */
@@ -106,9 +107,7 @@ async function store(runtime: Runtime, stored: Stored): Promise<void> {
   const configured: Readonly<Record<Index, Configuration>> = configurations(
     directory.identity.instanceId,
   );
-  const hardState = await directory.openHardState();
-  await hardState.save(HARD_STATE);
-  await hardState.close();
+  await saveHardState(directory, HARD_STATE);
   const log = await directory.openLog({ segmentBytes: DIRECTORY.segmentBytes });
   if (firstIndex > 1) await log.truncatePrefix(firstIndex);
   for (const [at, term] of terms.entries()) {

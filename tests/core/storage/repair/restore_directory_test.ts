@@ -10,10 +10,12 @@ import {
 } from "../../../../src/core/storage/repair/restore_directory.ts";
 import { SnapshotDirectory } from "../../../../src/core/storage/snapshots/snapshot_directory.ts";
 import { type Format, FORMAT_MAX, FORMAT_MIN } from "../../../../src/base/types.ts";
-import { LogMachine } from "../log/simulated_log_machine.ts";
+import { type CrashKind, LogMachine } from "../log/simulated_log_machine.ts";
 import { MemoryFiles } from "../memory_files.ts";
 import { hex, joinHex, metaOf, stateOf } from "../snapshots/snapshot_world.ts";
 import { numbersOf } from "../../../kit/slice.ts";
+import { rejectionOf } from "../../../kit/expected_error.ts";
+import { configurationWith } from "../../../kit/configurations.ts";
 
 const PATH = "/data/node";
 const SEGMENT_BYTES = 64 * 1024;
@@ -83,14 +85,7 @@ async function verify(runtime: Runtime): Promise<string> {
     clusterId,
     lastIncludedIndex: REVISION - 1,
     configurationIndex: REVISION - 1,
-    configuration: {
-      voters: members,
-      votersOld: [],
-      learners: [],
-      promotions: [],
-      drained: [],
-      format: 1,
-    },
+    configuration: configurationWith(members),
   });
   assert.equal(await joinHex(snapshots.state(latest)), STATE);
   await snapshots.close();
@@ -99,38 +94,30 @@ async function verify(runtime: Runtime): Promise<string> {
 }
 
 /** Restores with a crash at some call, and again; true where all calls were made before it. */
-async function tryCrash(call: number, kind: "crash-before" | "crash-after" | "kill") {
-  const machine = new LogMachine(`restore ${call} ${kind}`);
-  await machine.start();
-  const runtime = machine.runtime!;
-  await machine.run(() => backUp(runtime));
-  const at = machine.disk.callCount + call;
-  if (kind === "kill") machine.killAtCall(at);
-  else machine.disk.faults.onCall = ({ number }) => number === at ? kind : "ok";
+async function tryCrash(call: number, kind: CrashKind) {
+  const machine = await LogMachine.started(`restore ${call} ${kind}`);
+  await machine.run((runtime) => backUp(runtime));
   let reported: string | null = null;
-  const isComplete = await machine.run(async () => {
+  const isComplete = await machine.runWithCrash({ call, kind }, async (runtime) => {
     reported = (await restore(runtime)).clusterId;
   });
-  machine.disk.faults.onCall = null;
-  const next = kind === "kill" ? machine.restartProcess() : machine.reboot();
   let isThere = false;
-  await machine.run(async () => {
+  await machine.run(async (next) => {
     const names = await next.files.readDirectory(PATH).catch(() => [] as string[]);
     isThere = names.includes("identity");
     if (names.includes("restoring") && !isThere) {
-      await assert.rejects(openDataDirectory(next, { path: PATH, nodeId: 7 }), (error: Error) => {
-        assert.ok(error instanceof BadDataError);
-        assert.match(error.message, /raft snapshot restore was interrupted/);
-        return true;
-      });
+      const error = await rejectionOf(
+        openDataDirectory(next, { path: PATH, nodeId: 7 }),
+        BadDataError,
+      );
+      assert.match(error.message, /raft snapshot restore was interrupted/);
     }
     if (reported !== null) assert.ok(isThere, "what was reported is there");
     if (isThere) await verify(next);
     else await restore(next);
     await verify(next);
   });
-  const last = machine.reboot();
-  await machine.run(async () => {
+  await machine.rebootAndRun(async (last) => {
     const clusterId = await verify(last);
     if (reported !== null) assert.equal(clusterId, reported);
     await assert.rejects(restore(last), RefusedError);
@@ -181,12 +168,9 @@ describe("restoreDirectory", () => {
     const files = new MemoryFiles();
     await backUp(files.runtime);
     files.contents.set(`${PATH}/letter.txt`, new Uint8Array(3));
-    await assert.rejects(restore(files.runtime), (error: Error) => {
-      assert.ok(error instanceof RefusedError);
-      assert.match(error.message, /Cannot restore into "\/data\/node": it is not empty/);
-      assert.deepEqual(error.why[0], 'it contains "letter.txt"');
-      return true;
-    });
+    const error = await rejectionOf(restore(files.runtime), RefusedError);
+    assert.match(error.message, /Cannot restore into "\/data\/node": it is not empty/);
+    assert.deepEqual(error.why[0], 'it contains "letter.txt"');
     assert.equal(files.contents.size, 2);
   });
 });

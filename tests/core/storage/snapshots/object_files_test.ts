@@ -11,7 +11,7 @@ import {
   hex,
   metaOf,
   openStore,
-  send,
+  sendAndFinish,
   verifySnapshot,
   writeSnapshot,
 } from "./snapshot_world.ts";
@@ -80,8 +80,7 @@ async function sentFile(index: number, name: string): Promise<Uint8Array> {
 /** Receives the snapshot of index 30, or the rest of it. */
 async function receive(store: SnapshotDirectory, bytes: Uint8Array): Promise<void> {
   const receiver = await store.receive({ ...metaOf(30, "c"), totalBytes: bytes.length });
-  await send(receiver, bytes);
-  await receiver.finish();
+  await sendAndFinish(receiver, bytes);
 }
 
 describe("openSnapshotObjects", () => {

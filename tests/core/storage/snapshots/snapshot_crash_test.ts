@@ -48,10 +48,8 @@ async function verifyStore(store: SnapshotDirectory, reported: Index): Promise<v
 
 describe("SnapshotDirectory on a bad disk", () => {
   it("trap 45: a reader goes on when its file was replaced and removed", async () => {
-    const machine = new LogMachine("reader");
-    await machine.start();
-    const runtime = machine.runtime!;
-    await machine.run(async () => {
+    const machine = await LogMachine.started("reader");
+    await machine.run(async (runtime) => {
       const store = await openStore(runtime);
       const old = await writeSnapshot(store, 10, "a");
       const whole = await fileOf(store, old);
@@ -68,10 +66,8 @@ describe("SnapshotDirectory on a bad disk", () => {
   });
 
   it("trap 47: counts nothing of a file whose sync failed, though it can be read", async () => {
-    const machine = new LogMachine("failed sync");
-    await machine.start();
-    const runtime = machine.runtime!;
-    await machine.run(async () => {
+    const machine = await LogMachine.started("failed sync");
+    await machine.run(async (runtime) => {
       const store = await openStore(runtime);
       let isWritten = false;
       machine.disk.faults.onCall = ({ kind, path, number }) => {
@@ -87,15 +83,12 @@ describe("SnapshotDirectory on a bad disk", () => {
     machine.disk.faults.onCall = null;
     const next = machine.restartProcess();
     await machine.run(async () => receiveSent(await openStore(next)));
-    const last = machine.reboot();
-    await machine.run(async () => verifyStore(await openStore(last), 30));
+    await machine.rebootAndRun(async (last) => verifyStore(await openStore(last), 30));
   });
 
   it("trap 47: a rename whose sync of the directory failed reports no snapshot", async () => {
-    const machine = new LogMachine("directory");
-    await machine.start();
-    const runtime = machine.runtime!;
-    await machine.run(async () => {
+    const machine = await LogMachine.started("directory");
+    await machine.run(async (runtime) => {
       const store = await openStore(runtime);
       await writeSnapshot(store, 10, "a");
       machine.disk.faults.onCall = ({ kind }) =>

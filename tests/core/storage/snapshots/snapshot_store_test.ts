@@ -9,13 +9,16 @@ import {
   fileOf,
   joinHex,
   metaOf,
+  openEmptyStore,
   openStore,
   send,
+  sendAndFinish,
   SNAPSHOTS_PATH,
   stateOf,
   verifySnapshot,
   writeSnapshot,
 } from "./snapshot_world.ts";
+import { fileWith } from "../../../kit/altered_runtime.ts";
 
 /** The names in the directory. */
 function names(files: MemoryFiles): string[] {
@@ -35,8 +38,7 @@ function failing(files: MemoryFiles, fault: (kind: string, path: string) => void
           fault(String(key), String(args[0]));
           const result = await value.apply(target, args);
           if (key !== "open") return result;
-          return {
-            path: result.path,
+          return fileWith(result, {
             write: (parts: Uint8Array[], position: number) => {
               fault("write", result.path);
               result.write(parts, position);
@@ -49,13 +51,7 @@ function failing(files: MemoryFiles, fault: (kind: string, path: string) => void
                 queueMicrotask(() => done(error as Error));
               }
             },
-            read: (target: Uint8Array, position: number) => result.read(target, position),
-            size: () => result.size(),
-            truncate: (bytes: number) => result.truncate(bytes),
-            reserve: (bytes: number) => result.reserve(bytes),
-            forget: (start: number, bytes: number) => result.forget(start, bytes),
-            close: () => result.close(),
-          };
+          });
         };
       },
     }),
@@ -82,8 +78,7 @@ describe("SnapshotDirectory", () => {
   });
 
   it("gives back what was written, after a restart too", async () => {
-    const files = new MemoryFiles();
-    const store = await openStore(files.runtime);
+    const { files, store } = await openEmptyStore();
     const written = await writeSnapshot(store, 10);
     assert.equal(store.latest, written);
     await verifySnapshot(store, written, 10);
@@ -109,8 +104,7 @@ describe("SnapshotDirectory", () => {
   });
 
   it("removes older snapshots once a newer one is durable", async () => {
-    const files = new MemoryFiles();
-    const store = await openStore(files.runtime);
+    const { files, store } = await openEmptyStore();
     await writeSnapshot(store, 10, "a");
     await writeSnapshot(store, 20, "b");
     assert.equal(names(files).length, 1);
@@ -118,8 +112,7 @@ describe("SnapshotDirectory", () => {
   });
 
   it("never goes back to an older snapshot", async () => {
-    const files = new MemoryFiles();
-    const store = await openStore(files.runtime);
+    const { files, store } = await openEmptyStore();
     await writeSnapshot(store, 20, "a");
     await assert.rejects(writeSnapshot(store, 10, "b"), ProtocolError);
     assert.equal(store.latest?.meta.lastIncludedIndex, 20);
@@ -156,8 +149,7 @@ describe("SnapshotDirectory", () => {
   });
 
   it("leaves nothing behind where the state machine throws", async () => {
-    const files = new MemoryFiles();
-    const store = await openStore(files.runtime);
+    const { files, store } = await openEmptyStore();
     let isReturned = false;
     const chunks: Iterator<Uint8Array, void> = {
       next: () => {
@@ -200,8 +192,7 @@ describe("SnapshotDirectory", () => {
   });
 
   it("ends a writing that is under way when it is closed", async () => {
-    const files = new MemoryFiles();
-    const store = await openStore(files.runtime);
+    const { files, store } = await openEmptyStore();
     function* endless(): Generator<Uint8Array, void> {
       for (;;) yield new Uint8Array(100_000);
     }
@@ -224,8 +215,7 @@ describe("SnapshotDirectory as a sender and a receiver", () => {
   for (const pieceBytes of [1, 7, 1_000, 1_000_000]) {
     it(`receives what another sends, in pieces of ${pieceBytes} bytes`, async () => {
       const { bytes, snapshot } = await sample();
-      const files = new MemoryFiles();
-      const store = await openStore(files.runtime);
+      const { files, store } = await openEmptyStore();
       const totalBytes = bytes.length;
       const receiver = await store.receive({ ...snapshot.meta, totalBytes });
       await send(receiver, bytes, { pieceBytes });
@@ -245,15 +235,13 @@ describe("SnapshotDirectory as a sender and a receiver", () => {
     await send(await store.receive(reception), bytes, { piecesMax: 3 });
     const receiver = await store.receive(reception);
     assert.equal(receiver.storedBytes, 3_000);
-    await send(receiver, bytes);
-    await receiver.finish();
+    await sendAndFinish(receiver, bytes);
     await verifySnapshot(store, store.latest!, 10);
   });
 
   it("a received snapshot takes the place of older ones, whole and partial", async () => {
     const { bytes, snapshot } = await sample();
-    const files = new MemoryFiles();
-    const store = await openStore(files.runtime);
+    const { files, store } = await openEmptyStore();
     await writeSnapshot(store, 5, "b");
     const other = await openStore(new MemoryFiles().runtime);
     const older = await fileOf(other, await writeSnapshot(other, 7, "c"));
@@ -261,8 +249,7 @@ describe("SnapshotDirectory as a sender and a receiver", () => {
     await send(partial, older, { piecesMax: 1 });
     assert.equal(names(files).length, 2);
     const receiver = await store.receive({ ...snapshot.meta, totalBytes: bytes.length });
-    await send(receiver, bytes);
-    await receiver.finish();
+    await sendAndFinish(receiver, bytes);
     assert.deepEqual([store.latest?.meta.lastIncludedIndex, names(files).length], [10, 1]);
   });
 
@@ -277,8 +264,7 @@ describe("SnapshotDirectory as a sender and a receiver", () => {
     assert.equal(again.latest, null);
     const receiver = await again.receive(reception);
     assert.ok(receiver.storedBytes > 0 && receiver.storedBytes <= 2_800, "some is kept");
-    await send(receiver, bytes);
-    await receiver.finish();
+    await sendAndFinish(receiver, bytes);
     await verifySnapshot(again, again.latest!, 10);
   });
 
@@ -293,16 +279,14 @@ describe("SnapshotDirectory as a sender and a receiver", () => {
       const store = await openStore(files.runtime);
       const receiver = await store.receive({ ...snapshot.meta, totalBytes: bytes.length });
       assert.ok(receiver.storedBytes <= at, `${receiver.storedBytes} bytes, damaged at ${at}`);
-      await send(receiver, bytes);
-      await receiver.finish();
+      await sendAndFinish(receiver, bytes);
       await verifySnapshot(store, store.latest!, 10);
     }
   });
 
   it("trap 45: throws away what was received of another snapshot", async () => {
     const { bytes, snapshot } = await sample();
-    const files = new MemoryFiles();
-    const store = await openStore(files.runtime);
+    const { files, store } = await openEmptyStore();
     const reception = { ...snapshot.meta, totalBytes: bytes.length };
     const first = await store.receive(reception);
     await send(first, bytes, { piecesMax: 3 });
@@ -327,14 +311,9 @@ describe("SnapshotDirectory as a sender and a receiver", () => {
       { name: "too few", reception: { ...reception, totalBytes: bytes.length + 1 }, bytes },
     ];
     for (const { name, reception, bytes } of cases) {
-      const files = new MemoryFiles();
-      const store = await openStore(files.runtime);
+      const { files, store } = await openEmptyStore();
       const receiver = await store.receive(reception);
-      const sent = async () => {
-        await send(receiver, bytes);
-        await receiver.finish();
-      };
-      await assert.rejects(sent(), ProtocolError, name);
+      await assert.rejects(sendAndFinish(receiver, bytes), ProtocolError, name);
       assert.equal(store.latest, null, name);
       assert.deepEqual(names(files), [], name);
     }
@@ -350,15 +329,13 @@ describe("SnapshotDirectory as a sender and a receiver", () => {
     assert.deepEqual(names(files), []);
     isFull = false;
     const receiver = await store.receive(reception);
-    await send(receiver, bytes);
-    await receiver.finish();
+    await sendAndFinish(receiver, bytes);
     await verifySnapshot(store, store.latest!, 10);
   });
 
   it("throws away what was received when it is told to", async () => {
     const { bytes, snapshot } = await sample();
-    const files = new MemoryFiles();
-    const store = await openStore(files.runtime);
+    const { files, store } = await openEmptyStore();
     const receiver = await store.receive({ ...snapshot.meta, totalBytes: bytes.length });
     await send(receiver, bytes, { piecesMax: 2 });
     await receiver.abort();

@@ -11,6 +11,8 @@ import type {
 } from "../../../../src/core/storage/snapshots/snapshot_store.ts";
 import { Prng } from "../../../../src/tools/simulator/prng.ts";
 import type { Configuration, Index } from "../../../../src/base/types.ts";
+import { configurationWith } from "../../../kit/configurations.ts";
+import { MemoryFiles } from "../memory_files.ts";
 
 /** The data directory of these tests. */
 const DATA_PATH = "/data";
@@ -22,14 +24,11 @@ export const SNAPSHOTS_PATH = `${DATA_PATH}/snapshots`;
 const expectedStates = new Map<Index, string>();
 
 /** A configuration of one. */
-export const configuration: Configuration = {
-  voters: [{ id: 1, address: "one:7238", instanceId: "ab".repeat(16) }],
-  votersOld: [],
-  learners: [],
-  promotions: [],
-  drained: [],
-  format: 1,
-};
+export const configuration: Configuration = configurationWith([{
+  id: 1,
+  address: "one:7238",
+  instanceId: "ab".repeat(16),
+}]);
 
 /** What a snapshot of `index` covers; `name` is one hexadecimal digit. */
 export function metaOf(index: Index, name = "a"): SnapshotMeta {
@@ -56,6 +55,12 @@ export function stateOf(index: Index, chunkCount = index < 10 ? 1 : 8): Uint8Arr
 /** Opens the snapshots at the usual place. */
 export function openStore(runtime: Runtime): Promise<SnapshotDirectory> {
   return SnapshotDirectory.open(runtime, DATA_PATH);
+}
+
+/** Opens a store on a new in-memory file system. */
+export async function openEmptyStore(): Promise<{ files: MemoryFiles; store: SnapshotDirectory }> {
+  const files = new MemoryFiles();
+  return { files, store: await openStore(files.runtime) };
 }
 
 /** Writes the snapshot of `index`. */
@@ -110,4 +115,10 @@ export async function send(
     const at = receiver.storedBytes;
     await receiver.append(at, bytes.slice(at, at + pieceBytes));
   }
+}
+
+/** Sends the rest of a file to a receiver and completes the reception. */
+export async function sendAndFinish(receiver: SnapshotReceiver, bytes: Uint8Array): Promise<void> {
+  await send(receiver, bytes);
+  await receiver.finish();
 }

@@ -2,17 +2,13 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { putUint32 } from "../../../../src/base/bytes.ts";
-import { ByteBuilder } from "../../../../src/core/wire/format/byte_builder.ts";
 import { sealFrame } from "../../../../src/core/wire/format/frame.ts";
 import { ClientMessage_Which } from "../../../../src/core/wire/format/generated/tags.ts";
 import { clientClientMessageLayout } from "../../../../src/core/wire/format/generated/layouts.ts";
 import { viewFramed } from "../../../../src/core/wire/format/struct_view.ts";
-import {
-  decodeClientMessage,
-  writeClientMessage,
-} from "../../../../src/core/wire/messages/client_codec.ts";
+import { decodeClientMessage } from "../../../../src/core/wire/messages/client_codec.ts";
 import type { StatusAnswer } from "../../../../src/core/wire/messages/client_messages.ts";
-import { clientMessages } from "../wire_samples.ts";
+import { clientMessages, encodeClient } from "../wire_samples.ts";
 
 const { STATUS_ANSWER } = ClientMessage_Which;
 
@@ -36,9 +32,7 @@ const isStatus = (message: { readonly type: string }) => message.type === "statu
 const sample = clientMessages.find(isStatus) as StatusAnswer;
 
 function roundTrip(answer: StatusAnswer): StatusAnswer {
-  const builder = new ByteBuilder();
-  writeClientMessage(builder, answer);
-  return decodeClientMessage(builder.take()) as StatusAnswer;
+  return decodeClientMessage(encodeClient(answer)) as StatusAnswer;
 }
 
 describe("StructView", () => {

@@ -12,12 +12,8 @@ import {
   stuckMessage,
 } from "../../../../src/core/state_machine/state_machine_advice.ts";
 import type { CodedReason } from "../../../../src/base/reason_codes.ts";
-import { ByteBuilder } from "../../../../src/core/wire/format/byte_builder.ts";
 import { sealFrame } from "../../../../src/core/wire/format/frame.ts";
-import {
-  decodeClientMessage,
-  writeClientMessage,
-} from "../../../../src/core/wire/messages/client_codec.ts";
+import { decodeClientMessage } from "../../../../src/core/wire/messages/client_codec.ts";
 import type {
   ClientMessage,
   ErrorAnswer,
@@ -33,13 +29,11 @@ import {
   withUninitializedPrefix,
 } from "../../../../src/core/wire/messages/legacy_text.ts";
 import { ClientMessage as ClientStruct } from "../generated/client.ts";
-import { clientMessages } from "../wire_samples.ts";
+import { clientMessages, encodeClient } from "../wire_samples.ts";
 
 /** Sends a message. `code` replaces the field on the wire; "" is what an older version sends. */
 function transmit(message: ClientMessage, code?: string): ClientMessage {
-  const builder = new ByteBuilder();
-  writeClientMessage(builder, message);
-  const frame = builder.take().slice();
+  const frame = encodeClient(message).slice();
   if (code === undefined) return decodeClientMessage(frame);
   const copy = new Message();
   copy.setRoot(new Message(frame, false).getRoot(ClientStruct));

@@ -22,13 +22,11 @@ import { EncodedItems } from "../../../../src/core/wire/protobuf/encoded_items.t
 import { jsonPieces, toJson } from "../../../../src/core/wire/protobuf/json.ts";
 import type { Sendable } from "../../../../src/core/wire/protobuf/message_type.ts";
 import { bytesOfHex, etcdSamples, hexOf } from "./etcd_samples.ts";
+import { thrownBy } from "../../../kit/expected_error.ts";
 
 function refuses(type: Parameters<typeof decodeMessage>[0], hex: string, why: RegExp): void {
-  assert.throws(() => decodeMessage(type, bytesOfHex(hex)), (error) => {
-    assert.ok(error instanceof ProtocolError);
-    assert.match(error.message, why);
-    return true;
-  });
+  const error = thrownBy(() => decodeMessage(type, bytesOfHex(hex)), ProtocolError);
+  assert.match(error.message, why);
 }
 
 describe("protobuf binary", () => {

@@ -17,6 +17,7 @@ import {
   toJson,
 } from "../../../../src/core/wire/protobuf/json.ts";
 import { bytesOfHex, etcdSamples, hexOf } from "./etcd_samples.ts";
+import { thrownBy } from "../../../kit/expected_error.ts";
 
 describe("protobuf json", () => {
   it("reads and writes the JSON of Google's implementation", () => {
@@ -85,11 +86,8 @@ describe("protobuf json", () => {
       ],
     ];
     for (const [json, why] of wrong) {
-      assert.throws(() => fromJson(TxnRequest, json), (error) => {
-        assert.ok(error instanceof ProtocolError);
-        assert.match(error.message, why);
-        return true;
-      });
+      const error = thrownBy(() => fromJson(TxnRequest, json), ProtocolError);
+      assert.match(error.message, why);
     }
     assert.throws(() => parseJson('{"key":'), /Invalid JSON: /);
     assert.throws(() => fromJson(PutRequest, null), /PutRequest is null, expected an object/);
