@@ -60,11 +60,7 @@ describe("RaftClient.query", () => {
     await cluster.settle(client.propose(QUERY));
     await cluster.run(100);
     cluster.node(1).on("query", (exchange) => exchange.refuse("noQuorum"));
-    cluster.node(2).script = ({ request, stream }) => {
-      if (request.type !== "query") return false;
-      stream.destroy();
-      return true;
-    };
+    cluster.node(2).on("query", ({ stream }) => stream.destroy());
     const startMs = cluster.nowMs;
     const outcome = await cluster.settle(client.query(QUERY));
     assert.equal(outcome.servedBy, 3);
@@ -106,11 +102,9 @@ describe("RaftClient.status, statusOfAll and leader", () => {
     const [older, newer] = cluster.nodes;
     older!.helloReply = { protocol: 5 };
     newer!.helloReply = { protocol: 6 };
-    newer!.script = ({ request, reply }) => {
-      if (request.type !== "activity") return false;
+    newer!.on("activity", ({ reply }) => {
       reply({ ...newer!.statusAnswer, activity: { ...NO_ACTIVITY, votedFor: 7 } });
-      return true;
-    };
+    });
     using client = cluster.createClient();
     // The first time the client does not know yet whom it asks.
     for (let time = 0; time < 2; time += 1) {

@@ -3,8 +3,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { requestReportOf } from "../../src/client/pending/request_report.ts";
 import { NoQuorumError } from "../../src/base/errors.ts";
-import type { StatusMember } from "../../src/core/wire/messages/node_status.ts";
-import { addressOf, ScriptedCluster } from "./scripted_node.ts";
+import { addressOf, memberOf, membersOf, ScriptedCluster } from "./scripted_node.ts";
 
 const COMMAND = new Uint8Array([1, 2, 3]);
 
@@ -23,14 +22,7 @@ async function far(roundTripMs: number): Promise<ScriptedCluster> {
 
 /** Has the leader, node 1, say of node 3 whether it has a connection to it. */
 function leaderReaches(cluster: ScriptedCluster, reachable: boolean): void {
-  const members: StatusMember[] = [1, 2, 3].map((id) => ({
-    id,
-    address: addressOf(id),
-    voter: true,
-    reachable: id !== 3 || reachable,
-    matchIndex: 0,
-    version: "",
-  }));
+  const members = [...membersOf(1, 2), { ...memberOf(3), reachable }];
   cluster.node(1).status = { members };
 }
 

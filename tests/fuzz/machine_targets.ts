@@ -34,6 +34,7 @@ import {
 } from "../../src/core/wire/messages/kv_codec.ts";
 import { kvCommands, kvQueries, kvResults, kvWatches } from "../core/wire/wire_samples.ts";
 import type { Target } from "./fuzzer.ts";
+import { drawAll } from "../core/state_machine/async_chunks.ts";
 
 /** A store behind its gate, as a node has them, in the newest format. */
 class Replica {
@@ -56,10 +57,7 @@ class Replica {
   }
 
   get snapshot(): Uint8Array {
-    const parts = this.gate.takeSnapshot();
-    const chunks: Uint8Array[] = [];
-    for (let next = parts.next(); next.done !== true; next = parts.next()) chunks.push(next.value);
-    return joinBytes(chunks);
+    return joinBytes(drawAll(this.gate.takeSnapshot()));
   }
 
   static async restore(snapshot: Uint8Array): Promise<Replica> {

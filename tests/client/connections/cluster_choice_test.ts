@@ -17,11 +17,9 @@ function found(cluster: ScriptedCluster): void {
   node.status = { clusterId: OTHER, role: "leader", term: 1, members };
   cluster.leaderId = 2;
   cluster.term = 7;
-  node.script = ({ request, reply }) => {
-    if (request.type !== "propose") return false;
+  node.on("propose", ({ reply }) => {
     reply({ type: "proposeAnswer", index: 2, term: 1, duplicate: false, result: COMMAND });
-    return true;
-  };
+  });
 }
 
 async function split(): Promise<{ cluster: ScriptedCluster; client: RaftClient }> {

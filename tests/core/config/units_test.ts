@@ -7,15 +7,10 @@ import {
   parseSize,
 } from "../../../src/core/config/units.ts";
 import { UsageError } from "../../../src/core/config/usage_error.ts";
+import { thrownBy } from "../../kit/expected_error.ts";
 
 function refusal(run: () => unknown): UsageError {
-  try {
-    run();
-  } catch (error) {
-    assert.ok(error instanceof UsageError, String(error));
-    return error;
-  }
-  throw new Error("It was accepted");
+  return thrownBy(run, UsageError);
 }
 
 describe("parseDuration", () => {

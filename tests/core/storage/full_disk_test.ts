@@ -3,10 +3,9 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { StorageError } from "../../../src/base/errors.ts";
 import { SegmentedLog } from "../../../src/core/storage/log/segmented_log.ts";
-import { createBatch } from "../../../src/tools/testing/log_batches.ts";
 import { readRange, syncLog } from "../../../src/tools/testing/log_contract.ts";
 import { DATA_PATH, LogMachine } from "./log/simulated_log_machine.ts";
-import { appendDurably } from "./log/append_durably.ts";
+import { appendTestEntries } from "./log/append_durably.ts";
 
 const OPTIONS = { path: DATA_PATH, segmentBytes: 64 * 1024, create: true };
 
@@ -18,10 +17,12 @@ describe("SegmentedLog on a full disk", () => {
       const log = await SegmentedLog.open(machine.runtime!, OPTIONS);
       const fill = async () => {
         for (let index = 1; index < 100; index += 1) {
-          await appendDurably(
-            log,
-            createBatch({ firstIndex: index, count: 1, term: 1, payloadBytes: 5_000 }),
-          );
+          await appendTestEntries(log, {
+            firstIndex: index,
+            count: 1,
+            term: 1,
+            payloadBytes: 5_000,
+          });
           durable = index;
         }
       };
@@ -47,10 +48,12 @@ describe("SegmentedLog.firstIndexWithin", () => {
       const log = await SegmentedLog.open(machine.runtime!, OPTIONS);
       // Six entries a segment, so that 1, 7, 13 and 19 are first.
       for (let index = 1; index <= 20; index += 1) {
-        await appendDurably(
-          log,
-          createBatch({ firstIndex: index, count: 1, term: 1, payloadBytes: 10_000 }),
-        );
+        await appendTestEntries(log, {
+          firstIndex: index,
+          count: 1,
+          term: 1,
+          payloadBytes: 10_000,
+        });
       }
       const { segmentBytes } = OPTIONS;
       assert.equal(log.usage.segments, 4);

@@ -9,7 +9,6 @@ import { HardStateFile } from "../../../src/core/storage/directory/hard_state_fi
 import type { SegmentedLog } from "../../../src/core/storage/log/segmented_log.ts";
 import type { SnapshotDirectory } from "../../../src/core/storage/snapshots/snapshot_directory.ts";
 import { checkNoGap, discardStaleLog, restartLog } from "../../../src/core/storage/stores.ts";
-import { createBatch } from "../../../src/tools/testing/log_batches.ts";
 import { CrashDisk } from "../../kit/crash_disk.ts";
 import type { CrashOperation } from "../../kit/crash_points.ts";
 import { makeDataDirectory } from "./log/log_crash_operations.ts";
@@ -24,7 +23,7 @@ import {
   verifySnapshot,
   writeSnapshot,
 } from "./snapshots/snapshot_world.ts";
-import { appendDurably } from "./log/append_durably.ts";
+import { appendTestEntries } from "./log/append_durably.ts";
 
 const HARD_STATE_PATH = `${DATA_PATH}/hard_state`;
 const CLUSTER_ID = "0123456789abcdef0123456789abcdef";
@@ -90,7 +89,7 @@ async function goOnInDirectory(runtime: Runtime): Promise<string> {
   const currentTerm = file.state.currentTerm + 1;
   await file.save({ currentTerm, votedFor: 1 });
   const log = await directory.openLog({ segmentBytes: DIRECTORY.segmentBytes });
-  await appendDurably(log, createBatch({ firstIndex: log.lastIndex + 1, count: 1, term: 1 }));
+  await appendTestEntries(log, { firstIndex: log.lastIndex + 1, count: 1, term: 1 });
   return JSON.stringify({ identity, currentTerm, last: log.lastIndex });
 }
 
@@ -239,7 +238,7 @@ const snapshotOperations: readonly CrashOperation[] = Object.entries(snapshotScr
 async function fillLog(log: SegmentedLog, count: number): Promise<void> {
   for (let i = 0; i < count; i += 1) {
     const firstIndex = log.lastIndex + 1;
-    await appendDurably(log, createBatch({ firstIndex, count: 1, term: 1, payloadBytes: 20_000 }));
+    await appendTestEntries(log, { firstIndex, count: 1, term: 1, payloadBytes: 20_000 });
   }
 }
 
@@ -264,7 +263,7 @@ async function describeBoth(store: SnapshotDirectory, log: SegmentedLog): Promis
 async function goOnInLog(runtime: Runtime): Promise<string> {
   const log = await openLog(runtime);
   const store = await openStore(runtime);
-  await appendDurably(log, createBatch({ firstIndex: log.lastIndex + 1, count: 1, term: 99 }));
+  await appendTestEntries(log, { firstIndex: log.lastIndex + 1, count: 1, term: 99 });
   return await describeBoth(store, log);
 }
 
@@ -313,7 +312,7 @@ const install: CrashOperation = {
     await receiveSnapshot(store);
     promised = { snapshot: 30, lastIndex: 30 };
     await restartLog(log, 30);
-    await appendDurably(log, createBatch({ firstIndex: 31, count: 2, term: 3 }));
+    await appendTestEntries(log, { firstIndex: 31, count: 2, term: 3 });
     promised = { snapshot: 30, lastIndex: 32 };
     await log.close();
     await store.close();

@@ -1,8 +1,5 @@
 /** The sync of Bun on macOS, with the answers of the system made up. */
 import assert from "node:assert/strict";
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
 import { describe, it } from "node:test";
 import { fullSync } from "../../../../src/base/runtime/bun/full_sync.ts";
 import {
@@ -10,6 +7,7 @@ import {
   writeVectored,
 } from "../../../../src/base/runtime/shared/system_files.ts";
 import { syncFile } from "../../../../src/core/storage/sync_file.ts";
+import { temporaryFolder } from "../../../kit/temporary_folder.ts";
 
 /** What was called for a sync of a file, and of a directory, and the code that each failed with. */
 async function syncsWith(...answers: (string | null | Error)[]): Promise<string[]> {
@@ -26,16 +24,15 @@ async function syncsWith(...answers: (string | null | Error)[]): Promise<string[
   });
   const loadKernelLock = async () => null;
   const files = new SystemFileSystem({ writeParts: writeVectored, loadKernelLock, sync });
-  const folder = mkdtempSync(join(tmpdir(), "raft-sync-"));
-  const file = await files.open(`${folder}/file`, "create");
+  using folder = temporaryFolder();
+  const file = await files.open(`${folder.path}/file`, "create");
   const told: string[] = [];
-  for (const step of [() => syncFile(file), () => files.syncDirectory(folder)]) {
+  for (const step of [() => syncFile(file), () => files.syncDirectory(folder.path)]) {
     calls = [];
     await step().catch(({ code }) => calls.push(code));
     told.push(calls.join(" "));
   }
   await file.close();
-  rmSync(folder, { recursive: true });
   return told;
 }
 

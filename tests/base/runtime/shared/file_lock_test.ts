@@ -2,8 +2,7 @@
 import assert from "node:assert/strict";
 import { type ChildProcess, spawn, spawnSync } from "node:child_process";
 import { existsSync, writeFileSync } from "node:fs";
-import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from "node:fs/promises";
-import { tmpdir } from "node:os";
+import { mkdir, readdir, readFile, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import process from "node:process";
 import { test } from "node:test";
@@ -24,6 +23,7 @@ import {
 import { runtimeCommand } from "../../../kit/runtime_command.ts";
 import { needsTool } from "../../../kit/tools.ts";
 import { rejectionOf } from "../../../kit/expected_error.ts";
+import { temporaryFolder } from "../../../kit/temporary_folder.ts";
 
 const noProc = { skip: existsSync("/proc/self/stat") ? false : "there is no /proc here" };
 
@@ -35,12 +35,11 @@ async function withLockPath(
   body: (files: FileSystem, path: string) => Promise<void>,
 ): Promise<void> {
   const { files } = await detectRuntime();
-  const directory = await mkdtemp(join(tmpdir(), "raft-lock-"));
+  using directory = temporaryFolder();
   try {
-    await body(files, join(directory, "LOCK"));
+    await body(files, join(directory.path, "LOCK"));
   } finally {
     for (const child of children.splice(0)) child.kill("SIGKILL");
-    await rm(directory, { recursive: true });
   }
 }
 

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, it } from "node:test";
 import { sumModule } from "../../../../src/base/runtime/shared/module_sum.ts";
+import { temporaryFolder } from "../../../kit/temporary_folder.ts";
 
 const MAIN = 'import "raft";\nimport { limit } from "./lib/rules.ts";\n' +
   "export default class {\n  text = `a\nb` + limit;\n}\n";
@@ -11,21 +11,17 @@ const RULES = "export const limit: number = 10;\n";
 
 /** The sum of a program in a folder of its own. */
 async function sumOf({ name = "main.ts", main = MAIN, rules = RULES } = {}): Promise<string> {
-  const folder = mkdtempSync(join(tmpdir(), "raft-sum-"));
-  try {
-    mkdirSync(join(folder, "lib"));
-    writeFileSync(join(folder, name), main);
-    writeFileSync(join(folder, "lib/rules.ts"), rules);
-    const library = () => Promise.resolve({});
-    const { way, sum } = await sumModule({
-      path: join(folder, name),
-      libraryName: "raft",
-      library,
-    });
-    return `${way} ${sum}`;
-  } finally {
-    rmSync(folder, { recursive: true });
-  }
+  using folder = temporaryFolder();
+  mkdirSync(join(folder.path, "lib"));
+  writeFileSync(join(folder.path, name), main);
+  writeFileSync(join(folder.path, "lib/rules.ts"), rules);
+  const library = () => Promise.resolve({});
+  const { way, sum } = await sumModule({
+    path: join(folder.path, name),
+    libraryName: "raft",
+    library,
+  });
+  return `${way} ${sum}`;
 }
 
 describe("sumModule", () => {

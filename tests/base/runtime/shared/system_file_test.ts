@@ -1,8 +1,6 @@
 /** A file of the operating system, where the system does less than it was asked. */
 import assert from "node:assert/strict";
 import * as fs from "node:fs";
-import { mkdtemp, rm } from "node:fs/promises";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
 import { test } from "node:test";
@@ -14,14 +12,15 @@ import {
 } from "../../../../src/base/runtime/shared/system_files.ts";
 import { createRealHarness, runningRuntime } from "../real_harness.ts";
 import { thrownBy } from "../../../kit/expected_error.ts";
+import { temporaryFolder } from "../../../kit/temporary_folder.ts";
 
 /** Runs `body` with a new file whose writes go through `writeParts`. */
 async function withFile(
   writeParts: SystemFileCalls["writeParts"],
   body: (file: SystemFile) => Promise<void> | void,
 ): Promise<void> {
-  const directory = await mkdtemp(join(tmpdir(), "raft-file-"));
-  const path = join(directory, "file");
+  using directory = temporaryFolder();
+  const path = join(directory.path, "file");
   const file = new SystemFile({ writeParts, loadKernelLock: async () => null }, {
     descriptor: fs.openSync(path, "w+"),
     path,
@@ -30,7 +29,6 @@ async function withFile(
     await body(file);
   } finally {
     await file.close();
-    await rm(directory, { recursive: true });
   }
 }
 

@@ -1,18 +1,18 @@
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
-import { existsSync, mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { describe, it } from "node:test";
 import { startSystemPartner } from "../../../../src/base/runtime/shared/system_partner.ts";
+import { temporaryFolder } from "../../../kit/temporary_folder.ts";
 
 /** Says something, closes the line and tells that by a file. */
 const LAST_WORDS = 'printf "last words" >&3; exec 3>&- 4>&-; touch "$0"';
 
 describe("startSystemPartner", () => {
   it("hears what the partner has said, also where that is told something too late", async () => {
-    const directory = mkdtempSync(join(tmpdir(), "raft-partner-"));
-    const gone = join(directory, "gone");
+    using directory = temporaryFolder();
+    const gone = join(directory.path, "gone");
     const { line, ended } = startSystemPartner(["sh", "-c"], [LAST_WORDS, gone]);
     const heard = (async () => {
       let text = "";
@@ -25,6 +25,5 @@ describe("startSystemPartner", () => {
     assert.equal(await heard, "last words");
     line.close();
     await ended;
-    rmSync(directory, { recursive: true });
   });
 });

@@ -6,9 +6,6 @@ import {
   ExtendedKeyUsageExtension,
 } from "@peculiar/x509";
 import assert from "node:assert/strict";
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
 import { test } from "node:test";
 import { connect } from "node:tls";
 import type { ReasonCode } from "../../../../src/base/reason_codes.ts";
@@ -27,6 +24,7 @@ import { type CertificateTexts, TestAuthority } from "../../../e2e/kit/certifica
 import { createRealHarness } from "../real_harness.ts";
 import { needsTool } from "../../../kit/tools.ts";
 import { makeCertificates } from "../test_certificates.ts";
+import { temporaryFolder } from "../../../kit/temporary_folder.ts";
 
 const missing = needsTool("openssl");
 const skip = { skip: missing };
@@ -180,17 +178,13 @@ test(
   "tls takes chains with intermediates, RSA and ECDSA, and several authorities",
   skip,
   async () => {
-    const folder = mkdtempSync(join(tmpdir(), "raft-chains-"));
-    try {
-      const made = foreignCertificates(folder, [1, 2, 3]);
-      const ca = made.map(({ root }) => root).join("");
-      for (const [position, { certificate, key }] of made.entries()) {
-        const other = made[(position + 1) % made.length]!;
-        const { listener } = await dial({ ca, certificate, key }, { ...other, ca });
-        assert.equal(listener, "hello");
-      }
-    } finally {
-      rmSync(folder, { recursive: true });
+    using folder = temporaryFolder();
+    const made = foreignCertificates(folder.path, [1, 2, 3]);
+    const ca = made.map(({ root }) => root).join("");
+    for (const [position, { certificate, key }] of made.entries()) {
+      const other = made[(position + 1) % made.length]!;
+      const { listener } = await dial({ ca, certificate, key }, { ...other, ca });
+      assert.equal(listener, "hello");
     }
   },
 );

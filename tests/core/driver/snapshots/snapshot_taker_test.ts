@@ -112,6 +112,12 @@ class TakerWorld {
     await this.clock.settle();
   }
 
+  /** Applies entries up to `index`, and completes the snapshot that this starts. */
+  async snapshotAt(index: Index): Promise<void> {
+    this.applied(index);
+    await this.complete();
+  }
+
   /** Checks that the next snapshot begins at exactly this total apply time. */
   assertDueAt(index: Index, applyMs: number): void {
     const before = this.indexes;
@@ -200,8 +206,7 @@ describe("SnapshotTaker", () => {
   it("writes a large state anew only when as many bytes were applied since", async () => {
     const world = new TakerWorld({ snapshotEvery: 10 });
     world.store.totalBytes = SNAPSHOT_BYTES_APART_MIN;
-    world.applied(10);
-    await world.complete();
+    await world.snapshotAt(10);
     const due = 10 + Math.ceil(SNAPSHOT_BYTES_APART_MIN / RECORD_BYTES);
     world.applied(due - 1);
     assert.deepEqual(world.indexes, [10]);
@@ -213,8 +218,7 @@ describe("SnapshotTaker", () => {
     const world = new TakerWorld({ snapshotEvery: 10 });
     world.chance = 2 ** 31;
     world.store.totalBytes = SNAPSHOT_BYTES_APART_MIN;
-    world.applied(10);
-    await world.complete();
+    await world.snapshotAt(10);
     const due = 10 + Math.ceil(1.125 * SNAPSHOT_BYTES_APART_MIN / RECORD_BYTES);
     world.applied(due - 1);
     assert.deepEqual(world.indexes, [10]);
@@ -271,11 +275,9 @@ describe("SnapshotTaker", () => {
   it("keeps what a follower that keeps up still needs, up to a bound", async () => {
     const world = new TakerWorld({ snapshotEvery: 2 });
     world.driver.compactableIndex = 5;
-    world.applied(20);
-    await world.complete();
+    await world.snapshotAt(20);
     assert.equal(world.log.firstIndex, 6);
-    world.applied(60);
-    await world.complete();
+    await world.snapshotAt(60);
     // Ten times as many entries as lie between two snapshots.
     assert.equal(world.log.firstIndex, 41);
   });
@@ -287,8 +289,7 @@ describe("SnapshotTaker", () => {
       asked.push(lastIndex, bytesMax);
       return bytesMax === TRAILING_BYTES_DEFAULT ? 15 : 1;
     };
-    world.applied(20);
-    await world.complete();
+    await world.snapshotAt(20);
     assert.equal(world.log.firstIndex, 15);
     assert.ok(asked.includes(20) && asked.includes(TRAILING_BYTES_DEFAULT));
   });
@@ -296,8 +297,7 @@ describe("SnapshotTaker", () => {
   it("trap 49: forgets all that is covered where the disk runs short", async () => {
     const world = new TakerWorld({ snapshotEvery: 20, trailingEntries: 50 });
     world.driver.compactableIndex = 12;
-    world.applied(20);
-    await world.complete();
+    await world.snapshotAt(20);
     assert.equal(world.log.firstIndex, 1);
     world.store.free = ROOM_CHECK_BYTES;
     world.taker.applied({ ...positionAt(21), appliedBytes: 2 * ROOM_CHECK_BYTES });
@@ -321,8 +321,7 @@ describe("SnapshotTaker", () => {
 
   it("trap 49: takes the next snapshot while it fits", async () => {
     const world = new TakerWorld({ snapshotEvery: 20 });
-    world.applied(20);
-    await world.complete();
+    await world.snapshotAt(20);
     world.store.free = 20 * ROOM_CHECK_BYTES;
     world.taker.applied({ ...positionAt(21), appliedBytes: 2 * ROOM_CHECK_BYTES });
     await world.clock.settle();
@@ -456,8 +455,7 @@ describe("SnapshotTaker", () => {
   it("stops the node where the log fails", async () => {
     const world = new TakerWorld({ snapshotEvery: 10 });
     world.log.truncatePrefix = () => Promise.reject(new StorageError("broken by a test"));
-    world.applied(20);
-    await world.complete();
+    await world.snapshotAt(20);
     assert.equal(world.driver.failures.length, 1);
     assert.deepEqual(world.compacted, []);
   });

@@ -19,6 +19,7 @@ import {
   type KvResult,
   type KvTransaction,
   NO_CONDITION,
+  PLAIN_RANGE,
 } from "../../../../src/core/wire/messages/kv_messages.ts";
 import { StoreReplica } from "./store_replica.ts";
 import { bytes } from "./watched_replica.ts";
@@ -40,18 +41,8 @@ const del = (key: string, more: Partial<KvDeleteOperation> = {}): KvDeleteOperat
   ...more,
 });
 const range = (key: string, more: Partial<KvRange> = {}): KvRange => ({
-  type: "range",
+  ...PLAIN_RANGE,
   keys: keyRange(bytes(key)),
-  revision: 0,
-  limit: 0,
-  withValues: true,
-  withCount: false,
-  countOnly: false,
-  order: { by: "key", descending: false },
-  revisionMin: 0,
-  revisionMax: 0,
-  createRevisionMin: 0,
-  createRevisionMax: 0,
   ...more,
 });
 const all = (more: Partial<KvRange> = {}): KvRange =>

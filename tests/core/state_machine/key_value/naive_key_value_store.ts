@@ -43,7 +43,7 @@ interface NaiveLease {
 }
 
 /** What all that is invalid is answered with: the texts are for people and not compared. */
-export const INVALID: KvResult = { type: "invalid", message: "" };
+const INVALID: KvResult = { type: "invalid", message: "" };
 
 function compareKeys(a: readonly number[], b: readonly number[]): number {
   const length = Math.min(a.length, b.length);

@@ -12,13 +12,12 @@ import { crc32 } from "../../../../src/base/runtime/checksum.ts";
 import { FileError, type Runtime } from "../../../../src/base/runtime/runtime.ts";
 import { openDataDirectory } from "../../../../src/core/storage/directory/data_directory.ts";
 import { readKnownAs } from "../../../../src/core/storage/directory/identity_file.ts";
-import { createBatch } from "../../../../src/tools/testing/log_batches.ts";
 import { FORMAT_MAX } from "../../../../src/base/types.ts";
 import { createRealDirectory, type RealDirectory } from "../real_log_directory.ts";
 import { sliceOf } from "../../../kit/slice.ts";
 import { SAMPLE_IDENTITY } from "../sample_identity.ts";
 import { rejectionOf } from "../../../kit/expected_error.ts";
-import { appendDurably } from "../log/append_durably.ts";
+import { appendTestEntries } from "../log/append_durably.ts";
 import { saveHardState } from "./save_hard_state.ts";
 
 const SEGMENT_BYTES = 64 * 1024;
@@ -79,7 +78,7 @@ describe("openDataDirectory", () => {
       const clusterId = INSTANCE_ID;
       await directory.saveIdentity({ ...identity, clusterId, born: true, members });
       const log = await directory.openLog({ segmentBytes: SEGMENT_BYTES });
-      await appendDurably(log, createBatch({ firstIndex: 1, count: 1, term: 1 }));
+      await appendTestEntries(log, { firstIndex: 1, count: 1, term: 1 });
       await log.close();
       await saveHardState(directory, { currentTerm: 1, votedFor: 7 });
       await directory.close();

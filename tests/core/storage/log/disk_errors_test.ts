@@ -24,7 +24,7 @@ import {
 import { DATA_PATH, LogMachine } from "./simulated_log_machine.ts";
 import { numbersOf } from "../../../kit/slice.ts";
 import { rejectionOf } from "../../../kit/expected_error.ts";
-import { appendDurably } from "./append_durably.ts";
+import { appendDurably, appendTestEntries } from "./append_durably.ts";
 
 const SEGMENT_BYTES = 64 * 1024;
 const OPTIONS = { path: DATA_PATH, segmentBytes: SEGMENT_BYTES, create: true };
@@ -76,7 +76,7 @@ async function verify(machine: LogMachine, { timelines }: Ending, end: "kill" | 
   await machine.run(async () => {
     const log = await SegmentedLog.open(runtime, OPTIONS);
     checkFound(await readLog(log), timelines);
-    await appendDurably(log, createBatch({ firstIndex: log.lastIndex + 1, count: 1, term: 99 }));
+    await appendTestEntries(log, { firstIndex: log.lastIndex + 1, count: 1, term: 99 });
     await log.close();
   });
 }

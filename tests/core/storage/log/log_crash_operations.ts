@@ -1,6 +1,5 @@
 /** The operations of a log, for crashes at every call that they make to the disk. */
 import type { Runtime } from "../../../../src/base/runtime/runtime.ts";
-import { createBatch } from "../../../../src/tools/testing/log_batches.ts";
 import type { CrashOperation } from "../../../kit/crash_points.ts";
 import {
   checkFound,
@@ -14,7 +13,7 @@ import {
   scripts,
 } from "./log_script.ts";
 import { DATA_PATH } from "./simulated_log_machine.ts";
-import { appendDurably } from "./append_durably.ts";
+import { appendTestEntries } from "./append_durably.ts";
 
 /** One operation for each script. */
 export const logOperations: readonly CrashOperation[] = [
@@ -38,7 +37,7 @@ function logOperation(name: string, script: Script, segmentBytes?: number): Cras
     check: (found, promise) => checkFound(JSON.parse(found), JSON.parse(promise)),
     goOn: async (runtime) => {
       const log = await openLog(runtime, segmentBytes);
-      await appendDurably(log, createBatch({ firstIndex: log.lastIndex + 1, count: 1, term: 99 }));
+      await appendTestEntries(log, { firstIndex: log.lastIndex + 1, count: 1, term: 99 });
       return JSON.stringify(await readLog(log));
     },
   };

@@ -20,7 +20,7 @@ import { createBatch } from "../../../../src/tools/testing/log_batches.ts";
 import { sliceOf } from "../../../kit/slice.ts";
 import { MemoryFiles } from "../memory_files.ts";
 import { rejectionOf } from "../../../kit/expected_error.ts";
-import { appendDurably } from "./append_durably.ts";
+import { appendDurably, appendTestEntries } from "./append_durably.ts";
 
 const SEGMENT_BYTES = 64 * 1024;
 const OPTIONS = { path: "/data", segmentBytes: SEGMENT_BYTES, create: true };
@@ -74,7 +74,7 @@ async function createLog(
   const ends = [SEGMENT_HEADER_BYTES];
   for (const count of counts) {
     const before = log.lastIndex;
-    await appendDurably(log, createBatch({ firstIndex: before + 1, count, term: 1, payloadBytes }));
+    await appendTestEntries(log, { firstIndex: before + 1, count, term: 1, payloadBytes });
     const found = await recoverLog(files.runtime, { directory: "/data/log", mode: "read" });
     ends.push(found!.segments.at(-1)!.end);
   }
@@ -88,7 +88,7 @@ async function createThreeSegments(): Promise<MemoryFiles> {
   const log = await SegmentedLog.open(files.runtime, OPTIONS);
   const payloadBytes = 20_000;
   for (let index = 1; index <= 8; index += 1) {
-    await appendDurably(log, createBatch({ firstIndex: index, count: 1, term: 1, payloadBytes }));
+    await appendTestEntries(log, { firstIndex: index, count: 1, term: 1, payloadBytes });
   }
   await log.close();
   const names = await files.readDirectory("/data/log");

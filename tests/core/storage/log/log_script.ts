@@ -55,6 +55,14 @@ export class ScriptedLog {
     this.#timelines[0]!.lastIndexMin = Math.max(this.#timelines[0]!.lastIndexMin, lastIndex);
   }
 
+  /** Appends `count` entries of term 1, and syncs after each. */
+  async appendOneByOne(count: number): Promise<void> {
+    for (let i = 0; i < count; i += 1) {
+      this.append(1, 1);
+      await this.sync();
+    }
+  }
+
   /** Cuts; does not wait. */
   startTruncateSuffix(lastIndexKept: number): Promise<void> {
     const current = this.#timelines.at(-1)!;
@@ -126,19 +134,13 @@ export const scripts = {
     await log.sync();
   },
   "truncate the suffix across segments": async (log) => {
-    for (let round = 0; round < 7; round += 1) {
-      log.append(1, 1);
-      await log.sync();
-    }
+    await log.appendOneByOne(7);
     await log.truncateSuffix(2);
     log.append(3, 2);
     await log.sync();
   },
   "append while a suffix is cut": async (log) => {
-    for (let round = 0; round < 5; round += 1) {
-      log.append(1, 1);
-      await log.sync();
-    }
+    await log.appendOneByOne(5);
     const first = log.startTruncateSuffix(2);
     log.append(2, 2);
     const second = log.startTruncateSuffix(3);
@@ -157,10 +159,7 @@ export const scripts = {
     await log.sync();
   },
   "restart behind the end": async (log) => {
-    for (let round = 0; round < 5; round += 1) {
-      log.append(1, 1);
-      await log.sync();
-    }
+    await log.appendOneByOne(5);
     await log.truncatePrefix(100);
     log.append(4, 2);
     await log.sync();

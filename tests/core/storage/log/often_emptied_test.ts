@@ -5,15 +5,14 @@ import { SEGMENT_BYTES_MIN } from "../../../../src/base/limits.ts";
 import { SegmentedLog } from "../../../../src/core/storage/log/segmented_log.ts";
 import type { SnapshotMeta } from "../../../../src/core/storage/snapshots/snapshot_format.ts";
 import { restartLogBehind } from "../../../../src/core/storage/stores.ts";
-import { createBatch } from "../../../../src/tools/testing/log_batches.ts";
 import { MemoryFiles } from "../memory_files.ts";
-import { appendDurably } from "./append_durably.ts";
+import { appendTestEntries } from "./append_durably.ts";
 
 const OPTIONS = { path: "data", segmentBytes: 4 * SEGMENT_BYTES_MIN, create: true };
 
 async function fill(log: SegmentedLog): Promise<void> {
   const firstIndex = log.lastIndex + 1;
-  await appendDurably(log, createBatch({ firstIndex, count: 60, term: 1, payloadBytes: 10_000 }));
+  await appendTestEntries(log, { firstIndex, count: 60, term: 1, payloadBytes: 10_000 });
 }
 
 function restart(log: SegmentedLog, lastIncludedIndex: number): Promise<void> {

@@ -2,10 +2,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { SegmentedLog } from "../../../../src/core/storage/log/segmented_log.ts";
-import { createBatch } from "../../../../src/tools/testing/log_batches.ts";
 import { readRange } from "../../../../src/tools/testing/log_contract.ts";
 import { DATA_PATH, LogMachine } from "./simulated_log_machine.ts";
-import { appendDurably } from "./append_durably.ts";
+import { appendTestEntries } from "./append_durably.ts";
 
 const SEGMENT_BYTES = 64 * 1024;
 const OPTIONS = { path: DATA_PATH, segmentBytes: SEGMENT_BYTES, create: true };
@@ -39,10 +38,12 @@ async function onLog(
 /** Appends so many units of one entry each. */
 async function append(log: SegmentedLog, count: number, payloadBytes: number): Promise<void> {
   for (let i = 0; i < count; i += 1) {
-    await appendDurably(
-      log,
-      createBatch({ firstIndex: log.lastIndex + 1, count: 1, term: 1, payloadBytes }),
-    );
+    await appendTestEntries(log, {
+      firstIndex: log.lastIndex + 1,
+      count: 1,
+      term: 1,
+      payloadBytes,
+    });
   }
 }
 

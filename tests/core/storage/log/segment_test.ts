@@ -13,11 +13,10 @@ import {
   segmentName,
 } from "../../../../src/core/storage/log/segment.ts";
 import { SegmentedLog } from "../../../../src/core/storage/log/segmented_log.ts";
-import { createBatch } from "../../../../src/tools/testing/log_batches.ts";
 import { readRange } from "../../../../src/tools/testing/log_contract.ts";
 import { MemoryFiles } from "../memory_files.ts";
 import { DATA_PATH, LogMachine } from "./simulated_log_machine.ts";
-import { appendDurably } from "./append_durably.ts";
+import { appendTestEntries } from "./append_durably.ts";
 
 const PATH = `/data/log/${segmentName(1)}`;
 const OPTIONS = { path: "/data", segmentBytes: 64 * 1024, create: true };
@@ -98,10 +97,7 @@ describe("SegmentedLog", () => {
       const options = { path: DATA_PATH, segmentBytes: 64 * 1024, create: true };
       const log = await SegmentedLog.open(machine.runtime!, options);
       for (let index = 1; index <= 40; index += 1) {
-        await appendDurably(
-          log,
-          createBatch({ firstIndex: index, count: 1, term: 1, payloadBytes: 900 }),
-        );
+        await appendTestEntries(log, { firstIndex: index, count: 1, term: 1, payloadBytes: 900 });
       }
       await readRange(log, 1, 30);
       let reads = 0;

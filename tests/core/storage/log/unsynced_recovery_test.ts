@@ -10,7 +10,7 @@ import { SegmentedLog } from "../../../../src/core/storage/log/segmented_log.ts"
 import { createBatch } from "../../../../src/tools/testing/log_batches.ts";
 import { readRange, syncLog } from "../../../../src/tools/testing/log_contract.ts";
 import { DATA_PATH, LogMachine } from "./simulated_log_machine.ts";
-import { appendDurably } from "./append_durably.ts";
+import { appendTestEntries } from "./append_durably.ts";
 
 const OPTIONS = { path: DATA_PATH, segmentBytes: 64 * 1024, create: true };
 const STATE_PATH = `${DATA_PATH}/hard_state`;
@@ -24,7 +24,7 @@ type Ending = "kill before the sync" | "failed sync";
 async function leaveUnsynced(machine: LogMachine, ending: Ending): Promise<void> {
   await machine.run(async () => {
     const log = await SegmentedLog.open(machine.runtime!, OPTIONS);
-    await appendDurably(log, createBatch({ firstIndex: 1, count: 3, term: 1 }));
+    await appendTestEntries(log, { firstIndex: 1, count: 3, term: 1 });
     log.append(createBatch({ firstIndex: 4, count: 2, term: 1 }));
     if (ending === "failed sync") {
       machine.disk.failNextSync();

@@ -9,7 +9,6 @@ import {
   recoverDirectory,
   type RecoverOutcome,
 } from "../../../../src/core/storage/repair/recover_directory.ts";
-import { createBatch } from "../../../../src/tools/testing/log_batches.ts";
 import { type Configuration, EntryKind } from "../../../../src/base/types.ts";
 import {
   decodeConfiguration,
@@ -20,7 +19,7 @@ import { hex, joinHex, metaOf, stateOf } from "../snapshots/snapshot_world.ts";
 import { numbersOf } from "../../../kit/slice.ts";
 import { rejectionOf } from "../../../kit/expected_error.ts";
 import { configurationWith } from "../../../kit/configurations.ts";
-import { appendDurably } from "../log/append_durably.ts";
+import { appendDurably, appendTestEntries } from "../log/append_durably.ts";
 import { saveHardState } from "../directory/save_hard_state.ts";
 
 const PATH = "/data/node";
@@ -48,7 +47,7 @@ async function makeMember(runtime: Runtime, hasSnapshot: boolean): Promise<void>
   const payload = encodeConfiguration(configuration);
   const first = { firstIndex: 1, term: 1, timestampMs: 1 };
   log.append(encodeEntry(EntryKind.configuration, payload, first));
-  await appendDurably(log, createBatch({ firstIndex: 2, count: LAST - 1, term: 3 }));
+  await appendTestEntries(log, { firstIndex: 2, count: LAST - 1, term: 3 });
   await log.close();
   await saveHardState(directory, { currentTerm: 5, votedFor: 3 });
   if (hasSnapshot) {

@@ -8,12 +8,12 @@ import type { Runtime } from "../../../../src/base/runtime/runtime.ts";
 import { openDataDirectory } from "../../../../src/core/storage/directory/data_directory.ts";
 import type { SegmentedLog } from "../../../../src/core/storage/log/segmented_log.ts";
 import { cutTail } from "../../../../src/core/storage/repair/cut_tail.ts";
-import { batchByte, createBatch } from "../../../../src/tools/testing/log_batches.ts";
+import { batchByte } from "../../../../src/tools/testing/log_batches.ts";
 import type { CrashOperation } from "../../../kit/crash_points.ts";
 import { SOUND_ENTRIES, writeDamagedLog } from "../log/damaged_log.ts";
 import { openLog } from "../log/log_script.ts";
 import { DATA_PATH } from "../log/simulated_log_machine.ts";
-import { appendDurably } from "../log/append_durably.ts";
+import { appendTestEntries } from "../log/append_durably.ts";
 
 const DIRECTORY = { path: DATA_PATH, nodeId: 4, segmentBytes: 64 * 1024 };
 const TERM = 5;
@@ -68,7 +68,7 @@ export const repairing: CrashOperation = {
   goOn: async (runtime) => {
     const log = await openRepaired(runtime);
     const firstIndex = log.lastIndex + 1;
-    await appendDurably(log, createBatch({ firstIndex, count: 1, term: TERM + 1 }));
+    await appendTestEntries(log, { firstIndex, count: 1, term: TERM + 1 });
     await log.close();
     return `${firstIndex} kept`;
   },

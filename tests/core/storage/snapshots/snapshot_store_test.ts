@@ -3,7 +3,6 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { BadDataError, ProtocolError, StorageError } from "../../../../src/base/errors.ts";
 import { FileError, type Runtime, type TimerHandle } from "../../../../src/base/runtime/runtime.ts";
-import type { StoredSnapshot } from "../../../../src/core/storage/snapshots/snapshot_store.ts";
 import { MemoryFiles } from "../memory_files.ts";
 import {
   fileOf,
@@ -64,10 +63,11 @@ function fullDisk(kind: string, path: string): void {
 }
 
 /** A store with one snapshot of index 10, and the bytes of its file. */
-async function sample(): Promise<{ bytes: Uint8Array; snapshot: StoredSnapshot }> {
+async function sample() {
   const store = await openStore(new MemoryFiles().runtime);
   const snapshot = await writeSnapshot(store, 10);
-  return { snapshot, bytes: await fileOf(store, snapshot) };
+  const bytes = await fileOf(store, snapshot);
+  return { snapshot, bytes, reception: { ...snapshot.meta, totalBytes: bytes.length } };
 }
 
 describe("SnapshotDirectory", () => {
@@ -229,9 +229,8 @@ describe("SnapshotDirectory as a sender and a receiver", () => {
   }
 
   it("trap 45: goes on where a broken connection left it", async () => {
-    const { bytes, snapshot } = await sample();
+    const { bytes, reception } = await sample();
     const store = await openStore(new MemoryFiles().runtime);
-    const reception = { ...snapshot.meta, totalBytes: bytes.length };
     await send(await store.receive(reception), bytes, { piecesMax: 3 });
     const receiver = await store.receive(reception);
     assert.equal(receiver.storedBytes, 3_000);
@@ -254,9 +253,8 @@ describe("SnapshotDirectory as a sender and a receiver", () => {
   });
 
   it("goes on after a restart with the parts that are whole", async () => {
-    const { bytes, snapshot } = await sample();
+    const { bytes, reception } = await sample();
     const files = new MemoryFiles();
-    const reception = { ...snapshot.meta, totalBytes: bytes.length };
     const store = await openStore(files.runtime);
     await send(await store.receive(reception), bytes, { pieceBytes: 400, piecesMax: 7 });
     await store.close();
@@ -285,9 +283,8 @@ describe("SnapshotDirectory as a sender and a receiver", () => {
   });
 
   it("trap 45: throws away what was received of another snapshot", async () => {
-    const { bytes, snapshot } = await sample();
+    const { bytes, reception } = await sample();
     const { files, store } = await openEmptyStore();
-    const reception = { ...snapshot.meta, totalBytes: bytes.length };
     const first = await store.receive(reception);
     await send(first, bytes, { piecesMax: 3 });
     const other = await store.receive({ ...reception, snapshotId: "b".repeat(32) });
@@ -298,10 +295,9 @@ describe("SnapshotDirectory as a sender and a receiver", () => {
   });
 
   it("refuses what is not the announced snapshot, and throws it away", async () => {
-    const { bytes, snapshot } = await sample();
+    const { bytes, reception } = await sample();
     const flipped = bytes.slice();
     flipped[bytes.length - 30]! ^= 1;
-    const reception = { ...snapshot.meta, totalBytes: bytes.length };
     const cases = [
       { name: "a flipped bit", reception, bytes: flipped },
       { name: "noise", reception, bytes: new Uint8Array(bytes.length).fill(7) },
@@ -320,11 +316,10 @@ describe("SnapshotDirectory as a sender and a receiver", () => {
   });
 
   it("trap 49: refuses to receive on a full disk, and can later", async () => {
-    const { bytes, snapshot } = await sample();
+    const { bytes, reception } = await sample();
     const files = new MemoryFiles();
     let isFull = true;
     const store = await openStore(failing(files, (...call) => isFull && fullDisk(...call)));
-    const reception = { ...snapshot.meta, totalBytes: bytes.length };
     await assert.rejects(send(await store.receive(reception), bytes), StorageError);
     assert.deepEqual(names(files), []);
     isFull = false;
