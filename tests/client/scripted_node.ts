@@ -32,7 +32,7 @@ import { drain } from "../kit/microtask_drain.ts";
 import { plainReply, plainStatus } from "../kit/plain_messages.ts";
 import { settle } from "../kit/settle.ts";
 import { RaftClient, type RaftClientOptions } from "../../src/client/raft_client.ts";
-import { type ErrorClass, rejectionOf } from "../kit/expected_error.ts";
+import { rejectionOf } from "../kit/rejection_of.ts";
 
 /** The cluster of all scripted nodes. */
 export const CLUSTER_ID = "0123456789abcdef0123456789abcdef";
@@ -343,7 +343,10 @@ export class ScriptedCluster {
   }
 
   /** Runs the world until `promise` rejects with an instance of `type`, and returns that error. */
-  rejectionOf<Expected>(promise: Promise<unknown>, type: ErrorClass<Expected>): Promise<Expected> {
+  rejectionOf<Expected extends Error>(
+    promise: Promise<unknown>,
+    type: abstract new (...args: never[]) => Expected,
+  ): Promise<Expected> {
     return this.settle(rejectionOf(promise, type));
   }
 

@@ -18,7 +18,7 @@ import {
 } from "../../src/core/state_machine/exactly_once/command_id.ts";
 import { openWatch } from "../../src/client/watch_opener.ts";
 import { CountingWorld, disturb, PEERS } from "./counting_world.ts";
-import { rejectionOf } from "../kit/expected_error.ts";
+import { rejectionOf } from "../kit/rejection_of.ts";
 
 type Send = SessionHost["propose"];
 type Outcome = Awaited<ReturnType<Send>>;

@@ -7,7 +7,7 @@ import {
   parseSize,
 } from "../../../src/core/config/units.ts";
 import { UsageError } from "../../../src/core/config/usage_error.ts";
-import { thrownBy } from "../../kit/expected_error.ts";
+import { thrownBy } from "../../kit/thrown_by.ts";
 
 function refusal(run: () => unknown): UsageError {
   return thrownBy(run, UsageError);

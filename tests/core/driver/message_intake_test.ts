@@ -18,8 +18,8 @@ import {
 import { EntryKind } from "../../../src/base/types.ts";
 import type { AppendEntriesFrame } from "../../../src/core/wire/messages/peer_hot_codec.ts";
 import { encodeConfiguration } from "../../../src/core/wire/messages/storage_codec.ts";
-import { thrownBy } from "../../kit/expected_error.ts";
 import { configurationWith } from "../../kit/configurations.ts";
+import { thrownBy } from "../../kit/thrown_by.ts";
 
 const INSTANCE = "0123456789abcdef0123456789abcdef";
 

@@ -31,7 +31,7 @@ import {
   FIXTURE_SEGMENT_BYTES,
   FIXTURES,
 } from "./format_fixture.ts";
-import { rejectionOf } from "../../kit/expected_error.ts";
+import { rejectionOf } from "../../kit/rejection_of.ts";
 
 const fixtures = join(dirname(dirname(dirname(dirname(fileURLToPath(import.meta.url))))), FIXTURES);
 

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { InvalidRequestError } from "../../../src/base/errors.ts";
 import { type PemContent, readPem } from "../../../src/core/transport/pem_file.ts";
-import { thrownBy } from "../../kit/expected_error.ts";
+import { thrownBy } from "../../kit/thrown_by.ts";
 
 const encode = (text: string): Uint8Array => new TextEncoder().encode(text);
 const block = (label: string, base64 = "MAYwADAAAwA="): string =>

@@ -22,8 +22,8 @@ import {
 } from "../../../../src/base/runtime/shared/lock_record.ts";
 import { runtimeCommand } from "../../../kit/runtime_command.ts";
 import { needsTool } from "../../../kit/tools.ts";
-import { rejectionOf } from "../../../kit/expected_error.ts";
 import { temporaryFolder } from "../../../kit/temporary_folder.ts";
+import { rejectionOf } from "../../../kit/rejection_of.ts";
 
 const noProc = { skip: existsSync("/proc/self/stat") ? false : "there is no /proc here" };
 

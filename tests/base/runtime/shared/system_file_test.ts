@@ -11,8 +11,8 @@ import {
   writeEach,
 } from "../../../../src/base/runtime/shared/system_files.ts";
 import { createRealHarness, runningRuntime } from "../real_harness.ts";
-import { thrownBy } from "../../../kit/expected_error.ts";
 import { temporaryFolder } from "../../../kit/temporary_folder.ts";
+import { thrownBy } from "../../../kit/thrown_by.ts";
 
 /** Runs `body` with a new file whose writes go through `writeParts`. */
 async function withFile(

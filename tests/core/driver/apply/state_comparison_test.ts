@@ -8,11 +8,11 @@ import { silentLogger } from "../../../../src/core/observability/logger.ts";
 import { KeyValueStore } from "../../../../src/core/state_machine/key_value/key_value_store.ts";
 import type { ApplyContext } from "../../../../src/core/state_machine/state_machine.ts";
 import type { Configuration, Index, Member, NodeId } from "../../../../src/base/types.ts";
-import { encodeKvCommand, encodeKvQuery } from "../../../../src/core/wire/messages/kv_codec.ts";
-import { NO_CONDITION } from "../../../../src/core/wire/messages/kv_messages.ts";
+import { encodeKvQuery } from "../../../../src/core/wire/messages/kv_codec.ts";
 import { ClusterWorld } from "../../../server/node/cluster_world.ts";
 import { NotingDriver } from "../driver_world.ts";
 import { configurationWith } from "../../../kit/configurations.ts";
+import { encodePut } from "../../../kit/plain_put.ts";
 
 function member(id: NodeId, instance = id): Member {
   return { id, address: `n${id}:1`, instanceId: String(instance).padStart(32, "0") };
@@ -219,11 +219,6 @@ describe("state_comparison", () => {
 
 const text = (value: string) => new TextEncoder().encode(value);
 
-function put(key: string, value: string): Uint8Array {
-  const command = { key: text(key), value: text(value), condition: NO_CONDITION };
-  return encodeKvCommand({ type: "put", ...command, returnPrevious: false });
-}
-
 const GET = encodeKvQuery({ type: "get", key: text("ghost") });
 
 /** A store that does, once, what no command says. */
@@ -245,7 +240,7 @@ class HauntedStore extends KeyValueStore {
     const answer = super.applyAt(bytes, start, end, context);
     if (!this.#isHaunted && context.index >= this.#fromIndex) {
       this.#isHaunted = true;
-      super.apply(put("ghost", "boo"), context);
+      super.apply(encodePut("ghost", "boo"), context);
     }
     return answer;
   }
@@ -260,7 +255,7 @@ class HauntedWorld extends ClusterWorld {
   }
 
   async write(count: number): Promise<void> {
-    for (let i = 0; i < count; i += 1) await this.propose(put("k", "v"));
+    for (let i = 0; i < count; i += 1) await this.propose(encodePut("k", "v"));
   }
 
   raft(id: NodeId) {

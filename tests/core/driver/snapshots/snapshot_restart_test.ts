@@ -6,15 +6,12 @@ import type { RaftOptions } from "../../../../src/server/node/options/node_optio
 import type { Runtime } from "../../../../src/base/runtime/runtime.ts";
 import { makeRequestId } from "../../../../src/core/state_machine/exactly_once/command_id.ts";
 import { KeyValueStore } from "../../../../src/core/state_machine/key_value/key_value_store.ts";
-import {
-  decodeKvResult,
-  encodeKvCommand,
-  encodeKvQuery,
-} from "../../../../src/core/wire/messages/kv_codec.ts";
+import { decodeKvResult, encodeKvQuery } from "../../../../src/core/wire/messages/kv_codec.ts";
 import { DATA_PATH, LogMachine } from "../../storage/log/simulated_log_machine.ts";
 import { numbersOf } from "../../../kit/slice.ts";
-import { rejectionOf } from "../../../kit/expected_error.ts";
-import { LIST_ALL, plainPut } from "../../state_machine/key_value/store_replica.ts";
+import { LIST_ALL } from "../../state_machine/key_value/store_replica.ts";
+import { rejectionOf } from "../../../kit/rejection_of.ts";
+import { encodePut } from "../../../kit/plain_put.ts";
 
 const SNAPSHOTS = `${DATA_PATH}/snapshots`;
 const SETTINGS = { snapshotEvery: 20, trailingEntries: 5 };
@@ -42,8 +39,7 @@ function idOf(number: number): Uint8Array {
 
 /** Adds 1 to a counter; the values are long, so that the log fills segments. */
 function put(raft: Raft, number: number): ReturnType<Raft["propose"]> {
-  const key = new TextEncoder().encode(`key ${number % 7}`);
-  const command = encodeKvCommand(plainPut(key, new Uint8Array(4_000).fill(number)));
+  const command = encodePut(`key ${number % 7}`, new Uint8Array(4_000).fill(number));
   return raft.propose(command, idOf(number));
 }
 

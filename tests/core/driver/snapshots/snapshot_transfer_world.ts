@@ -6,14 +6,11 @@ import {
   type SimulatedNode,
 } from "../../../../src/tools/simulator/cluster/simulated_cluster.ts";
 import { SimulatedWorld } from "../../../../src/tools/simulator/world/simulated_runtime.ts";
-import {
-  decodeKvResult,
-  encodeKvCommand,
-  encodeKvQuery,
-} from "../../../../src/core/wire/messages/kv_codec.ts";
+import { decodeKvResult, encodeKvQuery } from "../../../../src/core/wire/messages/kv_codec.ts";
 import { decodePeerFrame } from "../../../../src/core/wire/messages/peer_codec.ts";
 import { drain } from "../../../kit/microtask_drain.ts";
-import { LIST_ALL, plainPut } from "../../state_machine/key_value/store_replica.ts";
+import { LIST_ALL } from "../../state_machine/key_value/store_replica.ts";
+import { encodePut } from "../../../kit/plain_put.ts";
 
 const VALUE_BYTES = 8 * 1024;
 const KEYS = 200;
@@ -89,9 +86,9 @@ export class SnapshotTransferWorld {
   async put(count: number): Promise<void> {
     for (let i = 0; i < count; i += 1) {
       this.#puts += 1;
-      const key = new TextEncoder().encode(`key ${this.#puts % this.#keys}`);
+      const key = `key ${this.#puts % this.#keys}`;
       const value = new Uint8Array(VALUE_BYTES).fill(this.#puts);
-      const command = encodeKvCommand(plainPut(key, value));
+      const command = encodePut(key, value);
       let done = false;
       while (!done) {
         await this.until(() => this.cluster.leader !== null);

@@ -8,14 +8,15 @@ import {
   type KvOperation,
   NO_CONDITION,
 } from "../../../../src/core/wire/messages/kv_messages.ts";
-import { plainPut, StoreReplica } from "./store_replica.ts";
+import { StoreReplica } from "./store_replica.ts";
 import { asyncChunks, drawAll } from "../async_chunks.ts";
+import { plainPut } from "../../../kit/plain_put.ts";
 
 const QUOTA_BYTES = 1_000_000;
 const UTF_8 = new TextEncoder();
 
 function put(name: string, bytes: number): KvCommand & { readonly type: "put" } {
-  return plainPut(UTF_8.encode(name), new Uint8Array(bytes));
+  return plainPut(name, new Uint8Array(bytes));
 }
 
 function step(name: string, bytes: number): KvOperation {

@@ -33,9 +33,10 @@ import { valuesOf } from "../../../kit/slice.ts";
 import { NaiveKeyValueStore, plain } from "./naive_key_value_store.ts";
 import { fc } from "../../../kit/fast_check.ts";
 import { asyncChunks, drawAll } from "../async_chunks.ts";
-import { LIST_ALL, plainPut, StoreReplica } from "./store_replica.ts";
+import { LIST_ALL, StoreReplica } from "./store_replica.ts";
 import { bytes } from "./watched_replica.ts";
 import { tagged } from "../../../kit/tagged_record.ts";
+import { plainPut } from "../../../kit/plain_put.ts";
 
 function put(key: string, value: string, condition = NO_CONDITION): KvCommand {
   return { type: "put", key: bytes(key), value: bytes(value), condition, returnPrevious: false };

@@ -6,12 +6,10 @@ import {
   encodeKvCommand,
   encodeKvQuery,
 } from "../../../../src/core/wire/messages/kv_codec.ts";
-import {
-  type KvCommand,
-  type KvPut,
-  type KvQuery,
-  type KvResult,
-  NO_CONDITION,
+import type {
+  KvCommand,
+  KvQuery,
+  KvResult,
 } from "../../../../src/core/wire/messages/kv_messages.ts";
 import { asyncChunks, drawAll } from "../async_chunks.ts";
 
@@ -23,11 +21,6 @@ export const LIST_ALL = {
   limit: 0,
   withValues: true,
 } as const;
-
-/** An unconditional put that does not return the previous value. */
-export function plainPut(key: Uint8Array, value: Uint8Array): KvPut {
-  return { type: "put", key, value, condition: NO_CONDITION, returnPrevious: false };
-}
 
 /** A store with the index of its last entry and its log time. */
 export class StoreReplica {

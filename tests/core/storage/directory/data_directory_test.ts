@@ -16,9 +16,9 @@ import { FORMAT_MAX } from "../../../../src/base/types.ts";
 import { createRealDirectory, type RealDirectory } from "../real_log_directory.ts";
 import { sliceOf } from "../../../kit/slice.ts";
 import { SAMPLE_IDENTITY } from "../sample_identity.ts";
-import { rejectionOf } from "../../../kit/expected_error.ts";
 import { appendTestEntries } from "../log/append_durably.ts";
 import { saveHardState } from "./save_hard_state.ts";
+import { rejectionOf } from "../../../kit/rejection_of.ts";
 
 const SEGMENT_BYTES = 64 * 1024;
 const INSTANCE_ID = "0123456789abcdef0123456789abcdef";

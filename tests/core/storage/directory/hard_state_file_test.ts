@@ -6,7 +6,7 @@ import { HardStateFile } from "../../../../src/core/storage/directory/hard_state
 import { LogMachine } from "../log/simulated_log_machine.ts";
 import { MemoryFiles } from "../memory_files.ts";
 import { createRealDirectory } from "../real_log_directory.ts";
-import { rejectionOf } from "../../../kit/expected_error.ts";
+import { rejectionOf } from "../../../kit/rejection_of.ts";
 
 const PATH = "/data/hard_state";
 

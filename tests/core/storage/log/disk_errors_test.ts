@@ -23,8 +23,8 @@ import {
 } from "./log_script.ts";
 import { DATA_PATH, LogMachine } from "./simulated_log_machine.ts";
 import { numbersOf } from "../../../kit/slice.ts";
-import { rejectionOf } from "../../../kit/expected_error.ts";
 import { appendDurably, appendTestEntries } from "./append_durably.ts";
+import { rejectionOf } from "../../../kit/rejection_of.ts";
 
 const SEGMENT_BYTES = 64 * 1024;
 const OPTIONS = { path: DATA_PATH, segmentBytes: SEGMENT_BYTES, create: true };

@@ -19,8 +19,8 @@ import {
 import { createBatch } from "../../../../src/tools/testing/log_batches.ts";
 import { sliceOf } from "../../../kit/slice.ts";
 import { MemoryFiles } from "../memory_files.ts";
-import { rejectionOf } from "../../../kit/expected_error.ts";
 import { appendDurably, appendTestEntries } from "./append_durably.ts";
+import { rejectionOf } from "../../../kit/rejection_of.ts";
 
 const SEGMENT_BYTES = 64 * 1024;
 const OPTIONS = { path: "/data", segmentBytes: SEGMENT_BYTES, create: true };

@@ -17,10 +17,10 @@ import {
 import { type CrashKind, LogMachine } from "../log/simulated_log_machine.ts";
 import { hex, joinHex, metaOf, stateOf } from "../snapshots/snapshot_world.ts";
 import { numbersOf } from "../../../kit/slice.ts";
-import { rejectionOf } from "../../../kit/expected_error.ts";
 import { configurationWith } from "../../../kit/configurations.ts";
 import { appendDurably, appendTestEntries } from "../log/append_durably.ts";
 import { saveHardState } from "../directory/save_hard_state.ts";
+import { rejectionOf } from "../../../kit/rejection_of.ts";
 
 const PATH = "/data/node";
 const OLD = "0".repeat(31) + "1";

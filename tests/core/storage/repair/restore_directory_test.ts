@@ -14,8 +14,8 @@ import { type CrashKind, LogMachine } from "../log/simulated_log_machine.ts";
 import { MemoryFiles } from "../memory_files.ts";
 import { hex, joinHex, metaOf, stateOf } from "../snapshots/snapshot_world.ts";
 import { numbersOf } from "../../../kit/slice.ts";
-import { rejectionOf } from "../../../kit/expected_error.ts";
 import { configurationWith } from "../../../kit/configurations.ts";
+import { rejectionOf } from "../../../kit/rejection_of.ts";
 
 const PATH = "/data/node";
 const SEGMENT_BYTES = 64 * 1024;

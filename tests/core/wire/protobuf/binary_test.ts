@@ -22,7 +22,7 @@ import { EncodedItems } from "../../../../src/core/wire/protobuf/encoded_items.t
 import { jsonPieces, toJson } from "../../../../src/core/wire/protobuf/json.ts";
 import type { Sendable } from "../../../../src/core/wire/protobuf/message_type.ts";
 import { bytesOfHex, etcdSamples, hexOf } from "./etcd_samples.ts";
-import { thrownBy } from "../../../kit/expected_error.ts";
+import { thrownBy } from "../../../kit/thrown_by.ts";
 
 function refuses(type: Parameters<typeof decodeMessage>[0], hex: string, why: RegExp): void {
   const error = thrownBy(() => decodeMessage(type, bytesOfHex(hex)), ProtocolError);

@@ -17,7 +17,7 @@ import {
   toJson,
 } from "../../../../src/core/wire/protobuf/json.ts";
 import { bytesOfHex, etcdSamples, hexOf } from "./etcd_samples.ts";
-import { thrownBy } from "../../../kit/expected_error.ts";
+import { thrownBy } from "../../../kit/thrown_by.ts";
 
 describe("protobuf json", () => {
   it("reads and writes the JSON of Google's implementation", () => {
