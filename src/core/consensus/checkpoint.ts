@@ -1,76 +1,55 @@
 /**
- * The checkpoint of a core: all that it knows between two records of effects, as plain data. A core
- * that is resumed from one and given the same inputs has the same effects, which is how an incident
- * is run again.
+ * A checkpoint is the complete state of a core between two records of effects, as plain data. A
+ * core that resumes from it produces the same effects for the same inputs. Incident replay relies
+ * on this.
  *
- * A public field of the state is in it without more ado; a class with private ones names them in
- * its `save` and `load`. Fields go by name, so a later core resumes the checkpoint of an earlier
- * one: what that lacks begins as in a new core, and what is gone is left out.
+ * Public fields are stored under the names in stored_names.ts. A class with private fields lists
+ * them in its `save` and `load`. A later release can resume an earlier checkpoint: missing fields
+ * keep their initial values, and unknown fields are ignored.
  *
  * @module
  */
-import type { Member, NodeId } from "../../base/types.ts";
-import type { FormatWord } from "./input.ts";
-import type { SavedLog } from "./log_view.ts";
-import type { SavedMembership } from "./membership.ts";
-import { Progress, type SavedProgress, WitnessDuty } from "./progress.ts";
+import { Progress, WitnessDuty } from "./progress.ts";
 import type { ConsensusOptions, ConsensusState } from "./state.ts";
+import {
+  loadFields,
+  PROGRESS_NAMES,
+  READ_NAMES,
+  saveFields,
+  STATE_NAMES,
+  WITNESS_NAMES,
+} from "./stored_names.ts";
 
-/** The public fields of an object, by name. */
-type Fields = Readonly<Record<string, unknown>>;
+/** Shares its arrays with the core, so serialize it before the next step. */
+export type Checkpoint = Readonly<ReturnType<typeof saveState>>;
 
-type Entries<Value> = readonly (readonly [NodeId, Value])[];
-
-/** What a core knows. It shares its arrays with that core: whoever keeps it makes text of it. */
-export interface Checkpoint {
-  readonly fields: Fields;
-  readonly own: ReturnType<ConsensusState["save"]>;
-  /** That of the next record of effects. */
-  readonly sequence: number;
-  readonly log: SavedLog;
-  readonly membership: SavedMembership;
-  readonly formatWords: Entries<FormatWord>;
-  readonly reached: readonly NodeId[];
-  readonly votes: Entries<boolean>;
-  readonly leavers: Entries<Member>;
-  readonly progress: Entries<{ readonly fields: Fields; readonly own: SavedProgress }>;
-  readonly reads: { readonly fields: Fields; readonly asked: readonly number[] };
-}
-
-/** Takes the checkpoint. */
-export function saveState(state: ConsensusState): Checkpoint {
-  const { log, membership, formatWords, reached, votes, leavers, progress, reads, ...rest } = state;
-  const { outbox, tracing: _, ...fields } = rest;
-  const { asked, ...readFields } = reads;
+/** Takes a checkpoint. The keys of the result are stored names. */
+export function saveState(state: ConsensusState) {
   return {
-    fields,
+    fields: saveFields(state, STATE_NAMES),
     own: state.save(),
-    sequence: outbox.record.sequence,
-    log: log.save(),
-    membership: membership.save(),
-    formatWords: [...formatWords],
-    reached: [...reached],
-    votes: [...votes],
-    leavers: [...leavers],
-    progress: [...progress].map(([id, follower]) => {
-      const { inflights: _, ...fields } = follower;
-      return [id, { fields, own: follower.save() }];
-    }),
-    reads: { fields: readFields, asked: [...asked] },
+    sequence: state.outbox.record.sequence,
+    log: state.log.save(),
+    membership: state.membership.save(),
+    formatWords: [...state.formatWords],
+    reached: [...state.reached],
+    votes: [...state.votes],
+    leavers: [...state.leavers],
+    progress: [...state.progress].map(([id, progress]) => [id, saveProgress(progress)] as const),
+    reads: { fields: saveFields(state.reads, READ_NAMES), asked: [...state.reads.asked] },
   };
 }
 
-/** What a core is created with that is to go on from a checkpoint. */
+/** The options for constructing the core that {@linkcode loadState} then completes. */
 export function optionsOf({ fields, own, log, membership }: Checkpoint): ConsensusOptions {
-  const { nodeId, currentTerm, votedFor, commitIndex } = fields as Partial<ConsensusState>;
+  const { nodeId, currentTerm, votedFor, commitIndex } = fields;
   const { configurations } = membership;
-  const known = { nodeId, currentTerm, votedFor, commitIndex, configurations };
-  return { ...known, ...own, ...log } as ConsensusOptions;
+  return { nodeId, currentTerm, votedFor, commitIndex, configurations, ...own, ...log };
 }
 
-/** Has the state of such a core be that of the checkpoint. */
+/** Restores a checkpoint into a newly constructed state. */
 export function loadState(state: ConsensusState, checkpoint: Checkpoint): void {
-  assignKnown(state, checkpoint.fields);
+  loadFields(state, STATE_NAMES, checkpoint.fields);
   state.outbox.record.sequence = checkpoint.sequence;
   state.log.load(checkpoint.log);
   state.membership.load(checkpoint.membership);
@@ -78,17 +57,20 @@ export function loadState(state: ConsensusState, checkpoint: Checkpoint): void {
   for (const id of checkpoint.reached) state.reached.add(id);
   state.votes = new Map(checkpoint.votes);
   state.leavers = new Map(checkpoint.leavers);
-  for (const [id, { fields: { witness, ...fields }, own }] of checkpoint.progress) {
-    const duty = witness === null ? null : assignKnown(new WitnessDuty(0, true), witness as Fields);
-    const follower = assignKnown(new Progress(0, 0, duty), fields);
-    follower.load(own);
-    state.progress.set(id, follower);
-  }
-  assignKnown(state.reads, checkpoint.reads.fields);
+  for (const [id, saved] of checkpoint.progress) state.progress.set(id, loadProgress(saved));
+  loadFields(state.reads, READ_NAMES, checkpoint.reads.fields);
   for (const readId of checkpoint.reads.asked) state.reads.asked.add(readId);
 }
 
-function assignKnown<Target extends object>(target: Target, fields: Fields): Target {
-  const known = Object.entries(fields).filter(([name]) => Object.hasOwn(target, name));
-  return Object.assign(target, Object.fromEntries(known));
+function saveProgress(progress: Progress) {
+  const witness = progress.witness && saveFields(progress.witness, WITNESS_NAMES);
+  return { fields: { ...saveFields(progress, PROGRESS_NAMES), witness }, own: progress.save() };
+}
+
+function loadProgress({ fields, own }: ReturnType<typeof saveProgress>): Progress {
+  const witness = fields.witness &&
+    loadFields(new WitnessDuty(0, true), WITNESS_NAMES, fields.witness);
+  const progress = loadFields(new Progress(0, 0, witness), PROGRESS_NAMES, fields);
+  progress.load(own);
+  return progress;
 }

@@ -42,7 +42,7 @@ export class WitnessDuty {
 }
 
 /** What a {@linkcode Progress} keeps to itself: see checkpoint.ts. */
-export interface SavedProgress {
+interface SavedProgress {
   readonly sendingIsVoid: boolean;
   readonly isAsked: boolean;
   readonly asks: { readonly index: Index; readonly count: number };

@@ -2,7 +2,10 @@
 import assert from "node:assert/strict";
 import { readdirSync, readFileSync } from "node:fs";
 import { describe, it } from "node:test";
+import { optionsOf, saveState } from "../../../src/core/consensus/checkpoint.ts";
 import { Consensus } from "../../../src/core/consensus/consensus.ts";
+import { Progress, WitnessDuty } from "../../../src/core/consensus/progress.ts";
+import { ConsensusState } from "../../../src/core/consensus/state.ts";
 import { loneLeader } from "../../kit/core_lone_node.ts";
 
 const FOLDER = new URL("../../../src/core/consensus/", import.meta.url);
@@ -13,6 +16,8 @@ const LEFT_OUT = {
   Inflights: ["messages", "head", "bytes"],
   Outbox: ["tracing"],
 };
+
+const PLAIN = [undefined, "Object", "Array"];
 
 const copyOf = (value: unknown) => JSON.parse(JSON.stringify(value));
 
@@ -34,10 +39,35 @@ describe("Consensus.checkpoint", () => {
     assert.deepEqual(leftOut, LEFT_OUT);
   });
 
+  it("stores every public field of the state", () => {
+    const state = new ConsensusState(optionsOf(loneLeader().core.checkpoint()));
+    const progress = new Progress(1, 0, new WitnessDuty(1, true));
+    state.progress.set(2, progress);
+    const markers: string[] = [];
+    const mark = (owner: object): void => {
+      for (const [name, value] of Object.entries(owner)) {
+        if (["log", "membership", "outbox", "tracing", "inflights"].includes(name)) continue;
+        const marker = `<${owner.constructor.name}.${name}>`;
+        if (value instanceof Set) value.add(marker);
+        else if (value === state.progress) continue;
+        else if (value instanceof Map) value.set(0, marker);
+        else if (typeof value === "object" && !PLAIN.includes(value?.constructor.name)) {
+          mark(value);
+          continue;
+        } else Reflect.set(owner, name, { target: marker });
+        markers.push(marker);
+      }
+    };
+    mark(state);
+    mark(progress);
+    const stored = JSON.stringify(saveState(state));
+    assert.deepEqual(markers.filter((marker) => !stored.includes(marker)), []);
+  });
+
   it("is plain data: JSON would empty a map or a set", () => {
     JSON.stringify(loneLeader().core.checkpoint(), (name, value) => {
       const maker = typeof value === "object" ? value?.constructor.name : undefined;
-      assert.ok([undefined, "Object", "Array"].includes(maker), `${name} is a ${maker}`);
+      assert.ok(PLAIN.includes(maker), `${name} is a ${maker}`);
       return value;
     });
   });
