@@ -101,6 +101,14 @@ const rules: Rule[] = [
     brokenBy: { path: "src/server/node/a.ts", text: 'import { b } from "../testing/b.ts";\n' },
   },
   {
+    name: "consensus imports no user-facing text",
+    check: checkLayers,
+    brokenBy: {
+      path: "src/core/consensus/a.ts",
+      text: 'import { b } from "../../base/advice.ts";\n',
+    },
+  },
+  {
     name: "the wire imports only types from consensus",
     check: checkLayers,
     brokenBy: { path: "src/core/wire/a.ts", text: 'import { b } from "../consensus/b.ts";\n' },

@@ -107,6 +107,9 @@ function layerOf(path: string): string | undefined {
 function checkLocal(from: string, path: string, imported: Import): string | undefined {
   const to = layerOf(imported.target);
   if (to === undefined) return `Do not import "${imported.target}" from ${path}: it never ships`;
+  if (from === "consensus" && /advice\.ts$/.test(imported.target)) {
+    return `Do not import "${imported.target}" from consensus: return a code, and add its text to the driver`;
+  }
   if (from === to) return undefined;
   const allowed = layers[from];
   if (!allowed) return `Add the part "${from}" to the table in scripts/tidy/layer_rules.ts`;

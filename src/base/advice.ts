@@ -194,35 +194,9 @@ export function idInUseFix(
   }];
 }
 
-/** How the address of a member is changed, and nothing else of it. */
-export function setAddressFix(id: NodeId, address: Address): Words {
-  return {
-    program: 'to change only its address: changeMembership with the action "setAddress"',
-    command: `to change only its address: ${setAddress(id, address)}`,
-  };
-}
-
 export function setAddress(id: NodeId, address: Address): string {
   return `raft member set ${id} --address ${address}`;
 }
-
-/** For a learner that is to vote before it has what the others have. */
-export function notCaughtUpFix(id: NodeId): Words {
-  return {
-    program: `wait until node ${id} has caught up, or promote it in a separate change`,
-    command: `wait for it (raft wait member ${id} caught-up), or promote it in a separate change`,
-  };
-}
-
-/** For a member that keeps its cluster from the next format, as its status says it. */
-export const HOLDS_FORMAT = "it was started with --hold-format: restart it without that setting";
-
-/** Why a member that is away keeps the cluster from the next format or version. */
-export const UNREACHED = "it is not connected: start it; remove it only if it is gone for good";
-
-/** Why a member keeps the cluster from the next version of its state machine. */
-export const HOLDS_VERSION =
-  "it was started with --hold-version (holdVersion in a program): restart it without that setting";
 
 /** Ends a warning about changed state machine code. Released clients match it: do not reword it. */
 export const OTHER_CODE_FIX =

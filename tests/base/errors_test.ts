@@ -6,6 +6,8 @@ import * as library from "../../mod.ts";
 import * as baseAdvice from "../../src/base/advice.ts";
 import * as endpointAdvice from "../../src/client/connections/endpoint_advice.ts";
 import * as driverAdvice from "../../src/core/driver/driver_advice.ts";
+import { notCaughtUpFix, setAddressFix } from "../../src/core/driver/requests/change_advice.ts";
+import { UNREACHED } from "../../src/core/driver/requests/upgrade_advice.ts";
 import * as stateMachineAdvice from "../../src/core/state_machine/state_machine_advice.ts";
 import * as etcdAdvice from "../../src/core/storage/directory/etcd_directory_advice.ts";
 import * as storageAdvice from "../../src/core/storage/storage_advice.ts";
@@ -26,6 +28,9 @@ const advice = {
   ...securityAdvice,
   ...membershipAdvice,
   ...incidentAdvice,
+  notCaughtUpFix,
+  setAddressFix,
+  UNREACHED,
   endNeedFix,
   rootsDirectoryNote,
 };
@@ -87,8 +92,6 @@ type InCommandsOnly =
   | "confirmRecoveryFix"
   | "deviationMessage"
   | "ETCD_DATABASE_FIX"
-  | "HOLDS_FORMAT"
-  | "HOLDS_VERSION"
   | "movedFix"
   | "NEWCOMER_FIX"
   | "NO_DIRECTORY_FIX"

@@ -1,11 +1,10 @@
 /**
- * The facts by which a change of the members is judged, and the refusals that come of them.
+ * The facts by which a change of the members is judged.
  *
  * @module
  */
 import type { Format, Index, InstanceId, NodeId } from "../../base/types.ts";
-import type { ChangeRefusal } from "./effects.ts";
-import type { FormatWait } from "./format_switch.ts";
+import type { UpgradeWait } from "./change_refusal.ts";
 
 /** What the leader knows of the members besides the configuration. */
 export interface ChangeFacts {
@@ -32,27 +31,5 @@ export interface ChangeFacts {
   /** Who asks to rejoin is a witness; a server unless given. */
   readonly isWitness?: boolean;
   /** Whom the next format waits for; nobody unless given. */
-  readonly formatWaits?: readonly FormatWait[];
-}
-
-/** It depends on members that may be about to answer. */
-export function notHeardYet(ids: readonly NodeId[]): ChangeRefusal {
-  return refuse(
-    "in_progress",
-    `The leader is still waiting for a response from node ${ids.join(", ")}: try again`,
-  );
-}
-
-/** No cluster could make it. */
-export function invalid(message: string): ChangeRefusal {
-  return refuse("invalid", message);
-}
-
-/** A refusal without a way out of its own. */
-export function refuse(
-  reason: ChangeRefusal["reason"],
-  message: string,
-  why: readonly string[] = [],
-): ChangeRefusal {
-  return { reason, message, why };
+  readonly formatWaits?: readonly UpgradeWait[];
 }

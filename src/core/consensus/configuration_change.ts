@@ -22,9 +22,8 @@ import {
   SPARE_FORMAT,
   WITNESS_FORMAT,
 } from "../../base/types.ts";
-import { type ChangeFacts, invalid, refuse } from "./change_facts.ts";
-import type { ChangeRefusal } from "./effects.ts";
-import type { FormatWait } from "./format_switch.ts";
+import type { ChangeFacts } from "./change_facts.ts";
+import { type ChangeRefusal, refuse } from "./change_refusal.ts";
 import { applyChange, type Drafts } from "./member_draft.ts";
 import { allMembers, isSameMembers, memberOf } from "./quorum.ts";
 import { checkTarget } from "./target_checks.ts";
@@ -48,7 +47,15 @@ export function planChange(
   const changes = asked.map((change) => withId(current, change));
   const { joinerFormatMax } = facts;
   if (joinerFormatMax !== null && joinerFormatMax < current.format) {
-    return { target: null, refusal: tooOld(changes, joinerFormatMax, current.format) };
+    const ids = changes.map(({ id }) => id);
+    const { format } = current;
+    const refusal = refuse("refused", {
+      code: "joiner_too_old",
+      ids,
+      formatMax: joinerFormatMax,
+      format,
+    });
+    return { target: null, refusal };
   }
   const noWitness = checkWitness(current, changes, facts);
   if (noWitness !== null) return { target: null, refusal: noWitness };
@@ -62,9 +69,7 @@ export function planChange(
       continue;
     }
     const refusal = seen.has(change.id)
-      ? invalid(
-        `Cannot change member ${change.id} twice in one request: make the changes one at a time`,
-      )
+      ? refuse("invalid", { code: "changed_twice", id: change.id })
       : applyChange(drafts, change, facts);
     if (refusal !== null) return { target: null, refusal };
     seen.add(change.id);
@@ -74,7 +79,7 @@ export function planChange(
       memberOf(current, current.witness)?.instanceId;
   const target = configurationOf(drafts, current, isWitnessReady);
   const refusal = changes.length === 0
-    ? invalid("Cannot change the membership: expected at least one change")
+    ? refuse("invalid", { code: "no_changes" })
     : checkTarget(current, target, { asked, changes, facts });
   return refusal === null ? { target, refusal } : { target: null, refusal };
 }
@@ -83,20 +88,16 @@ export function planChange(
 function checkAnyId(
   { format }: Configuration,
   changes: readonly MemberChange[],
-  { formatWaits = [] }: ChangeFacts,
+  { formatWaits: waits = [] }: ChangeFacts,
 ): ChangeRefusal | null {
   const asking = changes.find(({ id }) => id === ANY_ID);
   if (asking !== undefined) {
     const isAdded = asking.action.startsWith("add") && asking.instanceId !== "";
-    if (!isAdded || changes.length > 1) {
-      return invalid(
-        "Cannot assign an id: the request must add exactly one data directory and " +
-          "make no other change",
-      );
-    }
+    if (!isAdded || changes.length > 1) return refuse("invalid", { code: "any_id_not_alone" });
   } else if (!changes.some(({ action }) => action === "addSpare")) return null;
-  const what = asking === undefined ? "add a spare" : "assign an id";
-  return format < SPARE_FORMAT ? tooEarly(what, { format: SPARE_FORMAT, formatWaits }) : null;
+  if (format >= SPARE_FORMAT) return null;
+  const feature = asking === undefined ? "spare" : "any_id";
+  return refuse("in_progress", { code: "needs_format", feature, format: SPARE_FORMAT, waits });
 }
 
 /** There must be an id left, and two data directories must not come to vote as one. */
@@ -107,26 +108,11 @@ function checkGiving(
 ): ChangeRefusal | null {
   if (change?.id !== ANY_ID) return null;
   const { id } = withId(current, change);
-  if (id > INTEGER_MAX) {
-    return {
-      ...refuse(
-        "refused",
-        `Cannot assign an id: the highest possible id, ${INTEGER_MAX}, has already been used`,
-      ),
-      fix: ["choose an unused id for this node, and join with that id"],
-    };
-  }
+  if (id > INTEGER_MAX) return refuse("refused", { code: "ids_exhausted" });
   // Who asks has no identity yet, and so has never answered a leader.
   const holder = memberOf(current, id);
   if (holder?.instanceId !== change.instanceId || !facts.isUp(id)) return null;
-  const copied = `the data directory of node ${id}, which runs at ${holder.address}`;
-  return {
-    ...refuse("refused", `Cannot assign an id to a copy of ${copied}`),
-    fix: [
-      "empty the copy, which holds no cluster data; do not include a data directory in machine " +
-      "or container images",
-    ],
-  };
+  return refuse("refused", { code: "copied_directory", id, address: holder.address });
 }
 
 /** The change with the id that its data directory has, or gets. */
@@ -246,64 +232,31 @@ function checkWitness(
     const isMember = memberOf(current, id) !== null;
     const asWitness = action === "addWitness" || (action === "rejoin" && facts.isWitness === true);
     if (id === current.witness && (action === "promote" || action === "demote")) {
-      return invalid(
-        `Cannot ${action} node ${id} as it is the witness: a witness votes automatically ` +
-          "while the number of voting servers is even",
-      );
+      return refuse("invalid", { code: "witness_vote_is_automatic", id, action });
     }
     const isComing = action.startsWith("add") || action === "rejoin";
     if (isComing && isMember && asWitness !== (id === current.witness)) {
-      const [is, wanted] = asWitness ? ["a server", "a witness"] : ["the witness", "a server"];
-      const message =
-        `Cannot make node ${id} ${wanted} as it is ${is}: remove it first, or use another id`;
-      const reasonCode = asWitness ? "member_is_server" : "member_is_witness";
-      return { ...refuse("refused", message), reasonCode };
+      const code = asWitness ? "member_is_server" : "member_is_witness";
+      return refuse("refused", { code, id });
     }
     if (action !== "addWitness" || isMember || facts.joinIndex > 0) continue;
     if (witness !== undefined) {
-      const message =
-        `Cannot add node ${id} as a witness because node ${witness} is already the witness: ` +
-        "remove it first";
-      return refuse("refused", message);
+      return refuse("refused", { code: "second_witness", id, other: witness });
     }
     if (current.format < WITNESS_FORMAT) {
-      const { formatWaits = [] } = facts;
-      return tooEarly("add a witness", { format: WITNESS_FORMAT, formatWaits });
+      const { formatWaits: waits = [] } = facts;
+      return refuse("in_progress", {
+        code: "needs_format",
+        feature: "witness",
+        format: WITNESS_FORMAT,
+        waits,
+      });
     }
     witness = id;
   }
   return null;
 }
 
-function tooEarly(
-  what: string,
-  { format, formatWaits }: { readonly format: Format; readonly formatWaits: readonly FormatWait[] },
-): ChangeRefusal {
-  const whom = formatWaits.map(({ id, reason }) => `; node ${id}: ${reason}`).join("");
-  return refuse(
-    "in_progress",
-    `Cannot ${what} until the cluster is upgraded to format ${format}${whom}`,
-  );
-}
-
 function isSameIds(a: readonly NodeId[], b: readonly NodeId[]): boolean {
   return a.length === b.length && a.every((id, i) => id === b[i]);
-}
-
-/** Who joins would be sent what it cannot read. */
-function tooOld(
-  changes: readonly MemberChange[],
-  formatMax: Format,
-  format: Format,
-): ChangeRefusal {
-  const ids = changes.map(({ id }) => id).join(", ");
-  return {
-    ...refuse(
-      "refused",
-      `Node ${ids} runs an older raft release that supports formats up to ${formatMax}, but ` +
-        `the cluster uses format ${format}: start it with the release that the other nodes run`,
-    ),
-    reasonCode: "format_unsupported",
-    fix: ["install the raft release that the other nodes run, and start the node with it"],
-  };
 }

@@ -25,6 +25,7 @@ import {
 } from "../../base/types.ts";
 import { acknowledge, receiveAppendEntriesRequest } from "./append_entries.ts";
 import { membersApplyBehind, stepApplyLag } from "./apply_lag.ts";
+import type { UpgradeWait } from "./change_refusal.ts";
 import { type Checkpoint, loadState, optionsOf, saveState } from "./checkpoint.ts";
 import { maybeCommit, offerAppliable } from "./commit.ts";
 import {
@@ -46,7 +47,7 @@ import {
   stepSuccessionTimer,
 } from "./election.ts";
 import { knownPeers } from "./followers.ts";
-import { type FormatWait, formatWaits } from "./format_switch.ts";
+import { formatWaits } from "./format_switch.ts";
 import type { Input, Timer } from "./input.ts";
 import {
   receiveInstallSnapshotRequest,
@@ -105,7 +106,7 @@ export interface ConsensusStatus {
   /** Whom a leader is handing leadership to. */
   readonly transferTarget: NodeId | null;
   /** At a leader: whom the next format waits for. */
-  readonly formatWaits: readonly FormatWait[];
+  readonly formatWaits: readonly UpgradeWait[];
   /** Whose disk is full: this node's, and at a leader those of the others. */
   readonly withoutRoom: readonly NodeId[];
   /** At a leader whose cluster has a witness: how that is; left out elsewhere. */
@@ -309,7 +310,7 @@ export class Consensus {
   }
 
   /** Whom a later version of the state machine waits for, the next one unless given. */
-  versionWaits(version: MachineVersion = machineVersionOf(this.configuration) + 1): FormatWait[] {
+  versionWaits(version: MachineVersion = machineVersionOf(this.configuration) + 1): UpgradeWait[] {
     return versionWaits(this.#state, version);
   }
 

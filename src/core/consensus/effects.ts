@@ -21,9 +21,8 @@
  *
  * @module
  */
-import type { Words } from "../../base/advice.ts";
-import type { RefusalCode } from "../../base/reason_codes.ts";
 import type { EntryKind, Format, Index, NodeId, Term } from "../../base/types.ts";
+import type { ChangeRefusal } from "./change_refusal.ts";
 import type { SnapshotSummary, Timer } from "./input.ts";
 import type { AppendEntriesRequest, InstallSnapshotRequest, Message } from "./messages.ts";
 
@@ -159,19 +158,6 @@ export interface RoundStarted {
  */
 export interface RoundPromised extends RoundStarted {
   readonly promiseMs: number;
-}
-
-/** Why a change of the members was not begun. */
-export interface ChangeRefusal {
-  readonly reason: "not_leader" | "in_progress" | "not_found" | "invalid" | "refused";
-  /** For people: what cannot be done, and the way out. */
-  readonly message: string;
-  /** The facts behind it, a sentence each. */
-  readonly why: readonly string[];
-  /** What an operator can do, a step an element. */
-  readonly fix?: readonly Words[];
-  /** Set if the node that asked to join handles this refusal specially. */
-  readonly reasonCode?: RefusalCode;
 }
 
 /** The outcome of a `changeMembership` input. */

@@ -12,23 +12,11 @@
  *
  * @module
  */
-import { HOLDS_FORMAT, UNREACHED } from "../../base/advice.ts";
 import { type Format, FORMAT_MIN, type Member, type NodeId } from "../../base/types.ts";
+import type { UpgradeWait } from "./change_refusal.ts";
 import type { FormatWord } from "./input.ts";
 import { allMembers } from "./quorum.ts";
 import type { ConsensusState } from "./state.ts";
-
-/** A member that keeps the cluster from its next format. */
-export interface FormatWait {
-  readonly id: NodeId;
-  /** Why, and what ends that, for people. */
-  readonly reason: string;
-  /** The reason for programs; absent if it has no code. */
-  readonly code?: "unreachable" | "holds_format" | undefined;
-}
-
-/** Why one is that does not read what it takes. */
-export const OLDER = "it runs an older raft release: upgrade it";
 
 /** The format that the cluster can have now, if it is a later one than it has; else null. */
 export function nextFormat(state: ConsensusState): Format | null {
@@ -49,16 +37,16 @@ export function nextFormat(state: ConsensusState): Format | null {
 }
 
 /** At a leader: whom the format after the present one waits for. */
-export function formatWaits(state: ConsensusState): FormatWait[] {
+export function formatWaits(state: ConsensusState): UpgradeWait[] {
   const { configuration } = state.membership.latest;
   const next = configuration.format + 1;
   if (state.role !== "leader" || state.formatWord.formatMax < next) return [];
-  return allMembers(configuration).flatMap((member): FormatWait[] => {
+  return allMembers(configuration).flatMap((member): UpgradeWait[] => {
     const { id } = member;
     const word = wordOf(state, member);
-    if (word === null) return [{ id, reason: UNREACHED, code: "unreachable" }];
-    if (word.formatMax < next) return [{ id, reason: OLDER }];
-    return word.holdsFormat ? [{ id, reason: HOLDS_FORMAT, code: "holds_format" }] : [];
+    if (word === null) return [{ id, cause: "unreachable" }];
+    if (word.formatMax < next) return [{ id, cause: "older_release" }];
+    return word.holdsFormat ? [{ id, cause: "holds_format" }] : [];
   });
 }
 

@@ -4,10 +4,9 @@
  *
  * @module
  */
-import { freeId, idInUse, idInUseFix, setAddressFix } from "../../base/advice.ts";
 import { ANY_INSTANCE, type Member, type MemberChange, type NodeId } from "../../base/types.ts";
-import { type ChangeFacts, invalid, notHeardYet, refuse } from "./change_facts.ts";
-import type { ChangeRefusal } from "./effects.ts";
+import type { ChangeFacts } from "./change_facts.ts";
+import { type ChangeRefusal, refuse } from "./change_refusal.ts";
 
 interface Draft {
   readonly member: Member;
@@ -33,8 +32,7 @@ export function applyChange(
   const { action, id } = change;
   const known = drafts.get(id);
   if (known === undefined && facts.joinIndex > 0) {
-    const since = `log index ${facts.joinIndex}`;
-    return refuse("not_found", `Node ${id} joined at ${since}, and was later removed`);
+    return refuse("not_found", { code: "removed_after_join", id, joinIndex: facts.joinIndex });
   }
   if (
     action === "add" || action === "addLearner" || action === "addWitness" || action === "addSpare"
@@ -42,8 +40,8 @@ export function applyChange(
     return add(drafts, change, facts);
   }
   if (known === undefined) {
-    const members = [...drafts.keys()].sort((a, b) => a - b).join(", ");
-    return refuse("not_found", `Node ${id} is not a member: the members are ${members}`);
+    const members = [...drafts.keys()].sort((a, b) => a - b);
+    return refuse("not_found", { code: "not_member", id, members });
   }
   const { member } = known;
   switch (action) {
@@ -94,11 +92,10 @@ function checkDrainOfPair(drafts: Drafts, id: NodeId, facts: ChangeFacts): Chang
   );
   if (down === undefined || facts.force) return null;
   const [other] = down;
-  if (facts.isAwaited(other)) return notHeardYet([other]);
-  return refuse(
-    "refused",
-    `Cannot drain node ${id} because node ${other} is unreachable: start that node first`,
-  );
+  if (facts.isAwaited(other)) {
+    return refuse("in_progress", { code: "awaiting_response", ids: [other] });
+  }
+  return refuse("refused", { code: "drain_peer_down", id, other });
 }
 
 /** A new learner; or a known member says which data directory holds its id, and where it is. */
@@ -123,38 +120,28 @@ function add(drafts: Drafts, change: MemberChange, facts: ChangeFacts): ChangeRe
   if (instanceId === "") {
     // The same request once more changes nothing.
     if (member.address === address) return null;
-    return {
-      ...refuse("refused", `Node ${id} is already a member, at ${member.address}`),
-      fix: [setAddressFix(id, address)],
-    };
+    return refuse("refused", { code: "already_member", member, address });
   }
   if (!isFree(known) && member.instanceId !== instanceId) {
-    return inUse(drafts, { change, facts, instance: member.instanceId || "unknown" });
+    return inUse(drafts, { change, facts, replaces: null });
   }
   drafts.set(id, { ...known, member: { id, address, instanceId } });
   return null;
 }
 
-/** Another data directory holds the id: says where that runs before anything else. */
+/** Another data directory holds the id. */
 function inUse(
   drafts: Drafts,
-  { change: { id, address }, facts, instance }: {
+  { change: { id, address }, facts, replaces }: {
     readonly change: MemberChange;
     readonly facts: ChangeFacts;
-    readonly instance: string;
+    readonly replaces: ChangeFacts["replaces"] | null;
   },
 ): ChangeRefusal {
-  const holder = { id, address: drafts.get(id)!.member.address, isUp: facts.isUp(id) };
-  const member = [...drafts.values()].find(({ member }) => facts.isUp(member.id))?.member.address;
-  const free = freeId([...drafts.keys()]);
-  // A node of this version says it anew, with what it knows of its own start.
-  const start = { id: free, data: `raft-data/${free}`, address, listen: address };
-  const unknown = { clusterName: "", flags: [], needsCertificate: false };
-  return {
-    ...refuse("refused", idInUse(holder, instance)),
-    reasonCode: "id_in_use",
-    fix: idInUseFix(holder, { member: member || "HOST:PORT", start: { ...start, ...unknown } }),
-  };
+  const holder = { ...drafts.get(id)!.member, isUp: facts.isUp(id) };
+  const contact = [...drafts.values()].find(({ member }) => facts.isUp(member.id))?.member.address;
+  const members = [...drafts.keys()];
+  return refuse("refused", { code: "id_in_use", holder, address, members, contact, replaces });
 }
 
 /** A voter without a data directory may be one that has voted: nobody can take its place. */
@@ -180,11 +167,7 @@ function rejoin(
 ): ChangeRefusal | null {
   const { id, address, instanceId } = change;
   const { member, voter, promote, drained } = known;
-  if (instanceId === "") {
-    return invalid(
-      `Cannot let node ${id} rejoin: the request does not identify its data directory`,
-    );
-  }
+  if (instanceId === "") return refuse("invalid", { code: "rejoin_unidentified", id });
   if (member.instanceId === instanceId || isFree(known)) {
     // The same request once more; or it was removed meanwhile, and its place is reserved anew.
     drafts.set(id, { ...known, member: { id, address, instanceId } });
@@ -192,17 +175,9 @@ function rejoin(
   }
   const isAny = !voter && facts.replaces.includes(ANY_INSTANCE);
   if (!isAny && !facts.replaces.includes(member.instanceId)) {
-    const instance = `${member.instanceId || "none"}, but this directory replaces ` +
-      facts.replaces.join(", ");
-    return inUse(drafts, { change, facts, instance });
+    return inUse(drafts, { change, facts, replaces: facts.replaces });
   }
-  if (facts.isUp(id)) {
-    return refuse(
-      "in_progress",
-      `Node ${id} cannot rejoin yet, because a process with its old data directory recently ` +
-        "responded to the leader: try again after that process has stopped",
-    );
-  }
+  if (facts.isUp(id)) return refuse("in_progress", { code: "rejoin_still_up", id });
   drafts.set(id, {
     ...known,
     member: { id, address, instanceId },
@@ -227,22 +202,20 @@ function suspend(
     readonly facts: ChangeFacts;
   },
 ): ChangeRefusal | null {
-  const what = `Cannot suspend the vote of node ${id} for a repair`;
   if (instanceId === "" && known.member.address !== address) {
-    return invalid(`${what}: the request must identify its data directory or its address`);
+    return refuse("invalid", { code: "suspend_unidentified", id });
   }
   if (instanceId !== "" && known.member.instanceId !== instanceId) {
-    const message = `${what} because it is registered with another data directory`;
-    return { ...refuse("refused", message), reasonCode: "id_in_use" };
+    return refuse("refused", { code: "suspend_other_instance", id });
   }
   // While its last answer counts, the leader would give a learner or a witness a vote for it.
   if (facts.isUp(id) || facts.isCaughtUp(id)) {
-    return refuse("in_progress", `${what} because it responded recently`);
+    return refuse("in_progress", { code: "suspend_still_up", id });
   }
   if (!known.voter) return null;
   const other = [...drafts.values()].find((draft) => draft.promote && !isFree(draft));
   if (other !== undefined) {
-    return refuse("in_progress", `${what} until node ${other.member.id} has become a voter`);
+    return refuse("in_progress", { code: "suspend_waits", id, other: other.member.id });
   }
   drafts.set(id, { ...known, voter: false, promote: !known.isWitness });
   return null;

@@ -19,6 +19,7 @@
 import { assert } from "../../base/assert.ts";
 import { CHANGE_WAIT_HEARTBEATS_MAX, PROMOTION_WAIT_ELECTION_TIMEOUTS } from "../../base/limits.ts";
 import type { Configuration, Index, NodeId } from "../../base/types.ts";
+import { type ChangeRefusal, refuse } from "./change_refusal.ts";
 import {
   isSame,
   jointOf,
@@ -27,7 +28,6 @@ import {
   withoutVotes,
   withPromoted,
 } from "./configuration_change.ts";
-import type { ChangeRefusal } from "./effects.ts";
 import { storedIndex } from "./followers.ts";
 import { formatWaits } from "./format_switch.ts";
 import type { Input } from "./input.ts";
@@ -121,13 +121,8 @@ function serversBehind(state: ConsensusState, target: Configuration): ChangeRefu
   const behind = votingServers(target).map(({ id }) => id)
     .filter((id) => storedIndex(state, id) < state.commitIndex);
   const isDown = behind.some((id) => state.progress.get(id)?.isDown ?? false);
-  return {
-    reason: isDown ? "refused" : "in_progress",
-    message: `Cannot change the voters because node ${behind.join(", ")} lacks committed ` +
-      "entries, and could form a quorum with the witness: " +
-      `${isDown ? "start it first" : "try again when it has caught up"}`,
-    why: [],
-  };
+  if (isDown) return refuse("refused", { code: "servers_down", ids: behind });
+  return refuse("in_progress", { code: "servers_behind", ids: behind });
 }
 
 /** The leader's commit index has grown: goes on with the change under way. */
@@ -184,18 +179,13 @@ export function maybeRaiseFormat(state: ConsensusState): void {
 function refusalOfTheMoment(state: ConsensusState): ChangeRefusal | null {
   if (state.role !== "leader" || state.isWitness) return NOT_LEADER;
   if (state.membership.isChanging || state.waitingChange !== null) {
-    const message = "Another membership change is in progress: try again after it completes";
-    return { reason: "in_progress", message, why: [] };
+    return refuse("in_progress", { code: "change_in_progress" });
   }
-  if (state.transfer !== null) {
-    const message = "A leadership transfer is in progress: try again after it completes";
-    return { reason: "in_progress", message, why: [] };
-  }
+  if (state.transfer !== null) return refuse("in_progress", { code: "transfer_in_progress" });
   // A leader that has committed nothing in its term may not know of a change that another leader
   // has committed: two changes from one configuration could elect two leaders.
   if (state.committedInTerm) return null;
-  const message = "The new leader has not committed an entry in its term yet: try again";
-  return { reason: "in_progress", message, why: [] };
+  return refuse("in_progress", { code: "nothing_committed_in_term" });
 }
 
 /** Appends the first entry of a change, and returns its index. */

@@ -6,20 +6,16 @@
  */
 import { assert } from "../../base/assert.ts";
 import { EntryKind, type Index, type NodeId, type Term } from "../../base/types.ts";
+import { type ChangeRefusal, refuse } from "./change_refusal.ts";
 import { failReads, resetAgeProof } from "./confirmation.ts";
-import type { ChangeRefusal } from "./effects.ts";
 import { followConfiguration } from "./followers.ts";
 import { completeTransfer, failTransfer } from "./leadership_transfer.ts";
 import { appendOwn } from "./own_entries.ts";
 import type { ConsensusState } from "./state.ts";
 import { raise } from "./version_switch.ts";
 
-/** The refusal of a node that does not lead, or is a witness. */
-export const NOT_LEADER: ChangeRefusal = {
-  reason: "not_leader",
-  message: "This node is not the leader",
-  why: [],
-};
+/** The refusal of a node that cannot act as leader. */
+export const NOT_LEADER: ChangeRefusal = refuse("not_leader", { code: "not_leader" });
 
 /**
  * Becomes a follower in `term`. A new term resets the vote; the same term must not. It never grants

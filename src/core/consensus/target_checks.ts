@@ -8,8 +8,6 @@
  * @module
  */
 import { splitAddress } from "../../base/address.ts";
-import { notCaughtUpFix } from "../../base/advice.ts";
-import { counted, isOrAre } from "../../base/counted.ts";
 import { MEMBERS_MAX } from "../../base/limits.ts";
 import {
   ANY_ID,
@@ -18,8 +16,8 @@ import {
   type NodeId,
   SPARE_FORMAT,
 } from "../../base/types.ts";
-import { type ChangeFacts, invalid, notHeardYet, refuse } from "./change_facts.ts";
-import type { ChangeRefusal } from "./effects.ts";
+import type { ChangeFacts } from "./change_facts.ts";
+import { type ChangeRefusal, refuse } from "./change_refusal.ts";
 import { allMembers, hasSameVoters, majority, memberOf } from "./quorum.ts";
 
 /** How a target came about. */
@@ -47,27 +45,19 @@ function checkAddressKnown(
 ): ChangeRefusal | null {
   const unknown = voters.find(({ address }) => address === "");
   if (unknown === undefined || changes.some(({ id }) => id === unknown.id)) return null;
-  const message = `Cannot change the membership until node ${unknown.id} has reported its address`;
-  return refuse("in_progress", message);
+  return refuse("in_progress", { code: "address_unknown", id: unknown.id });
 }
 
 /** What any configuration must fulfil. */
 function checkMembers({ voters, learners }: Configuration): ChangeRefusal | null {
   const members = [...voters, ...learners];
-  if (voters.length === 0) {
-    return refuse(
-      "refused",
-      "Cannot remove or demote the last voter: a cluster needs at least one",
-    );
-  }
+  if (voters.length === 0) return refuse("refused", { code: "last_voter" });
   if (members.length > MEMBERS_MAX) {
-    return refuse("refused", `Cannot have ${members.length} members: the limit is ${MEMBERS_MAX}`);
+    return refuse("refused", { code: "too_many_members", count: members.length });
   }
   const wrong = members.find(({ address }) => splitAddress(address) === null);
   if (wrong === undefined) return null;
-  return invalid(
-    `Cannot use the address "${wrong.address}" of node ${wrong.id}: expected HOST:PORT`,
-  );
+  return refuse("invalid", { code: "bad_address", id: wrong.id, address: wrong.address });
 }
 
 /**
@@ -92,11 +82,8 @@ function checkAddresses(
     );
     const holder = holders.find((other) => !inherits || facts.isUp(other.id));
     if (holder === undefined) continue;
-    const ids = [holder.id, id].sort((a, b) => a - b).join(" and ");
-    return refuse(
-      inherits ? "in_progress" : "refused",
-      `Nodes ${ids} cannot both use the address ${address}`,
-    );
+    const ids = [holder.id, id].sort((a, b) => a - b);
+    return refuse(inherits ? "in_progress" : "refused", { code: "address_in_use", ids, address });
   }
   return null;
 }
@@ -114,16 +101,10 @@ function checkVoters(
   const behind = changes.find(({ action, id }) =>
     action === "promote" && target.promotions.includes(id)
   );
-  if (behind !== undefined && facts.isAwaited(behind.id)) return notHeardYet([behind.id]);
-  if (behind !== undefined) {
-    return {
-      ...refuse(
-        "refused",
-        `Cannot change the voters because learner ${behind.id} has not caught up`,
-      ),
-      fix: [notCaughtUpFix(behind.id)],
-    };
+  if (behind !== undefined && facts.isAwaited(behind.id)) {
+    return refuse("in_progress", { code: "awaiting_response", ids: [behind.id] });
   }
+  if (behind !== undefined) return refuse("refused", { code: "not_caught_up", id: behind.id });
   const lost = lostVoters(current, changes);
   const left = current.voters.filter(({ id }) => !lost.has(id) && facts.isUp(id));
   if (lost.size > 0 && left.length < majority(current.voters.length)) {
@@ -131,13 +112,13 @@ function checkVoters(
     const others = current.voters.length - lost.size;
     const needed = majority(current.voters.length);
     const mayCome = others >= needed;
-    return refuse(
-      mayCome ? "in_progress" : "refused",
-      `Cannot let node ${[...lost].join(", ")} rejoin because the other voters have no ` +
-        `quorum: ${left.length} of ${counted(current.voters.length, "voter")} ` +
-        `${isOrAre(left.length)} reachable, and ${needed} ${isOrAre(needed)} needed`,
-      ["Start the other voters first"],
-    );
+    return refuse(mayCome ? "in_progress" : "refused", {
+      code: "rejoin_without_quorum",
+      ids: [...lost],
+      up: left.length,
+      voters: current.voters.length,
+      needed,
+    });
   }
   const down = target.voters.filter(({ id }) => moved.has(id) || !facts.isUp(id));
   const up = target.voters.length - down.length;
@@ -145,20 +126,17 @@ function checkVoters(
   if (up >= needed) return null;
   // Whoever has not had the time to answer is not down: to ask again tells.
   const awaited = down.map(({ id }) => id).filter((id) => !moved.has(id) && facts.isAwaited(id));
-  if (up + awaited.length >= needed) return notHeardYet(awaited);
-  const ids = down.map(({ id }) => id).join(", ");
-  return refuse(
-    "refused",
-    `Cannot change the voters because the quorum would be lost: after the change, ${up} of ` +
-      `${counted(target.voters.length, "voter")} would be reachable, and ${needed} ` +
-      `${isOrAre(needed)} needed; unreachable: node ${ids}`,
-    [
-      ...[...moved].map((id) =>
-        `Node ${id} counts as unreachable until it responds at its new address`
-      ),
-      "Start the unreachable nodes first; remove a node only if it is permanently lost",
-    ],
-  );
+  if (up + awaited.length >= needed) {
+    return refuse("in_progress", { code: "awaiting_response", ids: awaited });
+  }
+  return refuse("refused", {
+    code: "quorum_lost",
+    down: down.map(({ id }) => id),
+    moved: [...moved],
+    up,
+    voters: target.voters.length,
+    needed,
+  });
 }
 
 /** The voters that come back on another data directory, or are about to: the old one is silent. */

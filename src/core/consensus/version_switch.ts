@@ -8,7 +8,6 @@
  *
  * @module
  */
-import { HOLDS_FORMAT, HOLDS_VERSION, UNREACHED } from "../../base/advice.ts";
 import {
   type Configuration,
   type Format,
@@ -20,7 +19,8 @@ import {
   VERSIONED_FORMAT,
   withMachineVersion,
 } from "../../base/types.ts";
-import { type FormatWait, nextFormat, OLDER, wordOf } from "./format_switch.ts";
+import type { UpgradeWait } from "./change_refusal.ts";
+import { nextFormat, wordOf } from "./format_switch.ts";
 import type { FormatWord } from "./input.ts";
 import { appendConfiguration } from "./own_entries.ts";
 import { allServers } from "./quorum.ts";
@@ -80,26 +80,20 @@ function nextVersion(state: ConsensusState, format: Format): MachineVersion | nu
 }
 
 /** Whom a later version waits for, as this node sees it; nobody where no member has it. */
-export function versionWaits(state: ConsensusState, next: MachineVersion): FormatWait[] {
+export function versionWaits(state: ConsensusState, next: MachineVersion): UpgradeWait[] {
   const { configuration } = state.membership.latest;
   const members = allServers(configuration).map((member) => ({
     id: member.id,
     word: wordOf(state, member),
   }));
   if (!members.some(({ word }) => word !== null && newestOf(word) >= next)) return [];
-  return members.flatMap(({ id, word }): FormatWait[] => {
-    if (word === null) return [{ id, reason: UNREACHED, code: "unreachable" }];
-    if (word.formatMax < VERSIONED_FORMAT) return [{ id, reason: OLDER }];
-    if (newestOf(word) < next) {
-      return [{
-        id,
-        reason: `its state machine does not support version ${next}: restart it with a release ` +
-          "that does",
-      }];
-    }
-    if (readyVersion(word) < next) return [{ id, reason: HOLDS_VERSION }];
+  return members.flatMap(({ id, word }): UpgradeWait[] => {
+    if (word === null) return [{ id, cause: "unreachable" }];
+    if (word.formatMax < VERSIONED_FORMAT) return [{ id, cause: "older_release" }];
+    if (newestOf(word) < next) return [{ id, cause: "lacks_version", version: next }];
+    if (readyVersion(word) < next) return [{ id, cause: "holds_version" }];
     const isHeld = word.holdsFormat && configuration.format < VERSIONED_FORMAT;
-    return isHeld ? [{ id, reason: HOLDS_FORMAT, code: "holds_format" }] : [];
+    return isHeld ? [{ id, cause: "holds_format" }] : [];
   });
 }
 

@@ -5,7 +5,7 @@ import { commandWords } from "../../../src/base/advice.ts";
 import type { ChangeFacts } from "../../../src/core/consensus/change_facts.ts";
 import {
   jointOf,
-  planChange,
+  planChange as planWithCodes,
   withoutJoint,
   withoutVotes,
   withPromoted,
@@ -35,6 +35,14 @@ import {
   encodeConfiguration,
 } from "../../../src/core/wire/messages/storage_codec.ts";
 import { fc } from "../../kit/fast_check.ts";
+import { describeRefusal } from "../../../src/core/driver/requests/change_advice.ts";
+
+/** Plans a change, and adds the driver's text to a refusal. */
+function planChange(...request: Parameters<typeof planWithCodes>) {
+  const { target, refusal } = planWithCodes(...request);
+  if (refusal === null) return { target, refusal };
+  return { target, refusal: { ...refusal, ...describeRefusal(refusal) } };
+}
 
 const allUp: ChangeFacts = {
   isUp: () => true,
@@ -454,9 +462,10 @@ describe("planChange with a witness", () => {
   it("refuses one before its format, and says for whom that waits", () => {
     assert.equal(
       outcome(voters123, changes("addWitness 9"), {
-        formatWaits: [{ id: 2, reason: "it is old" }],
+        formatWaits: [{ id: 2, cause: "older_release" }],
       }),
-      "in_progress: Cannot add a witness until the cluster is upgraded to format 7; node 2: it is old",
+      "in_progress: Cannot add a witness until the cluster is upgraded to format 7; node 2: " +
+        "it runs an older raft release: upgrade it",
     );
   });
 
@@ -534,8 +543,9 @@ describe("planChange for a data directory that asks for any id", () => {
     const earlier = { ...latest, format: SPARE_FORMAT - 1 };
     assert.equal(after(earlier, changes("remove 3")).lastId, undefined);
     assert.equal(
-      outcome(earlier, [asking(1)], { formatWaits: [{ id: 2, reason: "it is old" }] }),
-      "in_progress: Cannot assign an id until the cluster is upgraded to format 8; node 2: it is old",
+      outcome(earlier, [asking(1)], { formatWaits: [{ id: 2, cause: "older_release" }] }),
+      "in_progress: Cannot assign an id until the cluster is upgraded to format 8; node 2: " +
+        "it runs an older raft release: upgrade it",
     );
     assert.match(outcome(earlier, changes("addSpare 4")), /^in_progress: Cannot add a spare /);
   });

@@ -85,7 +85,7 @@ describe("membership change", () => {
     const input = { type: "changeMembership", changes: [change], force: true, source: 1 } as const;
     node.run(input);
     assert.equal(reasonOf(node.changes[0]), "in_progress");
-    assert.match(JSON.stringify(node.changes[0]), /has not committed an entry/);
+    assert.match(JSON.stringify(node.changes[0]), /"code":"nothing_committed_in_term"/);
     assert.equal(node.core.lastIndex, 1);
   });
 
@@ -308,7 +308,7 @@ describe("membership change", () => {
     checkQuorums(cluster, 1);
     const outcome = cluster.change(1, [{ action: "remove", id: 2 }]);
     assert.equal(reasonOf(outcome), "refused");
-    assert.match(JSON.stringify(outcome), /1 of 2 voters would be reachable, and 2 are/);
+    assert.match(JSON.stringify(outcome), /"code":"quorum_lost".*"up":1,"voters":2,"needed":2/);
     cluster.restart(3);
     cluster.node(1).run({ type: "connectionLost", peer: 3 });
     cluster.heartbeat(1);

@@ -18,6 +18,7 @@ import {
   votersSoFar,
   write,
 } from "../../kit/core_witness_cluster.ts";
+import { describeRefusal } from "../../../src/core/driver/requests/change_advice.ts";
 
 function isCalled(cluster: CoreCluster): boolean | undefined {
   return cluster.leader!.core.status().witness?.isCalled;
@@ -31,7 +32,7 @@ function settleWithout(cluster: CoreCluster, id: NodeId): void {
 
 function wordsOf(outcome: ChangeOutcome | undefined): string | undefined {
   if (outcome?.type !== "refused") return outcome?.type;
-  return `${outcome.refusal.reason}: ${outcome.refusal.message}`;
+  return `${outcome.refusal.reason}: ${describeRefusal(outcome.refusal).message}`;
 }
 
 describe("steerWitness", () => {

@@ -34,6 +34,7 @@ import type { Facts } from "../inbox.ts";
 import type { LeaderContact } from "./leader_contact.ts";
 import type { ClientShares } from "./client_shares.ts";
 import type { Proposal } from "./proposals.ts";
+import { describeWait } from "./upgrade_advice.ts";
 
 /** The largest command that fits into an entry with its id. */
 const COMMAND_BYTES_MAX = ENTRY_BYTES_MAX - COMMAND_ID_BYTES;
@@ -181,7 +182,7 @@ export class Admission {
  */
 export function versionError(consensus: Consensus, needed: MachineVersion): RefusedError | null {
   const version = machineVersionOf(consensus.configuration);
-  const waits = needed > version ? consensus.versionWaits(needed) : [];
+  const waits = needed > version ? consensus.versionWaits(needed).map(describeWait) : [];
   if (waits.length === 0) return null;
   const why = waits.map(({ id, reason }) => `node ${id}: ${reason}`);
   return new RefusedError(
@@ -195,10 +196,12 @@ export function versionError(consensus: Consensus, needed: MachineVersion): Refu
 /** The error for what some member does not know yet; the leader can say which. */
 export function tooEarlyError(consensus: Consensus): RaftError {
   const { configuration: { format }, formatWaits } = consensus.status();
-  const holders = formatWaits.filter(({ code }) => code === "holds_format");
+  const holders = formatWaits.filter(({ cause }) => cause === "holds_format");
   const waits = formatWaits.map((wait) =>
     `node ${wait.id}: ${
-      holders.includes(wait) ? "it is configured to block format upgrades" : wait.reason
+      holders.includes(wait)
+        ? "it is configured to block format upgrades"
+        : describeWait(wait).reason
     }`
   );
   const nobody = consensus.isLeader

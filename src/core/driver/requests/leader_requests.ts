@@ -5,12 +5,8 @@
  *
  * @module
  */
-import type {
-  ChangeOutcome,
-  ChangeRefusal,
-  TransferFailure,
-  TransferOutcome,
-} from "../../consensus/effects.ts";
+import type { ChangeRefusal } from "../../consensus/change_refusal.ts";
+import type { ChangeOutcome, TransferFailure, TransferOutcome } from "../../consensus/effects.ts";
 import {
   ChangeInProgressError,
   InvalidRequestError,
@@ -22,6 +18,7 @@ import {
 import type { Index, NodeId } from "../../../base/types.ts";
 import type { Inbox } from "../inbox.ts";
 import type { LeaderContact } from "./leader_contact.ts";
+import { describeRefusal } from "./change_advice.ts";
 import type { MembershipRequest, TransferResult } from "./requests.ts";
 
 interface Change {
@@ -146,8 +143,9 @@ export class LeaderRequests {
     this.#transfers.clear();
   }
 
-  #refusal({ reason, message, why, fix = [], reasonCode }: ChangeRefusal): RaftError {
-    switch (reason) {
+  #refusal(refusal: ChangeRefusal): RaftError {
+    const { message, why, fix = [], reasonCode } = describeRefusal(refusal);
+    switch (refusal.reason) {
       case "not_leader":
         return this.#contact.notLeader();
       case "in_progress":

@@ -19,12 +19,13 @@ import {
 } from "../../../base/types.ts";
 import type { MachineStatus } from "../../../core/wire/messages/node_status.ts";
 import type { Running, ThisNode } from "../this_node.ts";
+import { describeWait } from "../../../core/driver/requests/upgrade_advice.ts";
 
 /** The versions as this node sees them; null where no member is known to say any. */
 export function machineStatus(node: ThisNode, running: Running): MachineStatus | null {
   if (running.consensus.isWitness) return null;
   const { isTold, version, versions } = running.gate.inForce;
-  const waits = running.consensus.versionWaits();
+  const waits = running.consensus.versionWaits().map(describeWait);
   if (!isTold && waits.length === 0) return null;
   return { version, ...versions, needed: neededVersion(node, running), waits };
 }

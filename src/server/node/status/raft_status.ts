@@ -17,6 +17,7 @@ import { codeOf } from "../cluster/code_warnings.ts";
 import { machineStatus } from "../cluster/machine_versions.ts";
 import type { Running, ThisNode } from "../this_node.ts";
 import { UNKNOWN_WITNESS, type WitnessWatch } from "./witness_watch.ts";
+import { describeWait } from "../../../core/driver/requests/upgrade_advice.ts";
 
 /** The status of a node that takes part; `notes` say what is the matter with its members. */
 export function runningStatus(
@@ -69,7 +70,7 @@ export function runningStatus(
     transferTarget: core.transferTarget ?? 0,
     alarms: [...driver.states.alarms, ...driver.stuckNodes.alarms],
     format: core.configuration.format,
-    formatWaits: core.formatWaits,
+    formatWaits: core.formatWaits.map(describeWait),
     ...(machine && { machine }),
     ...(lastWrite && { lastWrite }),
     ...(stuck.length > 0 && { stuck }),

@@ -5,7 +5,7 @@
  */
 import { unreachable } from "../../../base/assert.ts";
 import type { MemberAction, NodeId } from "../../../base/types.ts";
-import { memberChange } from "../../simulator/cores/cluster.ts";
+import { memberChange, refusalMessage } from "../../simulator/cores/cluster.ts";
 import { listOf } from "../parts/sentences.ts";
 import type { Action, Happening } from "./world.ts";
 import type { WorldCluster } from "./world_cluster.ts";
@@ -146,8 +146,7 @@ function changeMembers(
   if (outcome?.type === "refused") {
     return {
       node,
-      text: `Node ${leader.id} rejects the request to ${what}: ` +
-        `${outcome.refusal.message}`,
+      text: `Node ${leader.id} rejects the request to ${what}: ${refusalMessage(outcome.refusal)}`,
     };
   }
   return { node, text: `Node ${leader.id} receives a request to ${what}` };

@@ -22,6 +22,8 @@ import {
 import { CoreChecker } from "./checker.ts";
 import { configurationOf, entriesOfTerms, membersOf } from "./log.ts";
 import { CoreNode, type CoreNodeOptions, type CoreObserver } from "./node.ts";
+import type { ChangeRefusal } from "../../../core/consensus/change_refusal.ts";
+import { describeRefusal } from "../../../core/driver/requests/change_advice.ts";
 
 /** The most messages that one {@linkcode CoreCluster.stabilize} delivers before it gives up. */
 const STABILIZE_MESSAGES_MAX = 100_000;
@@ -391,4 +393,9 @@ function describe(message: Message): string {
     return `entries ${slice.firstIndex} to ${slice.lastIndex}`;
   });
   return `${type} ${parts.join(", ")}`;
+}
+
+/** The message that a real node would send for this refusal. */
+export function refusalMessage(refusal: ChangeRefusal): string {
+  return describeRefusal(refusal).message;
 }

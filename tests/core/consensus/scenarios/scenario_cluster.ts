@@ -12,6 +12,7 @@ import {
   type CoreClusterOptions,
 } from "../../../../src/tools/simulator/cores/cluster.ts";
 import type { CoreNode } from "../../../../src/tools/simulator/cores/node.ts";
+import { describeRefusal } from "../../../../src/core/driver/requests/change_advice.ts";
 
 export class ScenarioCluster extends CoreCluster {
   readonly #lines: string[] = [];
@@ -118,8 +119,8 @@ function describeTransfer(outcome: TransferOutcome): string {
 function describeOutcome(outcome: ChangeOutcome): string {
   if (outcome.type === "lost") return "is lost: whether it holds is not known here";
   if (outcome.type === "done") return `is done at ${outcome.configurationIndex}`;
-  const { reason, message, why } = outcome.refusal;
-  return [`is refused (${reason}): ${message}`, ...why].join("; ");
+  const { message, why } = describeRefusal(outcome.refusal);
+  return [`is refused (${outcome.refusal.reason}): ${message}`, ...why].join("; ");
 }
 
 /** A message in one line. */

@@ -6,7 +6,8 @@
 import { Message } from "capnp-ts";
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { idInUse, TLS_ONLY, UNREACHED } from "../../../../src/base/advice.ts";
+import { idInUse, TLS_ONLY } from "../../../../src/base/advice.ts";
+import { UNREACHED } from "../../../../src/core/driver/requests/upgrade_advice.ts";
 import {
   stuckAdvice,
   stuckMessage,

@@ -1,7 +1,8 @@
 /** What the command line says of versions, of other code, and of stuck nodes. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { OTHER_CODE_FIX, UNREACHED } from "../../../../src/base/advice.ts";
+import { OTHER_CODE_FIX } from "../../../../src/base/advice.ts";
+import { UNREACHED } from "../../../../src/core/driver/requests/upgrade_advice.ts";
 import { stuckMessage } from "../../../../src/core/state_machine/state_machine_advice.ts";
 import { reportError } from "../../../../src/tools/cli/errors/error_report.ts";
 import type { MemberStatus } from "../../../../src/client/administration/ask_every_member.ts";

@@ -1,0 +1,31 @@
+/**
+ * The text that explains why a member blocks the next data format or state machine version.
+ *
+ * @module
+ */
+import type { UpgradeWait } from "../../consensus/change_refusal.ts";
+import type { FormatWait } from "../../wire/messages/node_status.ts";
+
+const HOLDS_FORMAT = "it was started with --hold-format: restart it without that setting";
+export const UNREACHED = "it is not connected: start it; remove it only if it is gone for good";
+const HOLDS_VERSION =
+  "it was started with --hold-version (holdVersion in a program): restart it without that setting";
+
+/** Converts a wait to the form that status responses and errors use. */
+export function describeWait(wait: UpgradeWait): FormatWait {
+  const { id } = wait;
+  switch (wait.cause) {
+    case "unreachable":
+      return { id, reason: UNREACHED, code: "unreachable" };
+    case "older_release":
+      return { id, reason: "it runs an older raft release: upgrade it" };
+    case "holds_format":
+      return { id, reason: HOLDS_FORMAT, code: "holds_format" };
+    case "holds_version":
+      return { id, reason: HOLDS_VERSION };
+    case "lacks_version": {
+      const lack = `its state machine does not support version ${wait.version}`;
+      return { id, reason: `${lack}: restart it with a release that does` };
+    }
+  }
+}
