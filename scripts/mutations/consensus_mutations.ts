@@ -78,7 +78,7 @@ const replication: readonly Mutation[] = [
     fault: "a follower acknowledges the end of its log, not what the request proved",
     trap: 16,
     file: "src/core/consensus/append_entries.ts",
-    find: "const index = Math.min(state.verifiedIndex, state.log.durableIndex);",
+    find: "const index = Math.min(state.follower.verifiedIndex, state.log.durableIndex);",
     replace: "const index = state.log.durableIndex;",
   },
   {
@@ -86,8 +86,8 @@ const replication: readonly Mutation[] = [
     fault: "a follower acknowledges what is not durable",
     trap: 23,
     file: "src/core/consensus/append_entries.ts",
-    find: "const index = Math.min(state.verifiedIndex, state.log.durableIndex);",
-    replace: "const index = state.verifiedIndex;",
+    find: "const index = Math.min(state.follower.verifiedIndex, state.log.durableIndex);",
+    replace: "const index = state.follower.verifiedIndex;",
   },
   {
     name: "leader_counts_itself_before_sync",
@@ -154,7 +154,7 @@ const leases: readonly Mutation[] = [
     trap: 42,
     kinds: ["leadership_transfer", "slow_network"],
     file: "src/core/consensus/confirmation.ts",
-    find: "return state.committedInTerm && state.transfer === null && !state.leaseVoid &&",
+    find: "return state.committedInTerm && state.transfer === null && !state.lease.isRevoked &&",
     replace: "return state.committedInTerm &&",
   },
   {
@@ -171,7 +171,7 @@ const leases: readonly Mutation[] = [
     trap: 42,
     kinds: ["deposed_leader", "slow_network"],
     file: "src/core/consensus/request_vote.ts",
-    find: "if ((hearsLeader(state) || state.promised) && !request.leadershipTransfer) {",
+    find: "if ((hearsLeader(state) || state.lease.promised) && !request.leadershipTransfer) {",
     replace: "if (hearsLeader(state) && !request.leadershipTransfer) {",
   },
   {
@@ -180,8 +180,8 @@ const leases: readonly Mutation[] = [
     trap: 42,
     kinds: ["deposed_leader", "slow_network"],
     file: "src/core/consensus/state.ts",
-    find: "this.promised = options.mayHavePromised ?? false;",
-    replace: "this.promised = false;",
+    find: "this.lease.promised = options.mayHavePromised ?? false;",
+    replace: "this.lease.promised = false;",
   },
 ];
 

@@ -110,7 +110,7 @@ const driver: readonly Mutation[] = [
     name: "age_without_round",
     fault: "a leader calls a follower's moment proven that no quorum has confirmed",
     file: "src/core/consensus/confirmation.ts",
-    find: "  if (!isConfirmed(state, ageProofRound)) return;\n",
+    find: "  if (!isConfirmed(state, round)) return;\n",
     replace: "",
   },
   {

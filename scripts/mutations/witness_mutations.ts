@@ -54,9 +54,9 @@ const storing: readonly Mutation[] = [
     name: "witness_card",
     fault: "a witness acknowledges what a crash takes from it",
     file: "src/core/consensus/append_entries.ts",
-    find: "  if (state.restoringIndex === 0) return index;",
+    find: "  if (state.follower.restoringIndex === 0) return index;",
     replace:
-      "  if (state.restoringIndex === 0) return state.isWitness ? state.verifiedIndex : index;",
+      "  if (state.follower.restoringIndex === 0) return state.isWitness ? state.follower.verifiedIndex : index;",
   },
   {
     name: "witness_card_keeps_vote",
@@ -82,8 +82,8 @@ const counting: readonly Mutation[] = [
     name: "witness_counted",
     fault: "a witness counts for every entry while it is there",
     file: "src/core/consensus/followers.ts",
-    find: "  return state.progress.get(id)?.matchIndex ?? 0;",
-    replace: "  const progress = state.progress.get(id);\n" +
+    find: "  return state.leader.progress.get(id)?.matchIndex ?? 0;",
+    replace: "  const progress = state.leader.progress.get(id);\n" +
       "  if (progress?.witness && progress.isUp) return state.log.durableIndex;\n" +
       "  return progress?.matchIndex ?? 0;",
   },
@@ -121,16 +121,17 @@ const leading: readonly Mutation[] = [
     name: "witness_hand",
     fault: "a witness never stands for election",
     file: "src/core/consensus/state.ts",
-    find: "return this.hasJoined && !this.stateDeviates &&",
-    replace: "return this.hasJoined && !this.stateDeviates && !this.isWitness &&",
+    find: "return this.hasJoined && !this.health.stateDeviates &&",
+    replace: "return this.hasJoined && !this.health.stateDeviates && !this.isWitness &&",
   },
   {
     name: "witness_waits_for_commit",
     fault: "a witness that leads hands over only when it has committed an entry",
     cores: { nodes: 4 },
     file: "src/core/consensus/witness.ts",
-    find: "if (state.handedOverAt === state.heartbeatCount) return;",
-    replace: "if (state.handedOverAt === state.heartbeatCount || !state.committedInTerm) return;",
+    find: "if (state.leader.handedOverAt === state.leader.heartbeatCount) return;",
+    replace:
+      "if (state.leader.handedOverAt === state.leader.heartbeatCount || !state.committedInTerm) return;",
   },
   {
     name: "witness_takes_commands",

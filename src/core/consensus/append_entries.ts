@@ -23,7 +23,10 @@ export function receiveAppendEntriesRequest(
     return;
   }
   followLeader(state, from, request);
-  state.leaderReadSequence = Math.max(state.leaderReadSequence, request.readSequence);
+  state.follower.leaderReadSequence = Math.max(
+    state.follower.leaderReadSequence,
+    request.readSequence,
+  );
   // 2. Reply false if log does not contain an entry at prevLogIndex whose term matches (§5.3).
   if (!state.log.matches(request.prevLogIndex, request.prevLogTerm)) {
     const hintIndex = Math.max(
@@ -42,10 +45,10 @@ export function receiveAppendEntriesRequest(
   const appended = request.entries !== null && appendNew(state, request.entries);
   const lastNewIndex = request.entries?.lastIndex ?? request.prevLogIndex;
   // Only what this request proved; the log may have a tail that the leader has never seen.
-  state.verifiedIndex = Math.max(state.verifiedIndex, lastNewIndex);
+  state.follower.verifiedIndex = Math.max(state.follower.verifiedIndex, lastNewIndex);
   // 5. If leaderCommit > commitIndex, set commitIndex = min(leaderCommit, index of last new entry).
   advanceCommitIndex(state, Math.min(request.leaderCommit, lastNewIndex));
-  if (appended) state.acknowledgementDue = true;
+  if (appended) state.follower.acknowledgementDue = true;
   else if (!request.isNotice) acknowledge(state);
 }
 
@@ -57,19 +60,19 @@ export function acknowledge(state: ConsensusState): void {
     accepted: true,
     term: state.currentTerm,
     matchIndex: acknowledgedIndex(state),
-    readSequence: state.leaderReadSequence,
-    session: state.leaderSession,
-    promiseMs: state.promiseMs,
-    storageFull: state.storageFull,
-    ageToken: state.ageToken,
+    readSequence: state.follower.leaderReadSequence,
+    session: state.follower.leaderSession,
+    promiseMs: state.lease.promiseMs,
+    storageFull: state.health.storageFull,
+    ageToken: state.ageProof.latestToken,
   };
   state.outbox.send(
     state.leaderId,
-    state.isApplyBehind ? { ...response, isApplyBehind: true } : response,
+    state.health.isApplyBehind ? { ...response, isApplyBehind: true } : response,
   );
   // What is verified and not durable is acknowledged by a later sync: of these entries, or of those
   // that another leader had sent.
-  state.acknowledgementDue = state.verifiedIndex > state.log.durableIndex;
+  state.follower.acknowledgementDue = state.follower.verifiedIndex > state.log.durableIndex;
 }
 
 /**
@@ -78,10 +81,10 @@ export function acknowledge(state: ConsensusState): void {
  * that cannot apply.
  */
 export function acknowledgedIndex(state: ConsensusState): Index {
-  const index = Math.min(state.verifiedIndex, state.log.durableIndex);
-  if (state.restoringIndex === 0) return index;
+  const index = Math.min(state.follower.verifiedIndex, state.log.durableIndex);
+  if (state.follower.restoringIndex === 0) return index;
   const isWaiting = !isVoter(state.membership.latest.configuration, state.nodeId);
-  return isWaiting ? Math.min(index, state.restoringIndex) : index;
+  return isWaiting ? Math.min(index, state.follower.restoringIndex) : index;
 }
 
 /** A message of this term that only its leader sends. */
@@ -101,13 +104,13 @@ export function followLeader(
   const known = request.term === state.currentTerm && state.role === "follower" &&
     state.leaderId === from;
   if (!known) becomeFollower(state, request.term, from);
-  state.leaderContact = true;
-  state.goneLeaderId = 0;
-  state.leaderSession = request.session;
+  state.follower.leaderContact = true;
+  state.follower.goneLeaderId = 0;
+  state.follower.leaderSession = request.session;
   state.outbox.arm("election");
   state.outbox.arm("leaderContact");
-  if (state.promiseMs > 0) {
-    state.promised = true;
+  if (state.lease.promiseMs > 0) {
+    state.lease.promised = true;
     state.outbox.arm("promise");
   }
 }
@@ -211,10 +214,10 @@ function reject(
     accepted: false,
     term: state.currentTerm,
     prevLogIndex: request.prevLogIndex,
-    readSequence: request.term === state.currentTerm ? state.leaderReadSequence : 0,
+    readSequence: request.term === state.currentTerm ? state.follower.leaderReadSequence : 0,
     session: request.session,
-    promiseMs: request.term === state.currentTerm ? state.promiseMs : 0,
-    storageFull: state.storageFull,
+    promiseMs: request.term === state.currentTerm ? state.lease.promiseMs : 0,
+    storageFull: state.health.storageFull,
     ...hint,
   });
 }

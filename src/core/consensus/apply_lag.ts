@@ -20,19 +20,21 @@ import type { ConsensusState } from "./state.ts";
 
 /** The state machine of this node has fallen behind, or has caught up. */
 export function stepApplyLag(state: ConsensusState, isBehind: boolean): void {
-  state.isApplyBehind = isBehind;
+  state.health.isApplyBehind = isBehind;
   if (isBehind) return;
-  state.isBehindSinceElection = false;
+  state.leader.isBehindSinceElection = false;
   // A promotion or a transfer may be waiting for this report.
   const isFollowing = state.role === "follower" && state.leaderId !== null;
-  if (isFollowing && state.verifiedIndex > 0) acknowledge(state);
+  if (isFollowing && state.follower.verifiedIndex > 0) acknowledge(state);
 }
 
 /** The members that are known to be behind: this node, and at a leader the reachable others. */
 export function membersApplyBehind(state: ConsensusState): NodeId[] {
-  const ids = [...state.progress].filter(([, { isApplyBehind, isUp }]) => isApplyBehind && isUp)
+  const ids = [...state.leader.progress].filter(([, { isApplyBehind, isUp }]) =>
+    isApplyBehind && isUp
+  )
     .map(([id]) => id);
-  return [...ids, ...state.isApplyBehind ? [state.nodeId] : []].sort((a, b) => a - b);
+  return [...ids, ...state.health.isApplyBehind ? [state.nodeId] : []].sort((a, b) => a - b);
 }
 
 /**
@@ -40,9 +42,11 @@ export function membersApplyBehind(state: ConsensusState): NodeId[] {
  * the load that slows it down would slow down the next leader too.
  */
 export function handOverWhileBehind(state: ConsensusState): void {
-  if (state.role !== "leader" || !state.isBehindSinceElection || state.transfer !== null) return;
+  if (state.role !== "leader" || !state.leader.isBehindSinceElection || state.transfer !== null) {
+    return;
+  }
   const target = furthestVoter(state);
   if (target === null) return;
-  const { isUp, storageFull, isApplyBehind } = state.progress.get(target)!;
+  const { isUp, storageFull, isApplyBehind } = state.leader.progress.get(target)!;
   if (isUp && !storageFull && !isApplyBehind) beginTransfer(state, target, null);
 }

@@ -32,10 +32,12 @@ export function saveState(state: ConsensusState) {
     log: state.log.save(),
     membership: state.membership.save(),
     formatWords: [...state.formatWords],
-    reached: [...state.reached],
-    votes: [...state.votes],
-    leavers: [...state.leavers],
-    progress: [...state.progress].map(([id, progress]) => [id, saveProgress(progress)] as const),
+    reached: [...state.follower.reached],
+    votes: [...state.candidate.votes],
+    leavers: [...state.leader.leavers],
+    progress: [...state.leader.progress].map(([id, progress]) =>
+      [id, saveProgress(progress)] as const
+    ),
     reads: { fields: saveFields(state.reads, READ_NAMES), asked: [...state.reads.asked] },
   };
 }
@@ -54,10 +56,10 @@ export function loadState(state: ConsensusState, checkpoint: Checkpoint): void {
   state.log.load(checkpoint.log);
   state.membership.load(checkpoint.membership);
   for (const [id, word] of checkpoint.formatWords) state.formatWords.set(id, word);
-  for (const id of checkpoint.reached) state.reached.add(id);
-  state.votes = new Map(checkpoint.votes);
-  state.leavers = new Map(checkpoint.leavers);
-  for (const [id, saved] of checkpoint.progress) state.progress.set(id, loadProgress(saved));
+  for (const id of checkpoint.reached) state.follower.reached.add(id);
+  state.candidate.votes = new Map(checkpoint.votes);
+  state.leader.leavers = new Map(checkpoint.leavers);
+  for (const [id, saved] of checkpoint.progress) state.leader.progress.set(id, loadProgress(saved));
   loadFields(state.reads, READ_NAMES, checkpoint.reads.fields);
   for (const readId of checkpoint.reads.asked) state.reads.asked.add(readId);
 }

@@ -19,18 +19,18 @@ import type { ConsensusState } from "./state.ts";
 export function maybeCommit(state: ConsensusState): void {
   assert(state.role === "leader", "a {} does not commit by counting", state.role);
   // A change that waits for servers to have what is committed lets nothing more be committed.
-  if (state.waitingChange !== null && !beginWaitingChange(state)) return;
+  if (state.change.waiting !== null && !beginWaitingChange(state)) return;
   if (state.commitIndex === state.log.lastIndex) return;
   const index = quorumIndex(state.membership.latest.configuration, (id) => storedIndex(state, id));
   if (index <= state.commitIndex) return;
   if (state.log.term(index) !== state.currentTerm) return;
   advanceCommitIndex(state, index);
   state.tracing?.note("Commit");
-  while (state.uncommitted.length > 0 && state.uncommitted[0]!.lastIndex <= index) {
-    state.uncommittedBytes -= state.uncommitted.shift()!.bytes;
+  while (state.leader.uncommitted.length > 0 && state.leader.uncommitted[0]!.lastIndex <= index) {
+    state.leader.uncommittedBytes -= state.leader.uncommitted.shift()!.bytes;
   }
-  if (!state.commitNoticeArmed && state.progress.size > 0) {
-    state.commitNoticeArmed = true;
+  if (!state.leader.commitNoticeArmed && state.leader.progress.size > 0) {
+    state.leader.commitNoticeArmed = true;
     state.outbox.arm("commitNotice");
   }
   // Reads wait for the first entry that is committed in a term.

@@ -49,16 +49,17 @@ import { READS_WAITING_MAX } from "../../base/limits.ts";
 import type { Index, NodeId } from "../../base/types.ts";
 import type { ReadIndexRequest, ReadIndexResponse } from "./messages.ts";
 import { hasQuorum, quorumIndex } from "./quorum.ts";
-import type { ConsensusState, LeaderRead } from "./state.ts";
+import type { ConsensusState } from "./state.ts";
+import type { LeaderRead } from "./state_groups.ts";
 
 /** Begins the next round of confirmation; the next message to each follower carries its number. */
 export function startRound(state: ConsensusState): void {
   state.reads.readSequence += 1;
-  if (state.promiseMs === 0) return;
+  if (state.lease.promiseMs === 0) return;
   const { index } = state.membership.latest;
-  if (state.leaseConfigurationIndex !== index) {
-    state.leaseConfigurationIndex = index;
-    state.leaseFirstRound = state.reads.readSequence;
+  if (state.lease.configurationIndex !== index) {
+    state.lease.configurationIndex = index;
+    state.lease.firstRound = state.reads.readSequence;
   }
   const { currentTerm: term, reads: { readSequence } } = state;
   state.outbox.record.roundStarted = { term, readSequence };
@@ -75,7 +76,7 @@ export function roundAnswered(state: ConsensusState): void {
 /** Whether a quorum has answered a round or a later one. */
 function isConfirmed(state: ConsensusState, round: number): boolean {
   return hasQuorum(state.membership.latest.configuration, (id) => {
-    return id === state.nodeId || (state.progress.get(id)?.readSequence ?? 0) >= round;
+    return id === state.nodeId || (state.leader.progress.get(id)?.readSequence ?? 0) >= round;
   });
 }
 
@@ -137,7 +138,7 @@ export function maybeStartReadRound(state: ConsensusState): void {
     reads: reads.waiting,
   };
   reads.waiting = [];
-  state.heartbeatDue = true;
+  state.leader.heartbeatDue = true;
   maybeFinishReadRound(state);
 }
 
@@ -184,24 +185,25 @@ function answer(
  * asked nobody to lead in its place, and a round has been promised under the latest configuration.
  */
 export function mayUseLease(state: ConsensusState): boolean {
-  return state.committedInTerm && state.transfer === null && !state.leaseVoid && !state.isWitness &&
-    state.leaseConfigurationIndex === state.membership.latest.index &&
-    state.promisedRound >= state.leaseFirstRound;
+  return state.committedInTerm && state.transfer === null && !state.lease.isRevoked &&
+    !state.isWitness &&
+    state.lease.configurationIndex === state.membership.latest.index &&
+    state.lease.promisedRound >= state.lease.firstRound;
 }
 
 /** Tells the latest round that a quorum has answered with promises. */
 function tellPromises(state: ConsensusState): void {
-  if (state.promiseMs === 0) return;
+  if (state.lease.promiseMs === 0) return;
   const readSequence = quorumIndex(state.membership.latest.configuration, (id) => {
     if (id === state.nodeId) return state.reads.readSequence;
-    const progress = state.progress.get(id);
+    const progress = state.leader.progress.get(id);
     return progress === undefined || progress.promiseMs === 0 ? 0 : progress.readSequence;
   });
-  if (readSequence <= state.promisedRound) return;
-  state.promisedRound = readSequence;
+  if (readSequence <= state.lease.promisedRound) return;
+  state.lease.promisedRound = readSequence;
   // The shortest of all is no longer than the shortest of the quorum.
-  let promiseMs = state.promiseMs;
-  for (const progress of state.progress.values()) {
+  let promiseMs = state.lease.promiseMs;
+  for (const progress of state.leader.progress.values()) {
     if (progress.promiseMs > 0 && progress.readSequence >= readSequence) {
       promiseMs = Math.min(promiseMs, progress.promiseMs);
     }
@@ -212,25 +214,27 @@ function tellPromises(state: ConsensusState): void {
 /** A round of confirmation starts: it is to prove the tokens that are known by now. */
 export function startAgeProof(state: ConsensusState): void {
   // What has not been answered yet is older, and will be by the answers to this round too.
-  if (state.ageProofRound !== 0) return;
-  state.ageProofRound = state.reads.readSequence;
-  state.pendingToken = state.ageToken;
-  for (const progress of state.progress.values()) progress.pendingToken = progress.ageToken;
+  if (state.ageProof.round !== 0) return;
+  state.ageProof.round = state.reads.readSequence;
+  state.ageProof.pendingToken = state.ageProof.latestToken;
+  for (const progress of state.leader.progress.values()) progress.pendingToken = progress.ageToken;
   maybeFinishAgeProof(state);
 }
 
 /** Proves the tokens of the round under way, once a quorum has answered it or a later one. */
 function maybeFinishAgeProof(state: ConsensusState): void {
-  const { ageProofRound } = state;
-  if (ageProofRound === 0) return;
-  if (!isConfirmed(state, ageProofRound)) return;
-  state.ageProofRound = 0;
-  state.provenToken = state.pendingToken;
-  for (const progress of state.progress.values()) progress.provenToken = progress.pendingToken;
+  const { round } = state.ageProof;
+  if (round === 0) return;
+  if (!isConfirmed(state, round)) return;
+  state.ageProof.round = 0;
+  state.ageProof.provenToken = state.ageProof.pendingToken;
+  for (const progress of state.leader.progress.values()) {
+    progress.provenToken = progress.pendingToken;
+  }
 }
 
 /** This node leads from now on: nothing was proven in this term. */
 export function resetAgeProof(state: ConsensusState): void {
-  state.ageProofRound = 0;
-  state.provenToken = 0;
+  state.ageProof.round = 0;
+  state.ageProof.provenToken = 0;
 }

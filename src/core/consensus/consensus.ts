@@ -137,7 +137,7 @@ export class Consensus {
     this.#formatTold = this.#state.membership.formatSeen;
     this.#state.tracing?.note("InitState");
     this.#state.outbox.arm("election");
-    if (this.#state.promised) this.#state.outbox.arm("promise");
+    if (this.#state.lease.promised) this.#state.outbox.arm("promise");
     tell(this.#state);
     checkBasic(this.#state);
   }
@@ -191,7 +191,7 @@ export class Consensus {
    * made is at or below the commit index; 0 for none, and elsewhere.
    */
   get provenToken(): number {
-    return this.isLeader ? this.#state.provenToken : 0;
+    return this.isLeader ? this.#state.ageProof.provenToken : 0;
   }
 
   /** The index of the last entry, durable or not. */
@@ -226,10 +226,10 @@ export class Consensus {
    * snapshot after all. A witness drops nothing (witness.ts, rule 2).
    */
   get compactableIndex(): Index {
-    const { appliableIndex, progress: followers, log } = this.#state;
+    const { appliableIndex, leader, log } = this.#state;
     if (this.isWitness) return log.baseIndex;
     let index = appliableIndex;
-    for (const progress of followers.values()) {
+    for (const progress of leader.progress.values()) {
       if (!progress.isUp || progress.mode === "probe" || progress.leavingIndex !== null) continue;
       if (progress.witness !== null) continue;
       // One that installs a snapshot goes on behind it, and that is not below the base.
@@ -332,7 +332,7 @@ export class Consensus {
   /** What people and tests may know. */
   status(): ConsensusStatus {
     const state = this.#state;
-    const witness = state.progress.get(this.configuration.witness ?? 0);
+    const witness = state.leader.progress.get(this.configuration.witness ?? 0);
     return {
       ...(witness?.witness &&
         { witness: { isCalled: witness.witness.isCalled, isFull: witness.storageFull } }),
@@ -346,7 +346,7 @@ export class Consensus {
       lastIndex: state.log.lastIndex,
       configurationIndex: state.membership.latest.index,
       configuration: state.membership.latest.configuration,
-      followers: [...state.progress].map(([id, progress]) => ({
+      followers: [...state.leader.progress].map(([id, progress]) => ({
         id,
         matchIndex: progress.matchIndex,
         recentlyActive: progress.recentlyActive,
@@ -373,7 +373,7 @@ export class Consensus {
       case "sent":
         return stepSent(state, input);
       case "ageToken":
-        state.ageToken = input.token;
+        state.ageProof.latestToken = input.token;
         return;
       case "readIndex":
         return stepReadIndex(state, input.readId);
@@ -388,7 +388,7 @@ export class Consensus {
       case "stateDeviates":
         return stepStateDeviates(state);
       case "connectionLost":
-        state.reached.delete(input.peer);
+        state.follower.reached.delete(input.peer);
         state.formatWords.delete(input.peer);
         return stepConnectionLost(state, input.peer);
       case "peerReached":
@@ -478,9 +478,9 @@ export class Consensus {
     state.log.synced(sequence);
     state.tracing?.synced();
     // Storage made progress: this node may lead again.
-    state.storageStalled = false;
+    state.health.storageStalled = false;
     offerAppliable(state);
     if (state.role === "leader") maybeCommit(state);
-    if (state.acknowledgementDue) acknowledge(state);
+    if (state.follower.acknowledgementDue) acknowledge(state);
   }
 }

@@ -18,19 +18,19 @@ import { checkWitnessRest } from "./witness_replication.ts";
 /** No leader was heard for an election timeout, or an election came to nothing. */
 export function stepElectionTimer(state: ConsensusState): void {
   if (state.role === "leader") return;
-  if (state.promised || state.storageStalled) {
+  if (state.lease.promised || state.health.storageStalled) {
     // To stand is to vote for oneself, and a leader must be able to write.
-    state.leaderContact = false;
+    state.follower.leaderContact = false;
     state.outbox.arm("election");
     return;
   }
   if (!state.mayCampaign) {
     // A node without a vote has no use for an election; it waits to be contacted.
-    state.leaderContact = false;
+    state.follower.leaderContact = false;
     state.outbox.arm("election");
     return;
   }
-  state.turn = "none";
+  state.follower.turn = "none";
   askForPreVotes(state);
 }
 
@@ -39,11 +39,13 @@ export function stepElectionTimer(state: ConsensusState): void {
  * one, and its election timer runs on: where the turn comes to nothing, chance decides as ever.
  */
 export function stepLeaderSilent(state: ConsensusState): void {
-  if (state.turn !== "awaited" || state.role !== "follower") return;
-  if (state.leaderId === null || state.leaderContact || state.promised) return;
+  if (state.follower.turn !== "awaited" || state.role !== "follower") return;
+  if (state.leaderId === null || state.follower.leaderContact || state.lease.promised) return;
   // One that would only hand over leaves its turn to the next.
-  if (state.isWitness || state.storageFull || state.storageStalled || !state.mayCampaign) return;
-  state.turn = "taken";
+  if (
+    state.isWitness || state.health.storageFull || state.health.storageStalled || !state.mayCampaign
+  ) return;
+  state.follower.turn = "taken";
   askForPreVotes(state);
 }
 
@@ -53,13 +55,13 @@ export function stepLeaderSilent(state: ConsensusState): void {
  * and of two whose questions have crossed, the one with the smaller id goes on.
  */
 export function giveWay(state: ConsensusState, to: NodeId): void {
-  if (state.turn === "taken" && state.role === "preCandidate") {
+  if (state.follower.turn === "taken" && state.role === "preCandidate") {
     if (to > state.nodeId) return;
     withdraw(state);
     // Grants are on their way, and would count if it asked again at once.
     state.outbox.arm("election");
   }
-  state.turn = "none";
+  state.follower.turn = "none";
 }
 
 function askForPreVotes(state: ConsensusState): void {
@@ -71,7 +73,7 @@ function askForPreVotes(state: ConsensusState): void {
 /** Stands no more, and waits for the next timeout; the term stays, so the vote stays. */
 function withdraw(state: ConsensusState): void {
   state.role = "follower";
-  state.votes = new Map();
+  state.candidate.votes = new Map();
   tell(state);
 }
 
@@ -82,9 +84,11 @@ function withdraw(state: ConsensusState): void {
  * others refuse; and a promise to the leader is kept all the same.
  */
 export function stepPeerGone(state: ConsensusState, peer: NodeId): void {
-  if (state.role !== "follower" || ![state.leaderId, state.goneLeaderId].includes(peer)) return;
-  state.goneLeaderId = peer;
-  state.leaderContact = false;
+  if (state.role !== "follower" || ![state.leaderId, state.follower.goneLeaderId].includes(peer)) {
+    return;
+  }
+  state.follower.goneLeaderId = peer;
+  state.follower.leaderContact = false;
   state.outbox.arm("succession");
 }
 
@@ -95,12 +99,15 @@ export function stepPeerGone(state: ConsensusState, peer: NodeId): void {
  * node is kept as ever.
  */
 export function stepPeerReached(state: ConsensusState, peer: NodeId): void {
-  state.progress.get(peer)?.reached();
-  if (!state.isUntold) return;
-  state.reached.add(peer);
+  state.leader.progress.get(peer)?.reached();
+  if (!state.follower.isUntold) return;
+  state.follower.reached.add(peer);
   if (!state.mayCampaign) return;
   const { latest: { configuration } } = state.membership;
-  const canAsk = hasQuorum(configuration, (id) => id === state.nodeId || state.reached.has(id));
+  const canAsk = hasQuorum(
+    configuration,
+    (id) => id === state.nodeId || state.follower.reached.has(id),
+  );
   if (canAsk) state.outbox.arm("succession");
 }
 
@@ -111,13 +118,16 @@ export function stepPeerReached(state: ConsensusState, peer: NodeId): void {
  * nobody has refused goes on: its votes may only take long.
  */
 export function stepSuccessionTimer(state: ConsensusState): void {
-  const { role, leaderId, goneLeaderId, votedFor, nodeId } = state;
+  const { role, leaderId, votedFor, nodeId } = state;
+  const { goneLeaderId } = state.follower;
   if (role === "leader" || (leaderId !== null && leaderId !== goneLeaderId)) return;
   // It would only hand over to one of those who stand now.
   if (state.isWitness) return;
-  const hasSeconded = !state.isUntold && ![0, nodeId, goneLeaderId].includes(votedFor);
-  if (hasSeconded || state.promised || state.storageStalled || !state.mayCampaign) return;
-  const isRefused = [...state.votes.values()].includes(false);
+  const hasSeconded = !state.follower.isUntold && ![0, nodeId, goneLeaderId].includes(votedFor);
+  if (hasSeconded || state.lease.promised || state.health.storageStalled || !state.mayCampaign) {
+    return;
+  }
+  const isRefused = [...state.candidate.votes.values()].includes(false);
   if (role !== "candidate" || isRefused) stepElectionTimer(state);
   state.outbox.arm("succession");
 }
@@ -131,7 +141,7 @@ export function receiveTimeoutNow(state: ConsensusState, from: NodeId, message: 
   // One of another term is late: who leads has changed since, or is not known here yet.
   if (message.term !== state.currentTerm) return;
   if (state.role === "leader" || (state.leaderId !== null && state.leaderId !== from)) return;
-  if (!state.mayCampaign || state.storageStalled) return;
+  if (!state.mayCampaign || state.health.storageStalled) return;
   campaign(state, { leadershipTransfer: true });
 }
 
@@ -147,32 +157,32 @@ function campaign(
 
 /** The promise to a leader, or one from before this node's start, has run out. */
 export function stepPromiseTimer(state: ConsensusState): void {
-  state.promised = false;
+  state.lease.promised = false;
 }
 
 /** One election timeout has passed since the leader was heard. */
 export function stepLeaderContactTimer(state: ConsensusState): void {
-  state.leaderContact = false;
-  state.turn = "awaited";
+  state.follower.leaderContact = false;
+  state.follower.turn = "awaited";
 }
 
 /** Leader: steps down where no quorum answered for an election timeout (dissertation §6.2). */
 export function stepQuorumTimer(state: ConsensusState): void {
   if (state.role !== "leader") return;
   const active = hasQuorum(state.membership.latest.configuration, (id) => {
-    return id === state.nodeId || (state.progress.get(id)?.recentlyActive ?? false);
+    return id === state.nodeId || (state.leader.progress.get(id)?.recentlyActive ?? false);
   });
   if (!active) {
     becomeFollower(state, state.currentTerm, null);
     return;
   }
   dropLeavers(state);
-  for (const progress of state.progress.values()) {
+  for (const progress of state.leader.progress.values()) {
     progress.checked();
     if (progress.witness !== null) checkWitnessRest(state, progress.witness);
   }
-  state.mayWaitUnasked = true;
-  state.roundTarget = state.log.lastIndex;
+  state.change.mayWaitUnasked = true;
+  state.leader.roundTarget = state.log.lastIndex;
   maybePromote(state);
   maybeRaiseFormat(state);
   handOverForRoom(state);
@@ -186,7 +196,7 @@ export function countVotes(state: ConsensusState): void {
     state.role === "candidate" || state.role === "preCandidate",
     () => `a ${state.role} counts no votes`,
   );
-  const result = voteResult(state.membership.latest.configuration, state.votes);
+  const result = voteResult(state.membership.latest.configuration, state.candidate.votes);
   if (result === "pending") return;
   if (result === "lost") return withdraw(state);
   if (state.role === "preCandidate") {

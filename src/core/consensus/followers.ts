@@ -22,15 +22,18 @@ export function followConfiguration(state: ConsensusState, nextIndex: Index): vo
     for (const member of allMembers(configuration)) {
       const { id } = member;
       if (id === state.nodeId) continue;
-      if (members.has(id)) state.leavers.delete(id);
+      if (members.has(id)) state.leader.leavers.delete(id);
       // Who comes back, or on another data directory, is a new follower: what was known is void.
       const session = state.membership.sessionOf(id);
-      if (state.progress.get(id)?.session !== session) {
-        state.progress.set(id, new Progress(nextIndex, session, dutyOf(state, id, nextIndex)));
+      if (state.leader.progress.get(id)?.session !== session) {
+        state.leader.progress.set(
+          id,
+          new Progress(nextIndex, session, dutyOf(state, id, nextIndex)),
+        );
       }
       if (members.has(id)) continue;
-      state.progress.get(id)!.leavingIndex ??= latest.index;
-      state.leavers.set(id, member);
+      state.leader.progress.get(id)!.leavingIndex ??= latest.index;
+      state.leader.leavers.set(id, member);
     }
   }
 }
@@ -45,7 +48,7 @@ function dutyOf(state: ConsensusState, id: NodeId, nextIndex: Index): WitnessDut
 
 /** At a quorum check: forgets those who left, once they were told or were not there to be told. */
 export function dropLeavers(state: ConsensusState): void {
-  for (const [id, progress] of state.progress) {
+  for (const [id, progress] of state.leader.progress) {
     const { leavingIndex } = progress;
     if (leavingIndex === null || state.commitIndex < leavingIndex) continue;
     if (progress.leavingTold || !progress.recentlyActive) drop(state, id);
@@ -55,7 +58,7 @@ export function dropLeavers(state: ConsensusState): void {
 
 /** Forgets one who left, for its connection was lost: it is gone, or it will ask. */
 export function dropLeaver(state: ConsensusState, id: NodeId): void {
-  const leavingIndex = state.progress.get(id)?.leavingIndex ?? null;
+  const leavingIndex = state.leader.progress.get(id)?.leavingIndex ?? null;
   if (leavingIndex !== null && state.commitIndex >= leavingIndex) drop(state, id);
 }
 
@@ -63,12 +66,12 @@ export function dropLeaver(state: ConsensusState, id: NodeId): void {
 export function storedIndex(state: ConsensusState, id: NodeId): Index {
   // The leader counts itself as far as its own log is durable, no further.
   if (id === state.nodeId) return state.log.durableIndex;
-  return state.progress.get(id)?.matchIndex ?? 0;
+  return state.leader.progress.get(id)?.matchIndex ?? 0;
 }
 
 /** Everybody to whom this node may have something to say, by what its log knows. */
 export function knownPeers(state: ConsensusState): Member[] {
-  const peers = new Map<NodeId, Member>(state.leavers);
+  const peers = new Map<NodeId, Member>(state.leader.leavers);
   for (const { configuration } of state.membership.held) {
     for (const member of allMembers(configuration)) peers.set(member.id, member);
   }
@@ -77,7 +80,7 @@ export function knownPeers(state: ConsensusState): Member[] {
 }
 
 function drop(state: ConsensusState, id: NodeId): void {
-  state.progress.delete(id);
-  state.leavers.delete(id);
+  state.leader.progress.delete(id);
+  state.leader.leavers.delete(id);
   state.membership.version += 1;
 }

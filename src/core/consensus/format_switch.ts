@@ -29,7 +29,7 @@ export function nextFormat(state: ConsensusState): Format | null {
     format = Math.min(format, readyFormat(word));
   }
   // Who leaves is sent entries until it knows that it does.
-  for (const [id, { leavingIndex }] of state.progress) {
+  for (const [id, { leavingIndex }] of state.leader.progress) {
     if (leavingIndex === null) continue;
     format = Math.min(format, state.formatWords.get(id)?.formatMax ?? format);
   }
@@ -59,7 +59,8 @@ export function wordOf(state: ConsensusState, { id, instanceId }: Member): Forma
 
 /** Each member notes the new format in its data directory first, and waits for room to do so. */
 function isWithoutRoom(state: ConsensusState): boolean {
-  return state.storageFull || [...state.progress.values()].some(({ storageFull }) => storageFull);
+  return state.health.storageFull ||
+    [...state.leader.progress.values()].some(({ storageFull }) => storageFull);
 }
 
 function readyFormat({ formatMax, holdsFormat }: FormatWord): Format {

@@ -42,7 +42,7 @@ export function receiveInstallSnapshotRequest(
   const isDurable = state.log.durableIndex >= request.lastIncludedIndex;
   // What is not durable is acknowledged by the sync that makes it so; until then nothing helps.
   answer(state, { to: from, request, status: isDurable ? "installed" : "refused" });
-  if (!isDurable) state.acknowledgementDue = true;
+  if (!isDurable) state.follower.acknowledgementDue = true;
 }
 
 /** The driver has received a whole snapshot, from whichever leader. */
@@ -67,15 +67,15 @@ export function stepSnapshotReceived(
   if (state.leaderId === null) return;
   const isDurable = state.log.durableIndex >= snapshot.lastIncludedIndex;
   if (!isDurable) return acknowledge(state);
-  const request = { ...snapshot, session: state.leaderSession };
+  const request = { ...snapshot, session: state.follower.leaderSession };
   answer(state, { to: state.leaderId, request, status: "installed" });
 }
 
 /** The state machine has come to the last snapshot: a learner may say what else it has. */
 export function stepSnapshotRestored(state: ConsensusState, index: Index): void {
-  if (state.restoringIndex !== index) return;
+  if (state.follower.restoringIndex !== index) return;
   const before = acknowledgedIndex(state);
-  state.restoringIndex = 0;
+  state.follower.restoringIndex = 0;
   const isOwed = acknowledgedIndex(state) > before;
   if (isOwed && state.role === "follower" && state.leaderId !== null) acknowledge(state);
 }
@@ -87,7 +87,7 @@ export function receiveInstallSnapshotResponse(
   response: InstallSnapshotResponse,
 ): void {
   if (state.role !== "leader" || response.term !== state.currentTerm) return;
-  const progress = state.progress.get(from);
+  const progress = state.leader.progress.get(from);
   if (progress === undefined || response.session !== progress.session) return;
   progress.answered();
   if (response.status === "installed") accept(state, progress, response.lastIncludedIndex);
@@ -99,7 +99,7 @@ export function stepSnapshotEnded(
   input: { readonly peer: NodeId; readonly term: Term; readonly session: number },
 ): void {
   if (state.role !== "leader" || input.term !== state.currentTerm) return;
-  const progress = state.progress.get(input.peer);
+  const progress = state.leader.progress.get(input.peer);
   if (progress?.session === input.session && progress.snapshotSending) progress.snapshotEnded();
 }
 
@@ -113,7 +113,7 @@ export function stepCompacted(state: ConsensusState, index: Index): void {
     () => `entries up to ${index} are compacted, appliable are those up to ${state.appliableIndex}`,
   );
   state.log.compact(index);
-  for (const progress of state.progress.values()) {
+  for (const progress of state.leader.progress.values()) {
     if (progress.nextIndex <= index) progress.needSnapshot();
   }
 }
@@ -134,7 +134,7 @@ function holds(
 
 /** A snapshot covers committed entries only, so the leader has them, whoever it is. */
 function verify(state: ConsensusState, lastIncludedIndex: Index): void {
-  state.verifiedIndex = Math.max(state.verifiedIndex, lastIncludedIndex);
+  state.follower.verifiedIndex = Math.max(state.follower.verifiedIndex, lastIncludedIndex);
   advanceCommitIndex(state, lastIncludedIndex);
 }
 
@@ -145,7 +145,7 @@ function replaceLog(state: ConsensusState, snapshot: SnapshotSummary, source: un
     configurationIndex <= lastIncludedIndex,
     () => `the configuration at ${configurationIndex} is not covered by ${lastIncludedIndex}`,
   );
-  if (!state.isWitness) state.restoringIndex = lastIncludedIndex;
+  if (!state.isWitness) state.follower.restoringIndex = lastIncludedIndex;
   state.log.reset(lastIncludedIndex, lastIncludedTerm);
   state.membership.reset({ index: configurationIndex, configuration });
   state.membership.committed(lastIncludedIndex);
@@ -153,8 +153,8 @@ function replaceLog(state: ConsensusState, snapshot: SnapshotSummary, source: un
   state.appliableIndex = lastIncludedIndex;
   // What the record lets be applied up to here is covered.
   state.outbox.record.appliableIndex = null;
-  state.verifiedIndex = lastIncludedIndex;
-  state.acknowledgementDue = false;
+  state.follower.verifiedIndex = lastIncludedIndex;
+  state.follower.acknowledgementDue = false;
   state.tracing?.applyConfChange();
   state.outbox.record.logChanges.push({ type: "installSnapshot", snapshot, source });
 }

@@ -53,7 +53,7 @@ export function checkBasic(state: ConsensusState): void {
   if (state.role === "leader") checkLeader(state);
   else {
     // Only a leader has a view of others.
-    assert(state.progress.size === 0, "a {} has progress", state.role);
+    assert(state.leader.progress.size === 0, "a {} has progress", state.role);
     assert(state.leaderId !== state.nodeId, "a {} takes itself for the leader", state.role);
   }
   if (state.role === "candidate") {
@@ -110,7 +110,7 @@ function checkNewBase(before: Observed, { log }: ConsensusState): void {
 
 function checkLeader(state: ConsensusState): void {
   assert(state.leaderId === state.nodeId, "a leader follows {}", state.leaderId);
-  for (const [id, progress] of state.progress) {
+  for (const [id, progress] of state.leader.progress) {
     assert(
       progress.matchIndex <= state.log.lastIndex,
       "match of {} is {}, the log ends at {}",

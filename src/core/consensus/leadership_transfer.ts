@@ -14,7 +14,8 @@ import type { NodeId } from "../../base/types.ts";
 import type { TransferFailure } from "./effects.ts";
 import type { Input } from "./input.ts";
 import { votingServers } from "./quorum.ts";
-import type { ConsensusState, Transfer } from "./state.ts";
+import type { ConsensusState } from "./state.ts";
+import type { Transfer } from "./state_groups.ts";
 
 /** Somebody wants another leader: `target`, or with null the voter that is furthest. */
 export function stepTransferLeadership(
@@ -34,7 +35,9 @@ export function stepTransferLeadership(
   if (target === witness) return refuse(state, source, "is_witness");
   if (!isVoterToBe(state, target)) return refuse(state, source, "not_a_voter");
   // Nobody could take over, and meanwhile nothing would be written.
-  if (state.progress.get(target)?.isDown ?? false) return refuse(state, source, "target_down");
+  if (state.leader.progress.get(target)?.isDown ?? false) {
+    return refuse(state, source, "target_down");
+  }
   beginTransfer(state, target, source);
 }
 
@@ -55,7 +58,7 @@ export function advanceTransfer(state: ConsensusState, transfer: Transfer): void
   if (transfer.timeoutNowSent) return;
   if (!isVoterToBe(state, transfer.target)) return failTransfer(state, "target_gone");
   const { lastIndex } = state.log;
-  const matchIndex = state.progress.get(transfer.target)?.matchIndex ?? 0;
+  const matchIndex = state.leader.progress.get(transfer.target)?.matchIndex ?? 0;
   if (matchIndex < lastIndex || state.appliableIndex < lastIndex) return;
   if (waitsForApply(state, transfer.target)) return;
   transfer.timeoutNowSent = true;
@@ -67,8 +70,8 @@ export function advanceTransfer(state: ConsensusState, transfer: Transfer): void
  * writes itself does not wait.
  */
 function waitsForApply(state: ConsensusState, target: NodeId): boolean {
-  const isTargetBehind = state.progress.get(target)?.isApplyBehind ?? false;
-  return isTargetBehind && !state.isApplyBehind && !state.storageFull;
+  const isTargetBehind = state.leader.progress.get(target)?.isApplyBehind ?? false;
+  return isTargetBehind && !state.health.isApplyBehind && !state.health.storageFull;
 }
 
 /**
@@ -80,7 +83,7 @@ function waitsForApply(state: ConsensusState, target: NodeId): boolean {
  */
 export function sendTimeoutNow(state: ConsensusState, target: NodeId): void {
   assert(state.role === "leader", () => `a ${state.role} asks nobody to stand`);
-  state.leaseVoid = true;
+  state.lease.isRevoked = true;
   state.outbox.send(target, { type: "timeoutNow", term: state.currentTerm });
 }
 
@@ -120,7 +123,7 @@ export function failTransfer(state: ConsensusState, failure: TransferFailure): v
 export function furthestVoter(state: ConsensusState): NodeId | null {
   let best: { readonly id: NodeId; readonly fitness: number; readonly match: number } | null = null;
   for (const { id } of votingServers(state.membership.latest.configuration)) {
-    const progress = state.progress.get(id);
+    const progress = state.leader.progress.get(id);
     if (progress === undefined) continue;
     const { isUp, storageFull, isApplyBehind, matchIndex: match } = progress;
     const fitness = (isUp ? 4 : 0) + (storageFull ? 0 : 2) + (isApplyBehind ? 0 : 1);

@@ -36,7 +36,8 @@ import { appendConfiguration } from "./own_entries.ts";
 import type { Progress } from "./progress.ts";
 import { hasQuorumOfServers, hasSameVoters, isVoter, memberOf, votingServers } from "./quorum.ts";
 import { becomeFollower, NOT_LEADER, refuseWaitingChange } from "./role.ts";
-import type { ConsensusState, WaitingChange } from "./state.ts";
+import type { ConsensusState } from "./state.ts";
+import type { WaitingChange } from "./state_groups.ts";
 import { raise } from "./version_switch.ts";
 
 /** Somebody wants the members changed. */
@@ -59,7 +60,7 @@ export function stepChangeMembership(
     isUp: (id) => isUp(state, id) && !input.unconnected?.includes(id),
     isReached: (id) => input.reached?.includes(id) ?? false,
     isFound: input.isFound ?? false,
-    isAwaited: (id) => state.progress.get(id)?.isAwaited ?? false,
+    isAwaited: (id) => state.leader.progress.get(id)?.isAwaited ?? false,
     isCaughtUp: (id) => isReplacement ? hasLog(state, id) : isCaughtUp(state, id),
     replaces: input.replaces ?? [],
     joinIndex: input.joinIndex ?? 0,
@@ -82,45 +83,50 @@ export function stepChangeMembership(
 /** Begins a change, or has it wait for servers that are about to have what is committed. */
 function attempt(state: ConsensusState, change: WaitingChange): void {
   const { target, asker } = change;
-  state.waitingChange = change;
+  state.change.waiting = change;
   if (beginWaitingChange(state)) return;
   const keepUp = hasQuorumOfServers(target, (id) => id === state.nodeId || keepsUp(state, id));
-  if (!keepUp || (asker === null && !state.mayWaitUnasked)) {
+  if (!keepUp || (asker === null && !state.change.mayWaitUnasked)) {
     return refuseWaitingChange(state, serversBehind(state, target));
   }
-  state.waitHeartbeatsLeft = state.waitHeartbeats;
-  state.heartbeatDue = true;
+  state.change.waitHeartbeatsLeft = state.change.waitHeartbeats;
+  state.leader.heartbeatDue = true;
   state.outbox.arm("heartbeat");
 }
 
 /** Begins the change that waits, if it may; returns whether nothing waits any more. */
 export function beginWaitingChange(state: ConsensusState): boolean {
-  const { target, asker } = state.waitingChange!;
+  const { target, asker } = state.change.waiting!;
   const isBacked = !target.voters.some(({ id }) => id === target.witness) ||
     hasSameVoters(state.membership.latest.configuration, target) ||
     hasQuorumOfServers(target, (id) => storedIndex(state, id) >= state.commitIndex);
   if (!isBacked) return false;
-  state.waitingChange = null;
-  state.waitHeartbeats = 1;
+  state.change.waiting = null;
+  state.change.waitHeartbeats = 1;
   const index = begin(state, target);
-  if (asker !== null) state.change = { source: asker.source, index };
+  if (asker !== null) state.change.pending = { source: asker.source, index };
   return true;
 }
 
 /** A heartbeat has passed: after the last one, or for a server that is gone, writes do not wait. */
 export function checkWaitingChange(state: ConsensusState): void {
-  const { target } = state.waitingChange!;
-  state.waitHeartbeatsLeft -= 1;
-  if (state.waitHeartbeatsLeft > 0 && hasQuorumOfServers(target, (id) => isUp(state, id))) return;
-  state.waitHeartbeats = Math.min(2 * state.waitHeartbeats, CHANGE_WAIT_HEARTBEATS_MAX);
-  state.mayWaitUnasked = false;
+  const { target } = state.change.waiting!;
+  state.change.waitHeartbeatsLeft -= 1;
+  if (state.change.waitHeartbeatsLeft > 0 && hasQuorumOfServers(target, (id) => isUp(state, id))) {
+    return;
+  }
+  state.change.waitHeartbeats = Math.min(
+    2 * state.change.waitHeartbeats,
+    CHANGE_WAIT_HEARTBEATS_MAX,
+  );
+  state.change.mayWaitUnasked = false;
   refuseWaitingChange(state, serversBehind(state, target));
 }
 
 function serversBehind(state: ConsensusState, target: Configuration): ChangeRefusal {
   const behind = votingServers(target).map(({ id }) => id)
     .filter((id) => storedIndex(state, id) < state.commitIndex);
-  const isDown = behind.some((id) => state.progress.get(id)?.isDown ?? false);
+  const isDown = behind.some((id) => state.leader.progress.get(id)?.isDown ?? false);
   if (isDown) return refuse("refused", { code: "servers_down", ids: behind });
   return refuse("in_progress", { code: "servers_behind", ids: behind });
 }
@@ -136,12 +142,14 @@ export function advanceMembership(state: ConsensusState): void {
     // "Once C_old,new has been committed … it is now safe for the leader to create a log entry
     // describing C_new and replicate it to the cluster (§6)."
     const index = append(state, withoutJoint(configuration));
-    if (state.change !== null) state.change = { source: state.change.source, index };
+    if (state.change.pending !== null) {
+      state.change.pending = { source: state.change.pending.source, index };
+    }
     return;
   }
-  if (state.change !== null) {
-    const { source } = state.change;
-    state.change = null;
+  if (state.change.pending !== null) {
+    const { source } = state.change.pending;
+    state.change.pending = null;
     state.outbox.record.changes.push({ source, type: "done", configurationIndex: latest.index });
   }
   if (!isVoter(configuration, state.nodeId)) return handOver(state);
@@ -178,7 +186,7 @@ export function maybeRaiseFormat(state: ConsensusState): void {
 /** Why no change may begin now, whatever it is; null where one may. */
 function refusalOfTheMoment(state: ConsensusState): ChangeRefusal | null {
   if (state.role !== "leader" || state.isWitness) return NOT_LEADER;
-  if (state.membership.isChanging || state.waitingChange !== null) {
+  if (state.membership.isChanging || state.change.waiting !== null) {
     return refuse("in_progress", { code: "change_in_progress" });
   }
   if (state.transfer !== null) return refuse("in_progress", { code: "transfer_in_progress" });
@@ -214,9 +222,9 @@ function append(state: ConsensusState, configuration: Configuration): Index {
 function handOver(state: ConsensusState): void {
   const { configuration } = state.membership.latest;
   const candidates = votingServers(configuration).filter(({ id }) =>
-    isUp(state, id) && state.progress.get(id)?.matchIndex === state.log.lastIndex
+    isUp(state, id) && state.leader.progress.get(id)?.matchIndex === state.log.lastIndex
   );
-  const successor = candidates.find(({ id }) => !state.progress.get(id)!.isApplyBehind) ??
+  const successor = candidates.find(({ id }) => !state.leader.progress.get(id)!.isApplyBehind) ??
     candidates[0];
   if (successor !== undefined) sendTimeoutNow(state, successor.id);
   becomeFollower(state, state.currentTerm, null);
@@ -224,12 +232,12 @@ function handOver(state: ConsensusState): void {
 
 /** Whether the leader takes a member to be there. */
 export function isUp(state: ConsensusState, id: NodeId): boolean {
-  return id === state.nodeId || (state.progress.get(id)?.isUp ?? false);
+  return id === state.nodeId || (state.leader.progress.get(id)?.isUp ?? false);
 }
 
 /** Whether a learner may get a vote now. */
 export function isCaughtUp(state: ConsensusState, id: NodeId): boolean {
-  return hasLog(state, id) && !delaysPromotion(state, state.progress.get(id)!);
+  return hasLog(state, id) && !delaysPromotion(state, state.leader.progress.get(id)!);
 }
 
 /**
@@ -240,7 +248,7 @@ export function isCaughtUp(state: ConsensusState, id: NodeId): boolean {
  * the change that makes the servers even, and leave them without its vote until the next.
  */
 function hasLog(state: ConsensusState, id: NodeId): boolean {
-  const progress = state.progress.get(id);
+  const progress = state.leader.progress.get(id);
   if (progress === undefined || progress.leavingIndex !== null || !progress.isUp) return false;
   // A place that no data directory has taken yet: whoever answers there may answer for another.
   if (memberOf(state.membership.latest.configuration, id)?.instanceId === "") return false;
@@ -249,7 +257,7 @@ function hasLog(state: ConsensusState, id: NodeId): boolean {
 }
 
 function keepsUp(state: ConsensusState, id: NodeId): boolean {
-  return isUp(state, id) && storedIndex(state, id) >= state.roundTarget;
+  return isUp(state, id) && storedIndex(state, id) >= state.leader.roundTarget;
 }
 
 /** Whether the promotion of this learner waits for its state machine: see apply_lag.ts. */
@@ -258,8 +266,8 @@ function delaysPromotion(state: ConsensusState, learner: Progress): boolean {
     return false;
   }
   // If the leader is behind too, the learner may never catch up: all nodes may be stuck.
-  if (state.isApplyBehind) return false;
+  if (state.health.isApplyBehind) return false;
   const { voters, witness } = state.membership.latest.configuration;
   const hasOneCopy = witness !== undefined && voters.length === 1;
-  return !hasOneCopy && !voters.some(({ id }) => state.progress.get(id)?.isDown ?? false);
+  return !hasOneCopy && !voters.some(({ id }) => state.leader.progress.get(id)?.isDown ?? false);
 }

@@ -39,8 +39,8 @@ export function stepPropose(state: ConsensusState, proposal: Proposal): void {
   }
   const lastIndex = appendOwn(state, { kind, count, source });
   state.tracing?.replicate(count);
-  state.uncommitted.push({ lastIndex, bytes });
-  state.uncommittedBytes += bytes;
+  state.leader.uncommitted.push({ lastIndex, bytes });
+  state.leader.uncommittedBytes += bytes;
 }
 
 /** Why a proposal cannot be taken now, or null. */
@@ -50,25 +50,25 @@ function refusalOf(state: ConsensusState, { kind, bytes }: Proposal): Refusal["r
   // A tick is as small as an entry can be, and what is due must not wait for somebody's disk.
   if (kind === EntryKind.command && lacksRoom(state)) return "no_room";
   // An empty tail takes a batch of any size, so that a large one cannot starve.
-  const { uncommittedBytes } = state;
+  const { uncommittedBytes } = state.leader;
   const isTooMuch = uncommittedBytes > 0 && uncommittedBytes + bytes > UNCOMMITTED_BYTES_MAX;
   return isTooMuch ? "overloaded" : null;
 }
 
 /** Whether too few voters could store what is proposed now. */
 function lacksRoom(state: ConsensusState): boolean {
-  if (state.storageFull) return true;
+  if (state.health.storageFull) return true;
   const { configuration } = state.membership.latest;
   if (!configuration.voters.some(({ id }) => isFull(state, id))) return false;
   // One that is down stores nothing either.
   return !hasQuorum(configuration, (id) => {
     if (id === state.nodeId) return true;
-    return !isFull(state, id) && !(state.progress.get(id)?.isDown ?? false);
+    return !isFull(state, id) && !(state.leader.progress.get(id)?.isDown ?? false);
   });
 }
 
 function isFull(state: ConsensusState, id: NodeId): boolean {
-  return state.progress.get(id)?.lacksRoom ?? false;
+  return state.leader.progress.get(id)?.lacksRoom ?? false;
 }
 
 /** Appends `count` entries of one kind in the current term, and returns the index of the last. */

@@ -35,7 +35,7 @@ export function replicate(state: ConsensusState): void {
   if (state.transfer !== null) advanceTransfer(state, state.transfer);
   if (state.isWitness) handOverToServer(state);
   const asked = whoAnswers(state);
-  for (const [to, progress] of state.progress) {
+  for (const [to, progress] of state.leader.progress) {
     if (isOfWitness(progress)) steerWitness(state, to, progress);
     // A witness has no snapshot: who needs one gets it from the next leader.
     if (progress.snapshotReady && !state.isWitness) sendSnapshot(state, to, progress);
@@ -50,15 +50,15 @@ export function replicate(state: ConsensusState): void {
     }
     if (progress.witness !== null) progress.witness.isHeartbeatDue = false;
   }
-  state.heartbeatDue = false;
-  state.commitNoticeDue = false;
+  state.leader.heartbeatDue = false;
+  state.leader.commitNoticeDue = false;
 }
 
 /** Whether a follower that is sent no entries now is to hear from the leader all the same. */
 function isWordDue(state: ConsensusState, progress: Progress): boolean {
   if (progress.witness?.isCalled === false) return progress.witness.isHeartbeatDue;
-  return state.heartbeatDue || progress.askDue ||
-    (state.commitNoticeDue && progress.commitIndexSent < state.commitIndex &&
+  return state.leader.heartbeatDue || progress.askDue ||
+    (state.leader.commitNoticeDue && progress.commitIndexSent < state.commitIndex &&
       progress.takesEntries);
 }
 
@@ -68,16 +68,16 @@ function isWordDue(state: ConsensusState, progress: Progress): boolean {
  * confirms a round: those who are up must be a quorum with the leader.
  */
 function whoAnswers(state: ConsensusState): ReadonlySet<NodeId> | null {
-  if (!state.heartbeatDue) return NOBODY;
+  if (!state.leader.heartbeatDue) return NOBODY;
   if (state.reads.round !== null || state.heartbeatsPerAnswer === 1) return null;
   const asked = new Set<NodeId>();
-  let turn = state.heartbeatCount;
-  for (const id of state.progress.keys()) {
+  let turn = state.leader.heartbeatCount;
+  for (const id of state.leader.progress.keys()) {
     turn += 1;
     if (turn % state.heartbeatsPerAnswer === 0) asked.add(id);
   }
   const isConfirmed = hasQuorum(state.membership.latest.configuration, (id) => {
-    return id === state.nodeId || (asked.has(id) && state.progress.get(id)!.isUp);
+    return id === state.nodeId || (asked.has(id) && state.leader.progress.get(id)!.isUp);
   });
   return isConfirmed ? asked : null;
 }
@@ -89,17 +89,17 @@ function whoAnswers(state: ConsensusState): ReadonlySet<NodeId> | null {
  */
 export function stepHeartbeatTimer(state: ConsensusState): void {
   if (state.role !== "leader") return;
-  if (state.waitingChange !== null) {
+  if (state.change.waiting !== null) {
     checkWaitingChange(state);
     maybeCommit(state);
   }
-  for (const [id, progress] of state.progress) {
+  for (const [id, progress] of state.leader.progress) {
     progress.probeUnanswered = false;
     progress.snapshotPaused = false;
     if (isOfWitness(progress)) checkWitnessNeed(state, id, progress);
   }
-  state.heartbeatDue = true;
-  state.heartbeatCount += 1;
+  state.leader.heartbeatDue = true;
+  state.leader.heartbeatCount += 1;
   startRound(state);
   startAgeProof(state);
   state.outbox.arm("heartbeat");
@@ -107,8 +107,8 @@ export function stepHeartbeatTimer(state: ConsensusState): void {
 
 /** Followers that were sent nothing since the commit index grew learn it now. */
 export function stepCommitNoticeTimer(state: ConsensusState): void {
-  state.commitNoticeArmed = false;
-  state.commitNoticeDue = state.role === "leader";
+  state.leader.commitNoticeArmed = false;
+  state.leader.commitNoticeDue = state.role === "leader";
 }
 
 /** The driver sent what a send effect asked for. */
@@ -117,7 +117,7 @@ export function stepSent(
   input: { readonly peer: NodeId; readonly term: number; lastIndex: number; bytes: number },
 ): void {
   if (state.role !== "leader" || input.term !== state.currentTerm) return;
-  const progress = state.progress.get(input.peer);
+  const progress = state.leader.progress.get(input.peer);
   if (progress === undefined || !progress.sending) return;
   progress.sent(input.lastIndex, input.bytes);
   if (input.bytes > 0) state.tracing?.sentEntries(input.peer, input.lastIndex);
@@ -128,7 +128,7 @@ export function stepConnectionLost(state: ConsensusState, peer: NodeId): void {
   state.reads.forget(peer);
   // A question to the leader, or its answer, may be lost as well, and nobody asks twice.
   if (peer === state.leaderId) failReads(state);
-  const progress = state.progress.get(peer);
+  const progress = state.leader.progress.get(peer);
   if (progress === undefined) return;
   progress.disconnected();
   // Nothing is proven of a new leader's followers, and most of them have nearly everything.
@@ -144,7 +144,7 @@ export function receiveAppendEntriesResponse(
   response: AppendEntriesResponse,
 ): void {
   if (state.role !== "leader" || response.term !== state.currentTerm) return;
-  const progress = state.progress.get(from);
+  const progress = state.leader.progress.get(from);
   // An answer of another session is of an earlier membership, and what it promises may be lost.
   if (progress === undefined || response.session !== progress.session) return;
   progress.answered();

@@ -19,7 +19,7 @@ export function receiveRequestVoteRequest(
 ): void {
   // "If a server receives a RequestVote within the minimum election timeout of hearing from a
   // current leader, it does not update its term or grant its vote (§6)."
-  if ((hearsLeader(state) || state.promised) && !request.leadershipTransfer) {
+  if ((hearsLeader(state) || state.lease.promised) && !request.leadershipTransfer) {
     answer(state, from, { granted: false, request });
     return;
   }
@@ -33,7 +33,7 @@ export function receiveRequestVoteRequest(
     // A question: it must change nothing, neither term nor vote nor timer. A vote that could not be
     // made durable is none to count on; on a full disk it can be, for its place is there.
     const granted = request.term > state.currentTerm && isUpToDate(state, request) &&
-      (!state.storageStalled || state.storageFull);
+      (!state.health.storageStalled || state.health.storageFull);
     answer(state, from, { granted, request });
     if (granted) giveWay(state, from);
   } else {
@@ -63,7 +63,9 @@ export function receiveRequestVoteResponse(
   // A grant names the term of the election that it is for; one for an older election is void.
   if (response.voteGranted && response.term !== electionTerm) return;
   // A vote that was granted stays granted; a refusal may be the late answer of an older election.
-  if (response.voteGranted || !state.votes.has(from)) state.votes.set(from, response.voteGranted);
+  if (response.voteGranted || !state.candidate.votes.has(from)) {
+    state.candidate.votes.set(from, response.voteGranted);
+  }
   countVotes(state);
 }
 
@@ -96,7 +98,7 @@ function isUpToDate(state: ConsensusState, request: RequestVoteRequest): boolean
 
 function hearsLeader(state: ConsensusState): boolean {
   // A leader that a quorum answers hears itself; check-quorum ends the other case.
-  return state.role === "leader" || (state.leaderId !== null && state.leaderContact);
+  return state.role === "leader" || (state.leaderId !== null && state.follower.leaderContact);
 }
 
 function answer(

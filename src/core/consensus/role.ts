@@ -40,8 +40,8 @@ export function becomeFollower(
   leaveLeadership(state);
   state.role = "follower";
   state.leaderId = leaderId;
-  state.goneLeaderId = 0;
-  state.votes = new Map();
+  state.follower.goneLeaderId = 0;
+  state.candidate.votes = new Map();
   state.outbox.arm("election");
   state.tracing?.note("BecomeFollower");
   if (leaderId !== null) {
@@ -59,9 +59,9 @@ export function becomePreCandidate(state: ConsensusState): void {
   forgetLeader(state);
   state.role = "preCandidate";
   state.leaderId = null;
-  state.votes = new Map([[state.nodeId, true]]);
+  state.candidate.votes = new Map([[state.nodeId, true]]);
   // A turn is a try besides those of the timer, and puts off none of them.
-  if (state.turn !== "taken") state.outbox.arm("election");
+  if (state.follower.turn !== "taken") state.outbox.arm("election");
   tell(state);
 }
 
@@ -73,10 +73,10 @@ export function becomeCandidate(state: ConsensusState): void {
   state.role = "candidate";
   told(state);
   state.leaderId = null;
-  state.goneLeaderId = 0;
+  state.follower.goneLeaderId = 0;
   state.currentTerm += 1;
   state.votedFor = state.nodeId;
-  state.votes = new Map([[state.nodeId, true]]);
+  state.candidate.votes = new Map([[state.nodeId, true]]);
   state.outbox.record.hardState = { currentTerm: state.currentTerm, votedFor: state.votedFor };
   state.outbox.arm("election");
   state.tracing?.becomeCandidate();
@@ -92,14 +92,14 @@ export function becomeLeader(state: ConsensusState): void {
   assert(state.votedFor === state.nodeId, () => `the vote went to ${state.votedFor}`);
   state.role = "leader";
   state.leaderId = state.nodeId;
-  state.leaseVoid = false;
-  state.isBehindSinceElection = state.isApplyBehind;
-  state.promisedRound = 0;
-  state.handedOverAt = -1;
-  state.leaseConfigurationIndex = -1;
+  state.lease.isRevoked = false;
+  state.leader.isBehindSinceElection = state.health.isApplyBehind;
+  state.lease.promisedRound = 0;
+  state.leader.handedOverAt = -1;
+  state.lease.configurationIndex = -1;
   resetAgeProof(state);
   failTransfer(state, "elected_again");
-  state.progress = new Map();
+  state.leader.progress = new Map();
   followConfiguration(state, state.log.lastIndex + 1);
   state.outbox.cancel("election");
   state.outbox.cancel("leaderContact");
@@ -107,15 +107,15 @@ export function becomeLeader(state: ConsensusState): void {
   state.outbox.arm("quorum");
   state.tracing?.note("BecomeLeader");
   const index = (state.isWitness ? null : raise(state)) ?? appendNoop(state);
-  state.termStartIndex = index;
-  state.roundTarget = index;
+  state.leader.termStartIndex = index;
+  state.leader.roundTarget = index;
   tell(state);
 }
 
 /** A leader was heard, or somebody voted for: from here on the election timeout decides. */
 export function told(state: ConsensusState): void {
-  state.isUntold = false;
-  state.reached.clear();
+  state.follower.isUntold = false;
+  state.follower.reached.clear();
 }
 
 /** Says who leads, to whoever shows it to people or redirects clients. */
@@ -133,36 +133,36 @@ export function appendNoop(state: ConsensusState): Index {
 
 /** What was proved by one leader says nothing about another. */
 function forgetLeader(state: ConsensusState): void {
-  state.leaderContact = false;
-  state.verifiedIndex = 0;
-  state.leaderReadSequence = 0;
-  state.leaderSession = 0;
-  state.acknowledgementDue = false;
+  state.follower.leaderContact = false;
+  state.follower.verifiedIndex = 0;
+  state.follower.leaderReadSequence = 0;
+  state.follower.leaderSession = 0;
+  state.follower.acknowledgementDue = false;
   failReads(state);
 }
 
 /** Ends the wait of a change, if there is one: nothing of it was appended. */
 export function refuseWaitingChange(state: ConsensusState, refusal: ChangeRefusal): void {
-  const asker = state.waitingChange?.asker ?? null;
-  state.waitingChange = null;
+  const asker = state.change.waiting?.asker ?? null;
+  state.change.waiting = null;
   if (asker !== null) state.outbox.record.changes.push({ ...asker, type: "refused", refusal });
 }
 
 function leaveLeadership(state: ConsensusState): void {
   if (state.role !== "leader") return;
-  state.progress = new Map();
-  state.leavers = new Map();
+  state.leader.progress = new Map();
+  state.leader.leavers = new Map();
   state.membership.version += 1;
-  if (state.change !== null) {
-    state.outbox.record.changes.push({ source: state.change.source, type: "lost" });
-    state.change = null;
+  if (state.change.pending !== null) {
+    state.outbox.record.changes.push({ source: state.change.pending.source, type: "lost" });
+    state.change.pending = null;
   }
   refuseWaitingChange(state, NOT_LEADER);
-  state.uncommitted = [];
-  state.uncommittedBytes = 0;
-  state.heartbeatDue = false;
-  state.commitNoticeDue = false;
-  state.commitNoticeArmed = false;
+  state.leader.uncommitted = [];
+  state.leader.uncommittedBytes = 0;
+  state.leader.heartbeatDue = false;
+  state.leader.commitNoticeDue = false;
+  state.leader.commitNoticeArmed = false;
   failReads(state);
   state.outbox.cancel("heartbeat");
   state.outbox.cancel("quorum");

@@ -31,7 +31,7 @@ import type { ConsensusState } from "./state.ts";
 
 /** A sync has been under way for far too long, or has failed. */
 export function stepStorageStalled(state: ConsensusState): void {
-  state.storageStalled = true;
+  state.health.storageStalled = true;
   // A leader without other voters stays: nobody could do better.
   if (state.role === "leader" && furthestVoter(state) === null) return;
   stepAside(state);
@@ -39,7 +39,7 @@ export function stepStorageStalled(state: ConsensusState): void {
 
 /** The state of this node is not what the log says. */
 export function stepStateDeviates(state: ConsensusState): void {
-  state.stateDeviates = true;
+  state.health.stateDeviates = true;
   stepAside(state);
 }
 
@@ -55,8 +55,8 @@ function stepAside(state: ConsensusState): void {
 
 /** This node's log has no room for more than it has prepared, or has room again. */
 export function stepStorageRoom(state: ConsensusState, isFull: boolean): void {
-  const hasChanged = state.storageFull !== isFull;
-  state.storageFull = isFull;
+  const hasChanged = state.health.storageFull !== isFull;
+  state.health.storageFull = isFull;
   // Its leader may wait for no answer, and would go on to take what this node cannot store.
   if (hasChanged && state.role === "follower" && state.leaderId !== null) acknowledge(state);
   handOverForRoom(state);
@@ -64,17 +64,17 @@ export function stepStorageRoom(state: ConsensusState, isFull: boolean): void {
 
 /** The members that are known to have no room: this one, and at a leader the others. */
 export function membersWithoutRoom(state: ConsensusState): NodeId[] {
-  const others = [...state.progress].filter(([, { lacksRoom }]) => lacksRoom);
+  const others = [...state.leader.progress].filter(([, { lacksRoom }]) => lacksRoom);
   const ids = others.map(([id]) => id);
-  return state.storageFull ? [...ids, state.nodeId].sort((a, b) => a - b) : ids;
+  return state.health.storageFull ? [...ids, state.nodeId].sort((a, b) => a - b) : ids;
 }
 
 /** Has a voter lead that has room, where this leader has none. Tried once an election timeout. */
 export function handOverForRoom(state: ConsensusState): void {
-  if (state.role !== "leader" || !state.storageFull || state.transfer !== null) return;
+  if (state.role !== "leader" || !state.health.storageFull || state.transfer !== null) return;
   if (state.isWitness) return;
   const target = furthestVoter(state);
-  const progress = target === null ? undefined : state.progress.get(target);
+  const progress = target === null ? undefined : state.leader.progress.get(target);
   if (target === null || progress === undefined) return;
   // Its answer has said whether it has room.
   if (progress.isUp && !progress.storageFull) beginTransfer(state, target, null);

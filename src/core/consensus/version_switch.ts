@@ -72,7 +72,7 @@ function nextVersion(state: ConsensusState, format: Format): MachineVersion | nu
     version = Math.min(version, readyVersion(word));
   }
   // Who leaves is sent entries until it knows that it does.
-  for (const [id, { leavingIndex }] of state.progress) {
+  for (const [id, { leavingIndex }] of state.leader.progress) {
     const word = leavingIndex === null ? undefined : state.formatWords.get(id);
     if (word !== undefined) version = Math.min(version, newestOf(word));
   }
@@ -97,8 +97,8 @@ export function versionWaits(state: ConsensusState, next: MachineVersion): Upgra
   });
 }
 
-function hasFullServer({ storageFull, progress }: ConsensusState): boolean {
-  return storageFull || [...progress.values()].some(({ lacksRoom }) => lacksRoom);
+function hasFullServer({ health, leader }: ConsensusState): boolean {
+  return health.storageFull || [...leader.progress.values()].some(({ lacksRoom }) => lacksRoom);
 }
 
 function newestOf({ machineVersions = ONE_MACHINE_VERSION }: FormatWord): MachineVersion {

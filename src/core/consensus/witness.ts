@@ -43,12 +43,12 @@ export function standForNewerLog(state: ConsensusState): void {
  */
 export function handOverToServer(state: ConsensusState): void {
   assert(state.isWitness, () => `node ${state.nodeId} is no witness`);
-  if (state.handedOverAt === state.heartbeatCount) return;
+  if (state.leader.handedOverAt === state.leader.heartbeatCount) return;
   const { configuration } = state.membership.latest;
-  const heirs = [...state.progress].filter(([id, { isUp, matchIndex }]) =>
+  const heirs = [...state.leader.progress].filter(([id, { isUp, matchIndex }]) =>
     isUp && matchIndex === state.log.lastIndex && isVoter(configuration, id)
   );
   if (heirs.length === 0) return;
-  state.handedOverAt = state.heartbeatCount;
-  sendTimeoutNow(state, heirs[state.heartbeatCount % heirs.length]![0]);
+  state.leader.handedOverAt = state.leader.heartbeatCount;
+  sendTimeoutNow(state, heirs[state.leader.heartbeatCount % heirs.length]![0]);
 }

@@ -87,7 +87,7 @@ export function callWitnessIfNeeded(state: ConsensusState): void {
   const { configuration } = state.membership.latest;
   const { witness } = configuration;
   if (witness === undefined || !isVoter(configuration, witness) || serversHave(state, 0)) return;
-  const progress = state.progress.get(witness);
+  const progress = state.leader.progress.get(witness);
   if (progress !== undefined && isOfWitness(progress)) call(state, progress);
 }
 
@@ -96,7 +96,7 @@ export function checkWitnessRest(state: ConsensusState, duty: WitnessDuty): void
   duty.restIndex = 0;
   if (!duty.wasNeeded) rest(state, duty);
   duty.wasNeeded = false;
-  duty.checkedIndex = state.roundTarget;
+  duty.checkedIndex = state.leader.roundTarget;
 }
 
 /**
@@ -133,7 +133,7 @@ function serversHave(state: ConsensusState, index: Index): boolean {
 
 /** Whether a server is not known to be gone, and has the log up to `index`. */
 function serverHas(state: ConsensusState, id: NodeId, index: Index): boolean {
-  const progress = state.progress.get(id);
+  const progress = state.leader.progress.get(id);
   // A leader whose own disk is slow is helped by nobody.
   return progress === undefined
     ? id === state.nodeId

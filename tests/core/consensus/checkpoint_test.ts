@@ -42,14 +42,14 @@ describe("Consensus.checkpoint", () => {
   it("stores every public field of the state", () => {
     const state = new ConsensusState(optionsOf(loneLeader().core.checkpoint()));
     const progress = new Progress(1, 0, new WitnessDuty(1, true));
-    state.progress.set(2, progress);
+    state.leader.progress.set(2, progress);
     const markers: string[] = [];
     const mark = (owner: object): void => {
       for (const [name, value] of Object.entries(owner)) {
         if (["log", "membership", "outbox", "tracing", "inflights"].includes(name)) continue;
         const marker = `<${owner.constructor.name}.${name}>`;
         if (value instanceof Set) value.add(marker);
-        else if (value === state.progress) continue;
+        else if (value === state.leader.progress) continue;
         else if (value instanceof Map) value.set(0, marker);
         else if (typeof value === "object" && !PLAIN.includes(value?.constructor.name)) {
           mark(value);

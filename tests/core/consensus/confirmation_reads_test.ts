@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { Message } from "../../../src/core/consensus/messages.ts";
-import { ReadQueue } from "../../../src/core/consensus/state.ts";
+import { ReadQueue } from "../../../src/core/consensus/state_groups.ts";
 import { READS_WAITING_MAX } from "../../../src/base/limits.ts";
 import { CoreCluster } from "../../../src/tools/simulator/cores/cluster.ts";
 import { configurationOf } from "../../../src/tools/simulator/cores/log.ts";

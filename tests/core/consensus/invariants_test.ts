@@ -44,9 +44,9 @@ const broken: [RegExp, () => ConsensusState, (state: ConsensusState) => void][] 
   [/a candidate voted for 3/, followerState, (state) => state.role = "candidate"],
   [/a follower has progress/, leaderState, (state) => state.role = "follower"],
   [/a leader follows 2/, leaderState, (state) => state.leaderId = 2],
-  [/match of 2 is 9/, leaderState, (state) => state.progress.get(2)!.matchIndex = 9],
-  [/next of 2 is 0/, leaderState, (state) => state.progress.get(2)!.nextIndex = 0],
-  [/next of 2 is 9/, leaderState, (state) => state.progress.get(2)!.nextIndex = 9],
+  [/match of 2 is 9/, leaderState, (state) => state.leader.progress.get(2)!.matchIndex = 9],
+  [/next of 2 is 0/, leaderState, (state) => state.leader.progress.get(2)!.nextIndex = 0],
+  [/next of 2 is 9/, leaderState, (state) => state.leader.progress.get(2)!.nextIndex = 9],
 ];
 
 /** Each rule on changes, and a change that breaks it. */

@@ -59,7 +59,7 @@ describe("role", () => {
     const state = stateOf({ votedFor: 3 });
     becomeCandidate(state);
     assert.deepEqual(state.outbox.take().hardState, { currentTerm: 2, votedFor: 1 });
-    assert.deepEqual([...state.votes], [[1, true]]);
+    assert.deepEqual([...state.candidate.votes], [[1, true]]);
   });
 
   it("a node without a vote becomes no candidate", () => {
@@ -71,10 +71,10 @@ describe("role", () => {
     const state = stateOf({ terms: [1, 1] });
     becomeCandidate(state);
     becomeLeader(state);
-    assert.equal(state.termStartIndex, 3);
+    assert.equal(state.leader.termStartIndex, 3);
     assert.equal(state.committedInTerm, false);
-    assert.deepEqual([...state.progress.keys()], [2, 3]);
-    const progress = state.progress.get(2)!;
+    assert.deepEqual([...state.leader.progress.keys()], [2, 3]);
+    const progress = state.leader.progress.get(2)!;
     assert.deepEqual([progress.nextIndex, progress.matchIndex], [3, 0]);
     const [change] = state.outbox.take().logChanges;
     assert.ok(change?.type === "append" && change.append.kind === 1);
@@ -95,11 +95,15 @@ describe("role", () => {
     const state = stateOf();
     becomeCandidate(state);
     becomeLeader(state);
-    state.uncommitted.push({ lastIndex: 2, bytes: 7 });
-    state.uncommittedBytes = 7;
+    state.leader.uncommitted.push({ lastIndex: 2, bytes: 7 });
+    state.leader.uncommittedBytes = 7;
     state.outbox.take();
     becomeFollower(state, 3, 2);
-    assert.deepEqual([state.progress.size, state.uncommitted, state.uncommittedBytes], [0, [], 0]);
+    assert.deepEqual([
+      state.leader.progress.size,
+      state.leader.uncommitted,
+      state.leader.uncommittedBytes,
+    ], [0, [], 0]);
     const effects = state.outbox.take();
     assert.deepEqual(effects.softState, { role: "follower", term: 3, leaderId: 2 });
     const cancelled = effects.timers.filter(({ armed }) => !armed).map(({ timer }) => timer);
