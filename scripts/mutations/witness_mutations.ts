@@ -71,8 +71,13 @@ const storing: readonly Mutation[] = [
     fault: "a witness that lacks compacted entries is sent a snapshot",
     cores: { snapshots: true },
     file: "src/core/consensus/progress.ts",
-    find: "if (this.witness !== null) return this.rest();",
+    find: "if (!this.isServer) return this.rest();",
     replace: 'if (this.mode === "rest") return;',
+    also: [{
+      file: "src/core/consensus/witness_replication.ts",
+      find: 'assert(progress.mode !== "snapshot",',
+      replace: "assert(true,",
+    }],
   },
 ];
 
@@ -101,7 +106,7 @@ const counting: readonly Mutation[] = [
     find: "  duty.isCalled = true;\n",
     replace: "",
     also: [{
-      file: "src/core/consensus/followers.ts",
+      file: "src/core/consensus/witness_progress.ts",
       find: "isVoter(latest.configuration, id));",
       replace: "false);",
     }],
@@ -137,7 +142,7 @@ const leading: readonly Mutation[] = [
     name: "witness_takes_commands",
     fault: "a witness that leads takes commands",
     file: "src/core/consensus/own_entries.ts",
-    find: ' || state.isWitness) return "not_leader";',
+    find: ' || !state.hasStateMachine) return "not_leader";',
     replace: ') return "not_leader";',
   },
   {

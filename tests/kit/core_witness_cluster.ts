@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { votingServers } from "../../src/core/consensus/quorum.ts";
+import { votingServers } from "../../src/core/consensus/witness_quorum.ts";
 import { CoreCluster } from "../../src/tools/simulator/cores/cluster.ts";
 import { configurationWithWitness } from "../../src/tools/simulator/cores/log.ts";
 import type { NodeId } from "../../src/base/types.ts";

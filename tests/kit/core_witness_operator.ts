@@ -4,7 +4,8 @@
  *
  * @module
  */
-import { allMembers, hasQuorum, memberOf, votingServers } from "../../src/core/consensus/quorum.ts";
+import { allMembers, hasQuorum, memberOf } from "../../src/core/consensus/quorum.ts";
+import { votingServers } from "../../src/core/consensus/witness_quorum.ts";
 import { type CoreCluster, memberChange } from "../../src/tools/simulator/cores/cluster.ts";
 import type { CoreNode } from "../../src/tools/simulator/cores/node.ts";
 import type { Prng } from "../../src/tools/simulator/prng.ts";

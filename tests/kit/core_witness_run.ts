@@ -7,7 +7,8 @@
  * @module
  */
 import { assert } from "../../src/base/assert.ts";
-import { allMembers, isVoter, votingServers } from "../../src/core/consensus/quorum.ts";
+import { allMembers, isVoter } from "../../src/core/consensus/quorum.ts";
+import { votingServers } from "../../src/core/consensus/witness_quorum.ts";
 import type { CoreCluster, CoreClusterOptions } from "../../src/tools/simulator/cores/cluster.ts";
 import { configurationOf, configurationWithWitness } from "../../src/tools/simulator/cores/log.ts";
 import type { CoreNode } from "../../src/tools/simulator/cores/node.ts";

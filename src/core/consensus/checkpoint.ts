@@ -9,7 +9,7 @@
  *
  * @module
  */
-import { Progress, WitnessDuty } from "./progress.ts";
+import { Progress } from "./progress.ts";
 import type { ConsensusOptions, ConsensusState } from "./state.ts";
 import {
   loadFields,
@@ -19,6 +19,7 @@ import {
   STATE_NAMES,
   WITNESS_NAMES,
 } from "./stored_names.ts";
+import { WitnessDuty } from "./witness_progress.ts";
 
 /** Shares its arrays with the core, so serialize it before the next step. */
 export type Checkpoint = Readonly<ReturnType<typeof saveState>>;

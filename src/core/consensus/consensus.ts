@@ -81,6 +81,8 @@ import {
   stepStorageStalled,
 } from "./unfit_to_lead.ts";
 import { versionWaits } from "./version_switch.ts";
+import { handOverToServer } from "./witness.ts";
+import { callWitnessIfNeeded } from "./witness_replication.ts";
 
 /** What a node knows of one follower, for people. */
 interface FollowerStatus {
@@ -231,7 +233,7 @@ export class Consensus {
     let index = appliableIndex;
     for (const progress of leader.progress.values()) {
       if (!progress.isUp || progress.mode === "probe" || progress.leavingIndex !== null) continue;
-      if (progress.witness !== null) continue;
+      if (!progress.isServer) continue;
       // One that installs a snapshot goes on behind it, and that is not below the base.
       index = Math.min(index, progress.mode === "snapshot" ? 0 : progress.matchIndex);
     }
@@ -289,6 +291,7 @@ export class Consensus {
   takeEffects(): Effects {
     const { membership, outbox } = this.#state;
     this.#state.noteJoining();
+    if (this.isWitness && this.isLeader) handOverToServer(this.#state);
     replicate(this.#state);
     if (membership.formatSeen > this.#formatTold) {
       this.#formatTold = membership.formatSeen;
@@ -388,9 +391,7 @@ export class Consensus {
       case "stateDeviates":
         return stepStateDeviates(state);
       case "connectionLost":
-        state.follower.reached.delete(input.peer);
-        state.formatWords.delete(input.peer);
-        return stepConnectionLost(state, input.peer);
+        return this.#stepConnectionLost(input.peer);
       case "peerReached":
         if (input.formatWord !== undefined) state.formatWords.set(input.peer, input.formatWord);
         stepPeerReached(state, input.peer);
@@ -471,6 +472,15 @@ export class Consensus {
       default:
         unreachable(timer);
     }
+  }
+
+  #stepConnectionLost(peer: NodeId): void {
+    const state = this.#state;
+    const wasFollower = state.leader.progress.has(peer);
+    state.follower.reached.delete(peer);
+    state.formatWords.delete(peer);
+    stepConnectionLost(state, peer);
+    if (wasFollower) callWitnessIfNeeded(state);
   }
 
   #stepDurable(sequence: number): void {

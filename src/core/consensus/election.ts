@@ -43,7 +43,8 @@ export function stepLeaderSilent(state: ConsensusState): void {
   if (state.leaderId === null || state.follower.leaderContact || state.lease.promised) return;
   // One that would only hand over leaves its turn to the next.
   if (
-    state.isWitness || state.health.storageFull || state.health.storageStalled || !state.mayCampaign
+    !state.hasStateMachine || state.health.storageFull || state.health.storageStalled ||
+    !state.mayCampaign
   ) return;
   state.follower.turn = "taken";
   askForPreVotes(state);
@@ -122,7 +123,7 @@ export function stepSuccessionTimer(state: ConsensusState): void {
   const { goneLeaderId } = state.follower;
   if (role === "leader" || (leaderId !== null && leaderId !== goneLeaderId)) return;
   // It would only hand over to one of those who stand now.
-  if (state.isWitness) return;
+  if (!state.hasStateMachine) return;
   const hasSeconded = !state.follower.isUntold && ![0, nodeId, goneLeaderId].includes(votedFor);
   if (hasSeconded || state.lease.promised || state.health.storageStalled || !state.mayCampaign) {
     return;
@@ -177,10 +178,8 @@ export function stepQuorumTimer(state: ConsensusState): void {
     return;
   }
   dropLeavers(state);
-  for (const progress of state.leader.progress.values()) {
-    progress.checked();
-    if (progress.witness !== null) checkWitnessRest(state, progress.witness);
-  }
+  for (const progress of state.leader.progress.values()) progress.checked();
+  checkWitnessRest(state);
   state.change.mayWaitUnasked = true;
   state.leader.roundTarget = state.log.lastIndex;
   maybePromote(state);

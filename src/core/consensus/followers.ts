@@ -5,9 +5,10 @@
  * @module
  */
 import type { Index, Member, NodeId } from "../../base/types.ts";
-import { Progress, WitnessDuty } from "./progress.ts";
-import { allMembers, isVoter, memberOf } from "./quorum.ts";
+import { Progress } from "./progress.ts";
+import { allMembers } from "./quorum.ts";
 import type { ConsensusState } from "./state.ts";
+import { newWitnessProgress } from "./witness_progress.ts";
 
 /**
  * Lets a leader's view of the others follow the configuration in effect. Members of an earlier one
@@ -26,24 +27,14 @@ export function followConfiguration(state: ConsensusState, nextIndex: Index): vo
       // Who comes back, or on another data directory, is a new follower: what was known is void.
       const session = state.membership.sessionOf(id);
       if (state.leader.progress.get(id)?.session !== session) {
-        state.leader.progress.set(
-          id,
-          new Progress(nextIndex, session, dutyOf(state, id, nextIndex)),
-        );
+        const witness = newWitnessProgress(state.membership, id, nextIndex);
+        state.leader.progress.set(id, new Progress(nextIndex, session, witness));
       }
       if (members.has(id)) continue;
       state.leader.progress.get(id)!.leavingIndex ??= latest.index;
       state.leader.leavers.set(id, member);
     }
   }
-}
-
-/** A new leader calls the witness: it cannot know whether the servers are there. */
-function dutyOf(state: ConsensusState, id: NodeId, nextIndex: Index): WitnessDuty | null {
-  const { held, latest } = state.membership;
-  const last = held.findLast(({ configuration }) => memberOf(configuration, id) !== null);
-  if (last?.configuration.witness !== id) return null;
-  return new WitnessDuty(nextIndex, isVoter(latest.configuration, id));
 }
 
 /** At a quorum check: forgets those who left, once they were told or were not there to be told. */

@@ -13,9 +13,9 @@ import { assert } from "../../base/assert.ts";
 import type { NodeId } from "../../base/types.ts";
 import type { TransferFailure } from "./effects.ts";
 import type { Input } from "./input.ts";
-import { votingServers } from "./quorum.ts";
 import type { ConsensusState } from "./state.ts";
 import type { Transfer } from "./state_groups.ts";
+import { votingServers } from "./witness_quorum.ts";
 
 /** Somebody wants another leader: `target`, or with null the voter that is furthest. */
 export function stepTransferLeadership(

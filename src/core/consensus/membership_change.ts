@@ -34,11 +34,12 @@ import type { Input } from "./input.ts";
 import { sendTimeoutNow } from "./leadership_transfer.ts";
 import { appendConfiguration } from "./own_entries.ts";
 import type { Progress } from "./progress.ts";
-import { hasQuorumOfServers, hasSameVoters, isVoter, memberOf, votingServers } from "./quorum.ts";
+import { hasSameVoters, isVoter, memberOf } from "./quorum.ts";
 import { becomeFollower, NOT_LEADER, refuseWaitingChange } from "./role.ts";
 import type { ConsensusState } from "./state.ts";
 import type { WaitingChange } from "./state_groups.ts";
 import { raise } from "./version_switch.ts";
+import { hasQuorumOfServers, votingServers } from "./witness_quorum.ts";
 
 /** Somebody wants the members changed. */
 export function stepChangeMembership(

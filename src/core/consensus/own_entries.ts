@@ -45,7 +45,7 @@ export function stepPropose(state: ConsensusState, proposal: Proposal): void {
 
 /** Why a proposal cannot be taken now, or null. */
 function refusalOf(state: ConsensusState, { kind, bytes }: Proposal): Refusal["reason"] | null {
-  if (state.role !== "leader" || state.isWitness) return "not_leader";
+  if (state.role !== "leader" || !state.hasStateMachine) return "not_leader";
   if (state.transfer !== null) return "transferring";
   // A tick is as small as an entry can be, and what is due must not wait for somebody's disk.
   if (kind === EntryKind.command && lacksRoom(state)) return "no_room";

@@ -7,39 +7,15 @@
 import { assert } from "../../base/assert.ts";
 import { INFLIGHT_BYTES_MAX, INFLIGHT_MESSAGES_MAX } from "../../base/limits.ts";
 import type { Index } from "../../base/types.ts";
+import type { WitnessDuty } from "./witness_progress.ts";
 
 /**
  * `probe`: where the logs agree is not known; one message at a time. `replicate`: known; messages
  * are sent without waiting for answers, as far as the window allows. `snapshot`: the follower needs
- * entries that were compacted; it gets the newest snapshot, and heartbeats. `rest`: a witness gets
- * heartbeats and bases alone.
+ * entries that were compacted; it gets the newest snapshot, and heartbeats. `rest`: the follower gets
+ * neither entries nor snapshots; never the mode of a server.
  */
 type ProgressMode = "probe" | "replicate" | "snapshot" | "rest";
-
-/** What a leader wants of a witness: see witness_replication.ts. */
-export class WitnessDuty {
-  /** It is to store entries. */
-  isCalled: boolean;
-  /** The servers alone were no quorum at some heartbeat since the last quorum check. */
-  wasNeeded = false;
-  /** It gets a base once this entry is committed, unless it is known to have it. */
-  wantedIndex: Index;
-  /** The base that was sent since the last heartbeat; 0 for none. */
-  sentIndex: Index = 0;
-  /** Where the leader's log ended at the last heartbeat, and at the last quorum check but one. */
-  heartbeatIndex: Index = 0;
-  checkedIndex: Index = 0;
-  /** The no-op that has sent it to rest, until the next quorum check; else 0. */
-  restIndex: Index = 0;
-  /** At rest it hears the heartbeats of the timer, and none that reads bring about. */
-  isHeartbeatDue = true;
-
-  /** One that is not called is to get the base of `nextIndex`, the leader's next entry. */
-  constructor(nextIndex: Index, isCalled: boolean) {
-    this.isCalled = isCalled;
-    this.wantedIndex = isCalled ? 0 : nextIndex;
-  }
-}
 
 /** What a {@linkcode Progress} keeps to itself: see checkpoint.ts. */
 interface SavedProgress {
@@ -117,7 +93,17 @@ export class Progress {
     this.session = session;
   }
 
-  /** Whether it is served by entries, and not by a snapshot or a base. */
+  /** True if the follower has a state machine. */
+  get isServer(): boolean {
+    return this.witness === null;
+  }
+
+  /** True if the follower currently needs no entries. A server is never idle. */
+  get isIdle(): boolean {
+    return this.witness?.isCalled === false;
+  }
+
+  /** True if the follower is brought up to date by log entries. */
   get takesEntries(): boolean {
     return this.mode === "probe" || this.mode === "replicate";
   }
@@ -154,18 +140,16 @@ export class Progress {
 
   /**
    * Whether all that an acceptance would tell is that it is there: it acknowledged everything up to
-   * `lastIndex` or is at rest, and neither leaves nor lacks room.
+   * `lastIndex` or is idle, and neither leaves nor lacks room.
    */
   isSettled(lastIndex: Index): boolean {
-    const lacksNothing = this.mode === "replicate"
-      ? this.matchIndex === lastIndex
-      : this.witness?.isCalled === false;
+    const lacksNothing = this.mode === "replicate" ? this.matchIndex === lastIndex : this.isIdle;
     return lacksNothing && this.isUp && this.leavingIndex === null && !this.storageFull;
   }
 
-  /** Whether it can store no more. A witness that says so still stores what comes. */
+  /** True if the follower is a server that cannot store more entries. */
   get lacksRoom(): boolean {
-    return this.storageFull && this.witness === null;
+    return this.storageFull && this.isServer;
   }
 
   /** Notes that it answered. */
@@ -262,15 +246,15 @@ export class Progress {
     return true;
   }
 
-  /** A witness is sent no entries until further notice. */
+  /** Stops sending entries until `replicateFrom` or a probe resumes it. */
   rest(): void {
-    assert(this.witness !== null, "a server does not rest");
+    assert(!this.isServer, "a server does not rest");
     if (this.mode !== "rest") this.#startAnew("rest", this.matchIndex + 1);
   }
 
-  /** The follower needs entries that were compacted: only a snapshot helps it, or a base. */
+  /** The follower needs entries that were compacted. Only a server can install a snapshot. */
   needSnapshot(): void {
-    if (this.witness !== null) return this.rest();
+    if (!this.isServer) return this.rest();
     if (this.mode === "snapshot") return;
     this.#startAnew("snapshot", this.matchIndex + 1);
     this.snapshotPaused = false;

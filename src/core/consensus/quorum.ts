@@ -58,19 +58,6 @@ export function quorumIndex(
   return index;
 }
 
-/** Whether a quorum fulfils `test` without the witness. */
-export function hasQuorumOfServers(
-  configuration: Configuration,
-  test: (id: NodeId) => boolean,
-): boolean {
-  return hasQuorum(configuration, (id) => id !== configuration.witness && test(id));
-}
-
-/** The voters that are to stay so, but for the witness. */
-export function votingServers({ voters, witness }: Configuration): Member[] {
-  return voters.filter(({ id }) => id !== witness);
-}
-
 /** Whether `id` has a vote. */
 export function isVoter(configuration: Configuration, id: NodeId): boolean {
   return halves(configuration).some((voters) =>
@@ -141,9 +128,4 @@ function count(voters: readonly Member[], test: (member: Member) => boolean): nu
     if (test(member)) total += 1;
   }
   return total;
-}
-
-/** The members that have a state machine: all voters and learners except the witness. */
-export function allServers(configuration: Configuration): Member[] {
-  return allMembers(configuration).filter(({ id }) => id !== configuration.witness);
 }

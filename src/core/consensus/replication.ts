@@ -14,12 +14,10 @@ import type { AppendEntriesRequest, AppendEntriesResponse } from "./messages.ts"
 import type { Progress } from "./progress.ts";
 import { hasQuorum } from "./quorum.ts";
 import type { ConsensusState } from "./state.ts";
-import { handOverToServer } from "./witness.ts";
 import {
-  callWitnessIfNeeded,
   checkWitnessNeed,
+  checkWitnessSpace,
   isOfWitness,
-  relieve,
   skipCommitted,
   steerWitness,
 } from "./witness_replication.ts";
@@ -33,22 +31,20 @@ const NOBODY: ReadonlySet<NodeId> = new Set();
 export function replicate(state: ConsensusState): void {
   if (state.role !== "leader") return;
   if (state.transfer !== null) advanceTransfer(state, state.transfer);
-  if (state.isWitness) handOverToServer(state);
   const asked = whoAnswers(state);
   for (const [to, progress] of state.leader.progress) {
-    if (isOfWitness(progress)) steerWitness(state, to, progress);
-    // A witness has no snapshot: who needs one gets it from the next leader.
-    if (progress.snapshotReady && !state.isWitness) sendSnapshot(state, to, progress);
+    const isIdleHeartbeatDue = steerWitness(state, to, progress);
+    // A leader without a state machine has no snapshot. The next leader sends one.
+    if (progress.snapshotReady && state.hasStateMachine) sendSnapshot(state, to, progress);
     if (progress.nextIndex <= state.log.lastIndex && progress.ready) {
       sendEntries(state, to, progress);
-    } else if (isWordDue(state, progress)) {
+    } else if (progress.isIdle ? isIdleHeartbeatDue : isWordDue(state, progress)) {
       const mayBeSilent = asked !== null && !asked.has(to);
       const isNotice = mayBeSilent && progress.isSettled(state.log.lastIndex);
       progress.asked();
       progress.commitIndexSent = state.commitIndex;
       state.outbox.send(to, request(state, progress, isNotice));
     }
-    if (progress.witness !== null) progress.witness.isHeartbeatDue = false;
   }
   state.leader.heartbeatDue = false;
   state.leader.commitNoticeDue = false;
@@ -56,7 +52,6 @@ export function replicate(state: ConsensusState): void {
 
 /** Whether a follower that is sent no entries now is to hear from the leader all the same. */
 function isWordDue(state: ConsensusState, progress: Progress): boolean {
-  if (progress.witness?.isCalled === false) return progress.witness.isHeartbeatDue;
   return state.leader.heartbeatDue || progress.askDue ||
     (state.leader.commitNoticeDue && progress.commitIndexSent < state.commitIndex &&
       progress.takesEntries);
@@ -93,11 +88,11 @@ export function stepHeartbeatTimer(state: ConsensusState): void {
     checkWaitingChange(state);
     maybeCommit(state);
   }
-  for (const [id, progress] of state.leader.progress) {
+  for (const progress of state.leader.progress.values()) {
     progress.probeUnanswered = false;
     progress.snapshotPaused = false;
-    if (isOfWitness(progress)) checkWitnessNeed(state, id, progress);
   }
+  checkWitnessNeed(state);
   state.leader.heartbeatDue = true;
   state.leader.heartbeatCount += 1;
   startRound(state);
@@ -134,7 +129,6 @@ export function stepConnectionLost(state: ConsensusState, peer: NodeId): void {
   // Nothing is proven of a new leader's followers, and most of them have nearly everything.
   progress.ask(state.log.lastIndex);
   dropLeaver(state, peer);
-  callWitnessIfNeeded(state);
 }
 
 /** A follower answered AppendEntries. */
@@ -150,8 +144,7 @@ export function receiveAppendEntriesResponse(
   progress.answered();
   const hasFilled = response.storageFull && !progress.storageFull;
   progress.storageFull = response.storageFull;
-  // It may be its disk: what is left there is for the change of the voters, and will not last.
-  if (hasFilled && isOfWitness(progress) && progress.witness.isCalled) relieve(state, progress);
+  if (hasFilled) checkWitnessSpace(state, progress);
   if (response.accepted) {
     progress.ageToken = response.ageToken;
     progress.isApplyBehind = response.isApplyBehind === true;
@@ -185,10 +178,10 @@ function receiveRejection(
   progress: Progress,
   response: AppendEntriesResponse & { readonly accepted: false },
 ): void {
-  // It has to reject until the snapshot or the base is installed.
+  // It has to reject until it can take entries again.
   if (!progress.takesEntries) return;
-  // This very answer may have sent a witness to rest: the base that clears its log stays due.
-  if (progress.witness?.isCalled === false) return;
+  // This response may have just made the follower idle.
+  if (progress.isIdle) return;
   const refused = response.prevLogIndex;
   // An answer that an acknowledgement or another probe has overtaken.
   if (refused <= progress.matchIndex) return;
@@ -200,7 +193,7 @@ function receiveRejection(
     ? hint
     : state.log.lastIndexOfTermAtMost(hint, response.hintTerm);
   const agreed = Math.max(candidate, progress.matchIndex);
-  if (isOfWitness(progress) && agreed < state.commitIndex) return skipCommitted(state, progress);
+  if (agreed < state.commitIndex && isOfWitness(progress)) return skipCommitted(state, progress);
   if (agreed < state.log.baseIndex) return progress.needSnapshot();
   // An entry with the same index and term is the same, as are all before it (Log Matching, §5.3).
   const isProven = agreed === progress.matchIndex ||
@@ -234,7 +227,7 @@ function request(
   isNotice: boolean,
 ): AppendEntriesRequest {
   // A follower that needs a snapshot rejects whatever comes before it, and so shows that it lives.
-  // A witness at rest lacks what came since: it is asked about no entry, which any log has.
+  // A paused follower may lack compacted entries, so its heartbeat names index 0.
   const isBlank = progress.mode === "rest" && progress.nextIndex <= state.log.baseIndex;
   const prevLogIndex = isBlank ? 0 : Math.max(progress.nextIndex - 1, state.log.baseIndex);
   return {

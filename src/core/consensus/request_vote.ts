@@ -42,9 +42,7 @@ export function receiveRequestVoteRequest(
     if (request.term > state.currentTerm) becomeFollower(state, request.term, null);
     answer(state, from, { granted: maybeGrant(state, from, request), request });
   }
-  if (state.isWitness && !hearsLeader(state) && !isUpToDate(state, request)) {
-    standForNewerLog(state);
-  }
+  if (!hearsLeader(state) && !isUpToDate(state, request)) standForNewerLog(state);
 }
 
 /** A voter answered. */

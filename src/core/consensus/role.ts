@@ -106,7 +106,7 @@ export function becomeLeader(state: ConsensusState): void {
   state.outbox.arm("heartbeat");
   state.outbox.arm("quorum");
   state.tracing?.note("BecomeLeader");
-  const index = (state.isWitness ? null : raise(state)) ?? appendNoop(state);
+  const index = raise(state) ?? appendNoop(state);
   state.leader.termStartIndex = index;
   state.leader.roundTarget = index;
   tell(state);

@@ -199,6 +199,11 @@ export class ConsensusState {
     this.#hasJoined ||= this.#hasOwn(this.membership.held);
   }
 
+  /** False for a witness. Such a node serves no clients, and leads only to hand over. */
+  get hasStateMachine(): boolean {
+    return !this.isWitness;
+  }
+
   /** Whether this node, and no other data directory under its id, is a member. */
   isIn(configuration: Configuration): boolean {
     const own = memberOf(configuration, this.nodeId);

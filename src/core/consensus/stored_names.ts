@@ -7,9 +7,10 @@
  *
  * @module
  */
-import type { Progress, WitnessDuty } from "./progress.ts";
+import type { Progress } from "./progress.ts";
 import type { ConsensusState } from "./state.ts";
 import type { ReadQueue } from "./state_groups.ts";
+import type { WitnessDuty } from "./witness_progress.ts";
 
 /** `field`, or `group.field` for a field of a nested object. */
 type Path<Owner> = {

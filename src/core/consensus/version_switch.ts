@@ -23,8 +23,8 @@ import type { UpgradeWait } from "./change_refusal.ts";
 import { nextFormat, wordOf } from "./format_switch.ts";
 import type { FormatWord } from "./input.ts";
 import { appendConfiguration } from "./own_entries.ts";
-import { allServers } from "./quorum.ts";
 import type { ConsensusState } from "./state.ts";
+import { allServers } from "./witness_quorum.ts";
 
 /**
  * Appends the entry that raises format and version as far as every member is ready for.
@@ -32,6 +32,7 @@ import type { ConsensusState } from "./state.ts";
  * @returns Its index; null where neither can be raised.
  */
 export function raise(state: ConsensusState): Index | null {
+  if (state.isWitness) return null;
   const present = state.membership.latest.configuration;
   const format = nextFormat(state) ?? present.format;
   const version = nextVersion(state, format);

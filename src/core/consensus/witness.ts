@@ -28,12 +28,11 @@ import { isVoter } from "./quorum.ts";
 import type { ConsensusState } from "./state.ts";
 
 /**
- * The witness hears no leader, and has refused a candidate for its older log. Otherwise it stands
- * last, but now it may be the only one who can win.
+ * Called when a node without leader contact has refused a candidate with an older log. A witness
+ * normally campaigns last, but now it may be the only node that can win.
  */
 export function standForNewerLog(state: ConsensusState): void {
-  assert(state.isWitness, () => `node ${state.nodeId} is no witness`);
-  if (state.role !== "candidate") stepElectionTimer(state);
+  if (state.isWitness && state.role !== "candidate") stepElectionTimer(state);
 }
 
 /**

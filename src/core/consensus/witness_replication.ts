@@ -8,12 +8,15 @@
  *
  * @module
  */
+import { assert } from "../../base/assert.ts";
 import type { Index, NodeId } from "../../base/types.ts";
 import { takeVotes } from "./membership_change.ts";
-import type { Progress, WitnessDuty } from "./progress.ts";
-import { hasQuorumOfServers, isVoter } from "./quorum.ts";
+import type { Progress } from "./progress.ts";
+import { isVoter } from "./quorum.ts";
 import { appendNoop } from "./role.ts";
 import type { ConsensusState } from "./state.ts";
+import type { WitnessDuty } from "./witness_progress.ts";
+import { hasQuorumOfServers } from "./witness_quorum.ts";
 
 /** The leader's view of a witness. */
 type WitnessProgress = Progress & { readonly witness: WitnessDuty };
@@ -23,8 +26,22 @@ export function isOfWitness(progress: Progress): progress is WitnessProgress {
   return progress.witness !== null;
 }
 
-/** Sends the base that is due, and lets entries follow where they are wanted. Once a record. */
-export function steerWitness(state: ConsensusState, to: NodeId, progress: WitnessProgress): void {
+/**
+ * Runs before the leader sends to a follower, and does nothing for a server.
+ *
+ * @returns Whether the witness gets a heartbeat now if it is idle.
+ */
+export function steerWitness(state: ConsensusState, to: NodeId, progress: Progress): boolean {
+  if (!isOfWitness(progress)) return false;
+  assert(progress.mode !== "snapshot", "witness {} is to get a snapshot", to);
+  sendBaseOrResume(state, to, progress);
+  const { isHeartbeatDue } = progress.witness;
+  progress.witness.isHeartbeatDue = false;
+  return isHeartbeatDue;
+}
+
+/** Sends the base that is due. An active witness that has its base gets entries again. */
+function sendBaseOrResume(state: ConsensusState, to: NodeId, progress: WitnessProgress): void {
   const { witness: duty, matchIndex } = progress;
   if (!duty.isCalled) progress.rest();
   if (progress.mode !== "rest") return;
@@ -32,6 +49,7 @@ export function steerWitness(state: ConsensusState, to: NodeId, progress: Witnes
     ? state.log.baseIndex
     : state.membership.latestCommitted?.index ?? 0;
   duty.wantedIndex = Math.max(duty.wantedIndex, neededIndex);
+  assert(duty.wantedIndex <= state.log.lastIndex, "base {} is not in the log", duty.wantedIndex);
   if (matchIndex < duty.wantedIndex) sendBase(state, to, progress);
   else if (duty.isCalled) progress.replicateFrom(matchIndex + 1);
 }
@@ -48,6 +66,8 @@ function sendBase(state: ConsensusState, to: NodeId, progress: WitnessProgress):
   const index = state.commitIndex;
   const committed = state.membership.latestCommitted;
   if (committed === null || index < duty.wantedIndex || duty.sentIndex >= duty.wantedIndex) return;
+  assert(index > progress.matchIndex, "witness {} already has base {}", to, index);
+  assert(committed.index <= index, "base {} precedes its configuration", index);
   duty.sentIndex = index;
   const base = {
     lastIncludedIndex: index,
@@ -65,11 +85,13 @@ function sendBase(state: ConsensusState, to: NodeId, progress: WitnessProgress):
 }
 
 /** At a heartbeat: calls the witness where the servers alone lack what there was at the last. */
-export function checkWitnessNeed(
-  state: ConsensusState,
-  id: NodeId,
-  progress: WitnessProgress,
-): void {
+export function checkWitnessNeed(state: ConsensusState): void {
+  for (const [id, progress] of state.leader.progress) {
+    if (isOfWitness(progress)) checkNeed(state, id, progress);
+  }
+}
+
+function checkNeed(state: ConsensusState, id: NodeId, progress: WitnessProgress): void {
   const { witness: duty } = progress;
   // Nobody waits for that no-op. Were it called for it, a slow server would bring about the next.
   const isNoop = duty.restIndex > 0 && duty.heartbeatIndex === duty.restIndex;
@@ -92,18 +114,29 @@ export function callWitnessIfNeeded(state: ConsensusState): void {
 }
 
 /** At a quorum check: the witness rests where it was not needed for an election timeout. */
-export function checkWitnessRest(state: ConsensusState, duty: WitnessDuty): void {
-  duty.restIndex = 0;
-  if (!duty.wasNeeded) rest(state, duty);
-  duty.wasNeeded = false;
-  duty.checkedIndex = state.leader.roundTarget;
+export function checkWitnessRest(state: ConsensusState): void {
+  for (const { witness: duty } of state.leader.progress.values()) {
+    if (duty === null) continue;
+    duty.restIndex = 0;
+    if (!duty.wasNeeded) rest(state, duty);
+    duty.wasNeeded = false;
+    duty.checkedIndex = state.leader.roundTarget;
+  }
+}
+
+/**
+ * Runs when a follower first reports full storage. An active witness cannot wait for the next
+ * heartbeat: its remaining space is reserved for the change of voters.
+ */
+export function checkWitnessSpace(state: ConsensusState, progress: Progress): void {
+  if (isOfWitness(progress) && progress.witness.isCalled) relieve(state, progress);
 }
 
 /**
  * The witness has used up its room. It rests if the servers keep up at all; else those that are
  * away lose their votes until they have caught up, and the others go on without it.
  */
-export function relieve(state: ConsensusState, progress: WitnessProgress): void {
+function relieve(state: ConsensusState, progress: WitnessProgress): void {
   const { witness: duty } = progress;
   if (serversHave(state, duty.checkedIndex)) return rest(state, duty);
   call(state, progress);
@@ -121,6 +154,7 @@ function call(state: ConsensusState, progress: WitnessProgress): void {
 /** A no-op is an entry that it lacks: the base of that clears its log, also where nobody writes. */
 function rest(state: ConsensusState, duty: WitnessDuty): void {
   if (!duty.isCalled || state.transfer !== null) return;
+  assert(state.role === "leader", "a {} makes the witness idle", state.role);
   duty.isCalled = false;
   duty.wantedIndex = appendNoop(state);
   duty.restIndex = duty.wantedIndex;

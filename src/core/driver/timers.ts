@@ -29,7 +29,7 @@
 import type { Consensus } from "../consensus/consensus.ts";
 import type { TimerChange } from "../consensus/effects.ts";
 import type { Timer } from "../consensus/input.ts";
-import { votingServers } from "../consensus/quorum.ts";
+import { votingServers } from "../consensus/witness_quorum.ts";
 import type { TimerHandle } from "../../base/runtime/runtime.ts";
 import type { Term } from "../../base/types.ts";
 import type { DriverOptions } from "./driver_options.ts";

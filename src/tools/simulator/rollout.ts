@@ -8,7 +8,7 @@
  *
  * @module
  */
-import { allServers } from "../../core/consensus/quorum.ts";
+import { allServers } from "../../core/consensus/witness_quorum.ts";
 import { DeniedError } from "../../base/errors.ts";
 import { hasReasonCode } from "../../base/reason_codes.ts";
 import { type MachineVersion, machineVersionOf, type NodeId } from "../../base/types.ts";

@@ -4,8 +4,9 @@ import { readdirSync, readFileSync } from "node:fs";
 import { describe, it } from "node:test";
 import { optionsOf, saveState } from "../../../src/core/consensus/checkpoint.ts";
 import { Consensus } from "../../../src/core/consensus/consensus.ts";
-import { Progress, WitnessDuty } from "../../../src/core/consensus/progress.ts";
+import { Progress } from "../../../src/core/consensus/progress.ts";
 import { ConsensusState } from "../../../src/core/consensus/state.ts";
+import { WitnessDuty } from "../../../src/core/consensus/witness_progress.ts";
 import { loneLeader } from "../../kit/core_lone_node.ts";
 
 const FOLDER = new URL("../../../src/core/consensus/", import.meta.url);

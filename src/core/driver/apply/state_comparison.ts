@@ -20,7 +20,8 @@
  */
 import { deviatingRead, deviationMessage, UNDECIDED_DEVIATION_FIX } from "../driver_advice.ts";
 import type { Consensus } from "../../consensus/consensus.ts";
-import { allMembers, majority, votingServers } from "../../consensus/quorum.ts";
+import { allMembers, majority } from "../../consensus/quorum.ts";
+import { votingServers } from "../../consensus/witness_quorum.ts";
 import { NoQuorumError } from "../../../base/errors.ts";
 import { STATE_HASH_INTERVAL_MS, STATE_HASHES_KEPT } from "../../../base/limits.ts";
 import type { TimerHandle } from "../../../base/runtime/runtime.ts";

@@ -5,7 +5,8 @@
  *
  * @module
  */
-import { allMembers, isVoter, memberOf, votingServers } from "../../../core/consensus/quorum.ts";
+import { allMembers, isVoter, memberOf } from "../../../core/consensus/quorum.ts";
+import { votingServers } from "../../../core/consensus/witness_quorum.ts";
 import { ChangeInProgressError, RefusedError } from "../../../base/errors.ts";
 import type { TimerHandle } from "../../../base/runtime/runtime.ts";
 import {

@@ -13,7 +13,8 @@
  */
 import { silentVotersFix } from "../membership_advice.ts";
 import { formatDuration } from "../../../core/config/units.ts";
-import { hasQuorum, memberOf, votingServers } from "../../../core/consensus/quorum.ts";
+import { hasQuorum, memberOf } from "../../../core/consensus/quorum.ts";
+import { votingServers } from "../../../core/consensus/witness_quorum.ts";
 import { counted, isOrAre, namedNodes } from "../../../base/counted.ts";
 import { FIRST_ANSWER_MS } from "../../../base/limits.ts";
 import {

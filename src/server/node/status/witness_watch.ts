@@ -8,7 +8,8 @@
  */
 import { viewWitness } from "../../../client/administration/witness_view.ts";
 import type { ConsensusStatus } from "../../../core/consensus/consensus.ts";
-import { allMembers, votingServers } from "../../../core/consensus/quorum.ts";
+import { allMembers } from "../../../core/consensus/quorum.ts";
+import { votingServers } from "../../../core/consensus/witness_quorum.ts";
 import { namedNodes } from "../../../base/counted.ts";
 import type { RaftStatus } from "../../../core/driver/requests/requests.ts";
 import type { PeerReadings } from "../../../core/observability/node_readings.ts";

@@ -6,12 +6,8 @@
  */
 import { assert } from "../../../base/assert.ts";
 import type { Message } from "../../../core/consensus/messages.ts";
-import {
-  hasQuorum,
-  hasQuorumOfServers,
-  memberOf,
-  votingServers,
-} from "../../../core/consensus/quorum.ts";
+import { hasQuorum, memberOf } from "../../../core/consensus/quorum.ts";
+import { hasQuorumOfServers, votingServers } from "../../../core/consensus/witness_quorum.ts";
 import type { Configuration, Index, NodeId } from "../../../base/types.ts";
 import type { CoreEntry } from "./log.ts";
 import type { CoreNode, CoreSnapshotRequest } from "./node.ts";
