@@ -171,8 +171,8 @@ const leases: readonly Mutation[] = [
     trap: 42,
     kinds: ["deposed_leader", "slow_network"],
     file: "src/core/consensus/request_vote.ts",
-    find: "if ((hearsLeader(state) || state.lease.promised) && !request.leadershipTransfer) {",
-    replace: "if (hearsLeader(state) && !request.leadershipTransfer) {",
+    find: "if ((hasLeaderContact(state) || state.lease.promised) && !request.leadershipTransfer) {",
+    replace: "if (hasLeaderContact(state) && !request.leadershipTransfer) {",
   },
   {
     name: "promise_forgotten_in_a_crash",
@@ -275,10 +275,10 @@ const configurations: readonly Mutation[] = [
   {
     name: "format_without_asking",
     fault: "the cluster gets its next format while a member runs an older program",
-    file: "src/core/consensus/format_switch.ts",
-    find: "    if (word === null) return null;\n" +
-      "    format = Math.min(format, readyFormat(word));\n",
-    replace: "    void word;\n",
+    file: "src/core/consensus/format_upgrade.ts",
+    find: "    if (capabilities === null) return null;\n" +
+      "    format = Math.min(format, readyFormat(capabilities));\n",
+    replace: "    void capabilities;\n",
   },
   {
     name: "session_ignored",

@@ -9,15 +9,15 @@ const mutations: readonly Mutation[] = [
   {
     name: "raised_without_member",
     fault: "the version is raised while a member is missing",
-    file: "src/core/consensus/version_switch.ts",
-    find: "    if (word === null) return null;\n",
-    replace: "    if (word === null) continue;\n",
+    file: "src/core/consensus/version_upgrade.ts",
+    find: "    if (capabilities === null) return null;\n",
+    replace: "    if (capabilities === null) continue;\n",
   },
   {
     name: "raised_while_held",
     fault: "the version is raised while a member holds it",
-    file: "src/core/consensus/version_switch.ts",
-    find: "return word.holdsVersion === true ? oldest : newest;",
+    file: "src/core/consensus/version_upgrade.ts",
+    find: "return capabilities.holdsVersion === true ? oldest : newest;",
     replace: "return newest;",
   },
   {
@@ -44,9 +44,9 @@ const mutations: readonly Mutation[] = [
   {
     name: "first_version_unneeded",
     fault: "a program may lack the version that the cluster began with, and so its upgrade",
-    file: "src/core/consensus/version_switch.ts",
-    find: "return isBeginning ? { ...raised, firstMachineVersion: first } : raised;",
-    replace: "return { ...raised, firstMachineVersion: version };",
+    file: "src/core/consensus/version_upgrade.ts",
+    find: "return isBeginning ? { ...upgraded, firstMachineVersion: first } : upgraded;",
+    replace: "return { ...upgraded, firstMachineVersion: version };",
   },
   {
     name: "entries_of_deleted_rules_sent",

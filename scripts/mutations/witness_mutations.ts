@@ -71,8 +71,8 @@ const storing: readonly Mutation[] = [
     fault: "a witness that lacks compacted entries is sent a snapshot",
     cores: { snapshots: true },
     file: "src/core/consensus/progress.ts",
-    find: "if (!this.isServer) return this.rest();",
-    replace: 'if (this.mode === "rest") return;',
+    find: "if (!this.isServer) return this.pause();",
+    replace: 'if (this.mode === "paused") return;',
     also: [{
       file: "src/core/consensus/witness_replication.ts",
       find: 'assert(progress.mode !== "snapshot",',
@@ -103,7 +103,7 @@ const counting: readonly Mutation[] = [
     name: "witness_never_called",
     fault: "a leader never calls the witness",
     file: "src/core/consensus/witness_replication.ts",
-    find: "  duty.isCalled = true;\n",
+    find: "  witness.isActive = true;\n",
     replace: "",
     also: [{
       file: "src/core/consensus/witness_progress.ts",
@@ -115,7 +115,7 @@ const counting: readonly Mutation[] = [
     name: "witness_called_only_at_first",
     fault: "a leader calls the witness when it is elected, and never again",
     file: "src/core/consensus/witness_replication.ts",
-    find: "  duty.isCalled = true;\n",
+    find: "  witness.isActive = true;\n",
     replace: "",
   },
 ];
@@ -126,17 +126,17 @@ const leading: readonly Mutation[] = [
     name: "witness_hand",
     fault: "a witness never stands for election",
     file: "src/core/consensus/state.ts",
-    find: "return this.hasJoined && !this.health.stateDeviates &&",
-    replace: "return this.hasJoined && !this.health.stateDeviates && !this.isWitness &&",
+    find: "return this.hasJoined && !this.health.stateDiverged &&",
+    replace: "return this.hasJoined && !this.health.stateDiverged && !this.isWitness &&",
   },
   {
     name: "witness_waits_for_commit",
     fault: "a witness that leads hands over only when it has committed an entry",
     cores: { nodes: 4 },
     file: "src/core/consensus/witness.ts",
-    find: "if (state.leader.handedOverAt === state.leader.heartbeatCount) return;",
+    find: "if (state.leader.lastHandoverHeartbeat === state.leader.heartbeatCount) return;",
     replace:
-      "if (state.leader.handedOverAt === state.leader.heartbeatCount || !state.committedInTerm) return;",
+      "if (state.leader.lastHandoverHeartbeat === state.leader.heartbeatCount || !state.committedInTerm) return;",
   },
   {
     name: "witness_takes_commands",
@@ -185,7 +185,7 @@ const changing: readonly Mutation[] = [
     cores: { members: true },
     file: "src/core/consensus/membership_change.ts",
     find: "if (progress.witness !== null) return progress.matchIndex >=",
-    replace: "if (progress.witness?.isCalled) return progress.matchIndex >=",
+    replace: "if (progress.witness?.isActive) return progress.matchIndex >=",
   },
   {
     name: "witness_always_votes",

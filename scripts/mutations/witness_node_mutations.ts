@@ -27,7 +27,7 @@ const mutations: readonly Mutation[] = [
     name: "witness_left_at_rest",
     fault: "a leader never calls a witness that rests",
     file: "src/core/consensus/witness_replication.ts",
-    find: "  duty.isCalled = true;\n",
+    find: "  witness.isActive = true;\n",
     replace: "",
   },
   {

@@ -240,9 +240,9 @@ class RecordedCore extends Consensus {
     this.#recorder = recorder;
   }
 
-  override joinedAnew(index: Index): void {
+  override setJoinIndex(index: Index): void {
     this.#recorder.notebook.note({ type: "joinedAnew", index });
-    super.joinedAnew(index);
+    super.setJoinIndex(index);
   }
 
   override repeated(to: NodeId, message: AppendEntriesRequest): void {

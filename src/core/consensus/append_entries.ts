@@ -105,7 +105,7 @@ export function followLeader(
     state.leaderId === from;
   if (!known) becomeFollower(state, request.term, from);
   state.follower.leaderContact = true;
-  state.follower.goneLeaderId = 0;
+  state.follower.failedLeaderId = 0;
   state.follower.leaderSession = request.session;
   state.outbox.arm("election");
   state.outbox.arm("leaderContact");
@@ -139,12 +139,12 @@ function appendNew(state: ConsensusState, entries: EntriesSlice): boolean {
     if (entry.index < firstNewIndex) continue;
     const { format } = entry.configuration;
     const before = state.membership.latest.configuration;
-    const hasRisen = format !== before.format ||
+    const isUpgrade = format !== before.format ||
       entry.configuration.machineVersion !== before.machineVersion;
-    const { formatMax } = state.formatWord;
+    const { formatMax } = state.capabilities;
     assert(format <= formatMax, () => `format ${format} came to a node that reads ${formatMax}`);
     state.membership.append(entry);
-    if (!hasRisen) state.tracing?.applyConfChange();
+    if (!isUpgrade) state.tracing?.applyConfChange();
   }
   record.logChanges.push({
     type: "append",

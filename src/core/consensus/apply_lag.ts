@@ -15,7 +15,7 @@
  */
 import type { NodeId } from "../../base/types.ts";
 import { acknowledge } from "./append_entries.ts";
-import { beginTransfer, furthestVoter } from "./leadership_transfer.ts";
+import { beginTransfer, bestTransferTarget } from "./leadership_transfer.ts";
 import type { ConsensusState } from "./state.ts";
 
 /** The state machine of this node has fallen behind, or has caught up. */
@@ -45,7 +45,7 @@ export function handOverWhileBehind(state: ConsensusState): void {
   if (state.role !== "leader" || !state.leader.isBehindSinceElection || state.transfer !== null) {
     return;
   }
-  const target = furthestVoter(state);
+  const target = bestTransferTarget(state);
   if (target === null) return;
   const { isUp, storageFull, isApplyBehind } = state.leader.progress.get(target)!;
   if (isUp && !storageFull && !isApplyBehind) beginTransfer(state, target, null);

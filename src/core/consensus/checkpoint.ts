@@ -19,23 +19,25 @@ import {
   STATE_NAMES,
   WITNESS_NAMES,
 } from "./stored_names.ts";
-import { WitnessDuty } from "./witness_progress.ts";
+import { WitnessProgress } from "./witness_progress.ts";
 
 /** Shares its arrays with the core, so serialize it before the next step. */
 export type Checkpoint = Readonly<ReturnType<typeof saveState>>;
 
 /** Takes a checkpoint. The keys of the result are stored names. */
 export function saveState(state: ConsensusState) {
+  const { waiting } = state.change;
+  const waitingChange = waiting && { target: waiting.target, asker: waiting.requester };
   return {
-    fields: saveFields(state, STATE_NAMES),
+    fields: { ...saveFields(state, STATE_NAMES), waitingChange },
     own: state.save(),
     sequence: state.outbox.record.sequence,
     log: state.log.save(),
     membership: state.membership.save(),
-    formatWords: [...state.formatWords],
-    reached: [...state.follower.reached],
+    formatWords: [...state.peerCapabilities],
+    reached: [...state.follower.connectedPeers],
     votes: [...state.candidate.votes],
-    leavers: [...state.leader.leavers],
+    leavers: [...state.leader.removedMembers],
     progress: [...state.leader.progress].map(([id, progress]) =>
       [id, saveProgress(progress)] as const
     ),
@@ -53,13 +55,17 @@ export function optionsOf({ fields, own, log, membership }: Checkpoint): Consens
 /** Restores a checkpoint into a newly constructed state. */
 export function loadState(state: ConsensusState, checkpoint: Checkpoint): void {
   loadFields(state, STATE_NAMES, checkpoint.fields);
+  const waiting = checkpoint.fields.waitingChange ?? null;
+  state.change.waiting = waiting && { target: waiting.target, requester: waiting.asker };
   state.outbox.record.sequence = checkpoint.sequence;
   state.log.load(checkpoint.log);
   state.membership.load(checkpoint.membership);
-  for (const [id, word] of checkpoint.formatWords) state.formatWords.set(id, word);
-  for (const id of checkpoint.reached) state.follower.reached.add(id);
+  for (const [id, capabilities] of checkpoint.formatWords) {
+    state.peerCapabilities.set(id, capabilities);
+  }
+  for (const id of checkpoint.reached) state.follower.connectedPeers.add(id);
   state.candidate.votes = new Map(checkpoint.votes);
-  state.leader.leavers = new Map(checkpoint.leavers);
+  state.leader.removedMembers = new Map(checkpoint.leavers);
   for (const [id, saved] of checkpoint.progress) state.leader.progress.set(id, loadProgress(saved));
   loadFields(state.reads, READ_NAMES, checkpoint.reads.fields);
   for (const readId of checkpoint.reads.asked) state.reads.asked.add(readId);
@@ -67,13 +73,16 @@ export function loadState(state: ConsensusState, checkpoint: Checkpoint): void {
 
 function saveProgress(progress: Progress) {
   const witness = progress.witness && saveFields(progress.witness, WITNESS_NAMES);
-  return { fields: { ...saveFields(progress, PROGRESS_NAMES), witness }, own: progress.save() };
+  const mode = progress.mode === "paused" ? "rest" as const : progress.mode;
+  const fields = { ...saveFields(progress, PROGRESS_NAMES), mode, witness };
+  return { fields, own: progress.save() };
 }
 
 function loadProgress({ fields, own }: ReturnType<typeof saveProgress>): Progress {
   const witness = fields.witness &&
-    loadFields(new WitnessDuty(0, true), WITNESS_NAMES, fields.witness);
+    loadFields(new WitnessProgress(0, true), WITNESS_NAMES, fields.witness);
   const progress = loadFields(new Progress(0, 0, witness), PROGRESS_NAMES, fields);
+  if (fields.mode === "rest") progress.mode = "paused";
   progress.load(own);
   return progress;
 }

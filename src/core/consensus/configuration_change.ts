@@ -42,7 +42,7 @@ export function planChange(
   asked: readonly MemberChange[],
   facts: ChangeFacts,
 ): ChangePlan {
-  const noId = checkAnyId(current, asked, facts) ?? checkGiving(current, asked, facts);
+  const noId = checkAnyId(current, asked, facts) ?? checkAssignedId(current, asked, facts);
   if (noId !== null) return { target: null, refusal: noId };
   const changes = asked.map((change) => withId(current, change));
   const { joinerFormatMax } = facts;
@@ -101,7 +101,7 @@ function checkAnyId(
 }
 
 /** There must be an id left, and two data directories must not come to vote as one. */
-function checkGiving(
+function checkAssignedId(
   current: Configuration,
   [change]: readonly MemberChange[],
   facts: ChangeFacts,
@@ -234,8 +234,8 @@ function checkWitness(
     if (id === current.witness && (action === "promote" || action === "demote")) {
       return refuse("invalid", { code: "witness_vote_is_automatic", id, action });
     }
-    const isComing = action.startsWith("add") || action === "rejoin";
-    if (isComing && isMember && asWitness !== (id === current.witness)) {
+    const isJoining = action.startsWith("add") || action === "rejoin";
+    if (isJoining && isMember && asWitness !== (id === current.witness)) {
       const code = asWitness ? "member_is_server" : "member_is_witness";
       return refuse("refused", { code, id });
     }

@@ -63,12 +63,12 @@ export function startRound(state: ConsensusState): void {
   }
   const { currentTerm: term, reads: { readSequence } } = state;
   state.outbox.record.roundStarted = { term, readSequence };
-  tellPromises(state);
+  reportPromises(state);
 }
 
 /** A follower has answered a later round than before. */
-export function roundAnswered(state: ConsensusState): void {
-  tellPromises(state);
+export function roundAcknowledged(state: ConsensusState): void {
+  reportPromises(state);
   maybeFinishAgeProof(state);
   maybeFinishReadRound(state);
 }
@@ -192,7 +192,7 @@ export function mayUseLease(state: ConsensusState): boolean {
 }
 
 /** Tells the latest round that a quorum has answered with promises. */
-function tellPromises(state: ConsensusState): void {
+function reportPromises(state: ConsensusState): void {
   if (state.lease.promiseMs === 0) return;
   const readSequence = quorumIndex(state.membership.latest.configuration, (id) => {
     if (id === state.nodeId) return state.reads.readSequence;

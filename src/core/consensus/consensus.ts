@@ -47,7 +47,7 @@ import {
   stepSuccessionTimer,
 } from "./election.ts";
 import { knownPeers } from "./followers.ts";
-import { formatWaits } from "./format_switch.ts";
+import { formatWaits } from "./format_upgrade.ts";
 import type { Input, Timer } from "./input.ts";
 import {
   receiveInstallSnapshotRequest,
@@ -60,7 +60,7 @@ import {
 import { checkBasic, checkDelta, observe } from "./invariants.ts";
 import { stepTransferLeadership, stepTransferTimer } from "./leadership_transfer.ts";
 import type { IndexedConfiguration } from "./membership.ts";
-import { isCaughtUp, isUp, maybeRaiseFormat, stepChangeMembership } from "./membership_change.ts";
+import { isCaughtUp, isUp, maybeUpgrade, stepChangeMembership } from "./membership_change.ts";
 import type { AppendEntriesRequest, Message } from "./messages.ts";
 import { stepPropose } from "./own_entries.ts";
 import {
@@ -72,17 +72,17 @@ import {
   stepSent,
 } from "./replication.ts";
 import { receiveRequestVoteRequest, receiveRequestVoteResponse } from "./request_vote.ts";
-import { becomeFollower, tell } from "./role.ts";
+import { becomeFollower, reportSoftState } from "./role.ts";
 import { type ConsensusOptions, ConsensusState } from "./state.ts";
 import {
-  membersWithoutRoom,
-  stepStateDeviates,
+  membersOutOfSpace,
+  stepStateDiverged,
   stepStorageRoom,
   stepStorageStalled,
 } from "./unfit_to_lead.ts";
-import { versionWaits } from "./version_switch.ts";
+import { versionWaits } from "./version_upgrade.ts";
 import { handOverToServer } from "./witness.ts";
-import { callWitnessIfNeeded } from "./witness_replication.ts";
+import { activateWitnessIfNeeded } from "./witness_replication.ts";
 
 /** What a node knows of one follower, for people. */
 interface FollowerStatus {
@@ -131,16 +131,16 @@ export interface MembershipView {
 export class Consensus {
   readonly #state: ConsensusState;
   /** The largest format that an effect has named, or that the node has started with. */
-  #formatTold: Format;
+  #formatReported: Format;
 
   /** Starts as a follower, from what was durable, with the election timer armed. */
   constructor(options: ConsensusOptions) {
     this.#state = new ConsensusState(options);
-    this.#formatTold = this.#state.membership.formatSeen;
+    this.#formatReported = this.#state.membership.formatSeen;
     this.#state.tracing?.note("InitState");
     this.#state.outbox.arm("election");
     if (this.#state.lease.promised) this.#state.outbox.arm("promise");
-    tell(this.#state);
+    reportSoftState(this.#state);
     checkBasic(this.#state);
   }
 
@@ -149,7 +149,7 @@ export class Consensus {
     const core = new Consensus(optionsOf(checkpoint));
     core.takeEffects();
     loadState(core.#state, checkpoint);
-    core.#formatTold = checkpoint.membership.formatSeen;
+    core.#formatReported = checkpoint.membership.formatSeen;
     return core;
   }
 
@@ -232,7 +232,7 @@ export class Consensus {
     if (this.isWitness) return log.baseIndex;
     let index = appliableIndex;
     for (const progress of leader.progress.values()) {
-      if (!progress.isUp || progress.mode === "probe" || progress.leavingIndex !== null) continue;
+      if (!progress.isUp || progress.mode === "probe" || progress.removalIndex !== null) continue;
       if (!progress.isServer) continue;
       // One that installs a snapshot goes on behind it, and that is not below the base.
       index = Math.min(index, progress.mode === "snapshot" ? 0 : progress.matchIndex);
@@ -274,8 +274,8 @@ export class Consensus {
   }
 
   /** A node that was taken in, and not born, was told so again: its membership starts there. */
-  joinedAnew(index: Index): void {
-    this.#state.joinedAnew(index);
+  setJoinIndex(index: Index): void {
+    this.#state.setJoinIndex(index);
   }
 
   /** Takes one input. Effects gather until they are taken. */
@@ -293,9 +293,9 @@ export class Consensus {
     this.#state.noteJoining();
     if (this.isWitness && this.isLeader) handOverToServer(this.#state);
     replicate(this.#state);
-    if (membership.formatSeen > this.#formatTold) {
-      this.#formatTold = membership.formatSeen;
-      outbox.record.format = this.#formatTold;
+    if (membership.formatSeen > this.#formatReported) {
+      this.#formatReported = membership.formatSeen;
+      outbox.record.format = this.#formatReported;
     }
     const effects = this.#state.outbox.take();
     this.#state.tracing?.ready(effects);
@@ -338,7 +338,7 @@ export class Consensus {
     const witness = state.leader.progress.get(this.configuration.witness ?? 0);
     return {
       ...(witness?.witness &&
-        { witness: { isCalled: witness.witness.isCalled, isFull: witness.storageFull } }),
+        { witness: { isCalled: witness.witness.isActive, isFull: witness.storageFull } }),
       nodeId: state.nodeId,
       role: state.role,
       term: state.currentTerm,
@@ -356,7 +356,7 @@ export class Consensus {
       })),
       transferTarget: state.role === "leader" ? state.transfer?.target ?? null : null,
       formatWaits: formatWaits(state),
-      withoutRoom: membersWithoutRoom(state),
+      withoutRoom: membersOutOfSpace(state),
     };
   }
 
@@ -389,13 +389,15 @@ export class Consensus {
       case "applyLag":
         return stepApplyLag(state, input.isBehind);
       case "stateDeviates":
-        return stepStateDeviates(state);
+        return stepStateDiverged(state);
       case "connectionLost":
         return this.#stepConnectionLost(input.peer);
       case "peerReached":
-        if (input.formatWord !== undefined) state.formatWords.set(input.peer, input.formatWord);
+        if (input.formatWord !== undefined) {
+          state.peerCapabilities.set(input.peer, input.formatWord);
+        }
         stepPeerReached(state, input.peer);
-        return maybeRaiseFormat(state);
+        return maybeUpgrade(state);
       case "peerGone":
         return stepPeerGone(state, input.peer);
       case "leaderSilent":
@@ -477,10 +479,10 @@ export class Consensus {
   #stepConnectionLost(peer: NodeId): void {
     const state = this.#state;
     const wasFollower = state.leader.progress.has(peer);
-    state.follower.reached.delete(peer);
-    state.formatWords.delete(peer);
+    state.follower.connectedPeers.delete(peer);
+    state.peerCapabilities.delete(peer);
     stepConnectionLost(state, peer);
-    if (wasFollower) callWitnessIfNeeded(state);
+    if (wasFollower) activateWitnessIfNeeded(state);
   }
 
   #stepDurable(sequence: number): void {

@@ -6,14 +6,20 @@
 import { assert } from "../../base/assert.ts";
 import type { NodeId } from "../../base/types.ts";
 import { handOverWhileBehind } from "./apply_lag.ts";
-import { dropLeavers } from "./followers.ts";
-import { maybePromote, maybeRaiseFormat } from "./membership_change.ts";
+import { dropRemovedMembers } from "./followers.ts";
+import { maybePromote, maybeUpgrade } from "./membership_change.ts";
 import type { TimeoutNow } from "./messages.ts";
 import { hasQuorum, voteResult } from "./quorum.ts";
-import { becomeCandidate, becomeFollower, becomeLeader, becomePreCandidate, tell } from "./role.ts";
+import {
+  becomeCandidate,
+  becomeFollower,
+  becomeLeader,
+  becomePreCandidate,
+  reportSoftState,
+} from "./role.ts";
 import type { ConsensusState } from "./state.ts";
-import { handOverForRoom } from "./unfit_to_lead.ts";
-import { checkWitnessRest } from "./witness_replication.ts";
+import { handOverIfFull } from "./unfit_to_lead.ts";
+import { checkWitnessIdle } from "./witness_replication.ts";
 
 /** No leader was heard for an election timeout, or an election came to nothing. */
 export function stepElectionTimer(state: ConsensusState): void {
@@ -31,7 +37,7 @@ export function stepElectionTimer(state: ConsensusState): void {
     return;
   }
   state.follower.turn = "none";
-  askForPreVotes(state);
+  startPreVote(state);
 }
 
 /**
@@ -47,7 +53,7 @@ export function stepLeaderSilent(state: ConsensusState): void {
     !state.mayCampaign
   ) return;
   state.follower.turn = "taken";
-  askForPreVotes(state);
+  startPreVote(state);
 }
 
 /**
@@ -55,7 +61,7 @@ export function stepLeaderSilent(state: ConsensusState): void {
  * than a turn, and the next in turn would split the votes each time. So it leaves out its own turn;
  * and of two whose questions have crossed, the one with the smaller id goes on.
  */
-export function giveWay(state: ConsensusState, to: NodeId): void {
+export function yieldTurn(state: ConsensusState, to: NodeId): void {
   if (state.follower.turn === "taken" && state.role === "preCandidate") {
     if (to > state.nodeId) return;
     withdraw(state);
@@ -65,7 +71,7 @@ export function giveWay(state: ConsensusState, to: NodeId): void {
   state.follower.turn = "none";
 }
 
-function askForPreVotes(state: ConsensusState): void {
+function startPreVote(state: ConsensusState): void {
   becomePreCandidate(state);
   requestVotes(state, { preVote: true, leadershipTransfer: false });
   countVotes(state);
@@ -75,7 +81,7 @@ function askForPreVotes(state: ConsensusState): void {
 function withdraw(state: ConsensusState): void {
   state.role = "follower";
   state.candidate.votes = new Map();
-  tell(state);
+  reportSoftState(state);
 }
 
 /**
@@ -85,10 +91,12 @@ function withdraw(state: ConsensusState): void {
  * others refuse; and a promise to the leader is kept all the same.
  */
 export function stepPeerGone(state: ConsensusState, peer: NodeId): void {
-  if (state.role !== "follower" || ![state.leaderId, state.follower.goneLeaderId].includes(peer)) {
+  if (
+    state.role !== "follower" || ![state.leaderId, state.follower.failedLeaderId].includes(peer)
+  ) {
     return;
   }
-  state.follower.goneLeaderId = peer;
+  state.follower.failedLeaderId = peer;
   state.follower.leaderContact = false;
   state.outbox.arm("succession");
 }
@@ -100,14 +108,14 @@ export function stepPeerGone(state: ConsensusState, peer: NodeId): void {
  * node is kept as ever.
  */
 export function stepPeerReached(state: ConsensusState, peer: NodeId): void {
-  state.leader.progress.get(peer)?.reached();
-  if (!state.follower.isUntold) return;
-  state.follower.reached.add(peer);
+  state.leader.progress.get(peer)?.connected();
+  if (!state.follower.awaitsFirstLeader) return;
+  state.follower.connectedPeers.add(peer);
   if (!state.mayCampaign) return;
   const { latest: { configuration } } = state.membership;
   const canAsk = hasQuorum(
     configuration,
-    (id) => id === state.nodeId || state.follower.reached.has(id),
+    (id) => id === state.nodeId || state.follower.connectedPeers.has(id),
   );
   if (canAsk) state.outbox.arm("succession");
 }
@@ -120,12 +128,13 @@ export function stepPeerReached(state: ConsensusState, peer: NodeId): void {
  */
 export function stepSuccessionTimer(state: ConsensusState): void {
   const { role, leaderId, votedFor, nodeId } = state;
-  const { goneLeaderId } = state.follower;
-  if (role === "leader" || (leaderId !== null && leaderId !== goneLeaderId)) return;
+  const { failedLeaderId } = state.follower;
+  if (role === "leader" || (leaderId !== null && leaderId !== failedLeaderId)) return;
   // It would only hand over to one of those who stand now.
   if (!state.hasStateMachine) return;
-  const hasSeconded = !state.follower.isUntold && ![0, nodeId, goneLeaderId].includes(votedFor);
-  if (hasSeconded || state.lease.promised || state.health.storageStalled || !state.mayCampaign) {
+  const votedForOther = !state.follower.awaitsFirstLeader &&
+    ![0, nodeId, failedLeaderId].includes(votedFor);
+  if (votedForOther || state.lease.promised || state.health.storageStalled || !state.mayCampaign) {
     return;
   }
   const isRefused = [...state.candidate.votes.values()].includes(false);
@@ -177,14 +186,14 @@ export function stepQuorumTimer(state: ConsensusState): void {
     becomeFollower(state, state.currentTerm, null);
     return;
   }
-  dropLeavers(state);
-  for (const progress of state.leader.progress.values()) progress.checked();
-  checkWitnessRest(state);
-  state.change.mayWaitUnasked = true;
-  state.leader.roundTarget = state.log.lastIndex;
+  dropRemovedMembers(state);
+  for (const progress of state.leader.progress.values()) progress.quorumChecked();
+  checkWitnessIdle(state);
+  state.change.mayAutomaticChangeWait = true;
+  state.leader.catchUpIndex = state.log.lastIndex;
   maybePromote(state);
-  maybeRaiseFormat(state);
-  handOverForRoom(state);
+  maybeUpgrade(state);
+  handOverIfFull(state);
   handOverWhileBehind(state);
   state.outbox.arm("quorum");
 }

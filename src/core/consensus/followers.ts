@@ -23,7 +23,7 @@ export function followConfiguration(state: ConsensusState, nextIndex: Index): vo
     for (const member of allMembers(configuration)) {
       const { id } = member;
       if (id === state.nodeId) continue;
-      if (members.has(id)) state.leader.leavers.delete(id);
+      if (members.has(id)) state.leader.removedMembers.delete(id);
       // Who comes back, or on another data directory, is a new follower: what was known is void.
       const session = state.membership.sessionOf(id);
       if (state.leader.progress.get(id)?.session !== session) {
@@ -31,26 +31,26 @@ export function followConfiguration(state: ConsensusState, nextIndex: Index): vo
         state.leader.progress.set(id, new Progress(nextIndex, session, witness));
       }
       if (members.has(id)) continue;
-      state.leader.progress.get(id)!.leavingIndex ??= latest.index;
-      state.leader.leavers.set(id, member);
+      state.leader.progress.get(id)!.removalIndex ??= latest.index;
+      state.leader.removedMembers.set(id, member);
     }
   }
 }
 
 /** At a quorum check: forgets those who left, once they were told or were not there to be told. */
-export function dropLeavers(state: ConsensusState): void {
+export function dropRemovedMembers(state: ConsensusState): void {
   for (const [id, progress] of state.leader.progress) {
-    const { leavingIndex } = progress;
-    if (leavingIndex === null || state.commitIndex < leavingIndex) continue;
-    if (progress.leavingTold || !progress.recentlyActive) drop(state, id);
-    else progress.leavingTold = progress.commitIndexSent >= leavingIndex;
+    const { removalIndex } = progress;
+    if (removalIndex === null || state.commitIndex < removalIndex) continue;
+    if (progress.removalNotified || !progress.recentlyActive) drop(state, id);
+    else progress.removalNotified = progress.commitIndexSent >= removalIndex;
   }
 }
 
 /** Forgets one who left, for its connection was lost: it is gone, or it will ask. */
-export function dropLeaver(state: ConsensusState, id: NodeId): void {
-  const leavingIndex = state.leader.progress.get(id)?.leavingIndex ?? null;
-  if (leavingIndex !== null && state.commitIndex >= leavingIndex) drop(state, id);
+export function dropIfRemoved(state: ConsensusState, id: NodeId): void {
+  const removalIndex = state.leader.progress.get(id)?.removalIndex ?? null;
+  if (removalIndex !== null && state.commitIndex >= removalIndex) drop(state, id);
 }
 
 /** At a leader: how far a member is known to have its log, durably. */
@@ -62,7 +62,7 @@ export function storedIndex(state: ConsensusState, id: NodeId): Index {
 
 /** Everybody to whom this node may have something to say, by what its log knows. */
 export function knownPeers(state: ConsensusState): Member[] {
-  const peers = new Map<NodeId, Member>(state.leader.leavers);
+  const peers = new Map<NodeId, Member>(state.leader.removedMembers);
   for (const { configuration } of state.membership.held) {
     for (const member of allMembers(configuration)) peers.set(member.id, member);
   }
@@ -72,6 +72,6 @@ export function knownPeers(state: ConsensusState): Member[] {
 
 function drop(state: ConsensusState, id: NodeId): void {
   state.leader.progress.delete(id);
-  state.leader.leavers.delete(id);
+  state.leader.removedMembers.delete(id);
   state.membership.version += 1;
 }

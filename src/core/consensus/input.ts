@@ -19,7 +19,7 @@ import type {
 import type { Message } from "./messages.ts";
 
 /** What a member says of formats and versions when a connection to it stands. */
-export interface FormatWord {
+export interface Capabilities {
   /** Its data directory. */
   readonly instanceId: InstanceId;
   /** The newest format that it reads. */
@@ -178,7 +178,7 @@ export type Input =
     readonly type: "peerReached";
     readonly peer: NodeId;
     /** What its hello says of formats; that it reads the first one unless given. */
-    readonly formatWord?: FormatWord;
+    readonly formatWord?: Capabilities;
   }
   /**
    * The process of `peer` is gone: its connections have ended, and nobody listens in its place. May

@@ -89,7 +89,7 @@ export function receiveInstallSnapshotResponse(
   if (state.role !== "leader" || response.term !== state.currentTerm) return;
   const progress = state.leader.progress.get(from);
   if (progress === undefined || response.session !== progress.session) return;
-  progress.answered();
+  progress.responded();
   if (response.status === "installed") accept(state, progress, response.lastIncludedIndex);
 }
 

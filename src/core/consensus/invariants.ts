@@ -127,7 +127,7 @@ function checkLeader(state: ConsensusState): void {
     );
     // A follower that needs entries which are compacted gets a snapshot, and no other does.
     assert(
-      progress.mode === "rest" ||
+      progress.mode === "paused" ||
         (progress.mode === "snapshot") === (progress.nextIndex <= state.log.baseIndex),
       "a follower is in {}, next {}, base {}",
       progress.mode,

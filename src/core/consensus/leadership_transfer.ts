@@ -29,7 +29,7 @@ export function stepTransferLeadership(
     state.outbox.record.transfers.push({ source, failure: null, leaderId, term });
     return;
   }
-  const target = input.target ?? furthestVoter(state);
+  const target = input.target ?? bestTransferTarget(state);
   if (target === null) return refuse(state, source, "no_other_voter");
   const { witness } = state.membership.latest.configuration;
   if (target === witness) return refuse(state, source, "is_witness");
@@ -120,7 +120,7 @@ export function failTransfer(state: ConsensusState, failure: TransferFailure): v
  * The best transfer target; null if there is no other voting server. In order of importance, it is
  * up, has free disk space, has a current state machine, and has the longest log.
  */
-export function furthestVoter(state: ConsensusState): NodeId | null {
+export function bestTransferTarget(state: ConsensusState): NodeId | null {
   let best: { readonly id: NodeId; readonly fitness: number; readonly match: number } | null = null;
   for (const { id } of votingServers(state.membership.latest.configuration)) {
     const progress = state.leader.progress.get(id);

@@ -29,7 +29,7 @@ import {
   withPromoted,
 } from "./configuration_change.ts";
 import { storedIndex } from "./followers.ts";
-import { formatWaits } from "./format_switch.ts";
+import { formatWaits } from "./format_upgrade.ts";
 import type { Input } from "./input.ts";
 import { sendTimeoutNow } from "./leadership_transfer.ts";
 import { appendConfiguration } from "./own_entries.ts";
@@ -38,7 +38,7 @@ import { hasSameVoters, isVoter, memberOf } from "./quorum.ts";
 import { becomeFollower, NOT_LEADER, refuseWaitingChange } from "./role.ts";
 import type { ConsensusState } from "./state.ts";
 import type { WaitingChange } from "./state_groups.ts";
-import { raise } from "./version_switch.ts";
+import { appendUpgrade } from "./version_upgrade.ts";
 import { hasQuorumOfServers, votingServers } from "./witness_quorum.ts";
 
 /** Somebody wants the members changed. */
@@ -47,9 +47,9 @@ export function stepChangeMembership(
   input: Input & { readonly type: "changeMembership" },
 ): void {
   const { source } = input;
-  const notNow = refusalOfTheMoment(state);
-  if (notNow !== null) {
-    state.outbox.record.changes.push({ source, type: "refused", refusal: notNow });
+  const refusal = refusalOfAnyChange(state);
+  if (refusal !== null) {
+    state.outbox.record.changes.push({ source, type: "refused", refusal: refusal });
     return;
   }
   const { latest } = state.membership;
@@ -77,17 +77,17 @@ export function stepChangeMembership(
     // A request that was carried out before, and came once more.
     state.outbox.record.changes.push({ source, type: "done", configurationIndex: latest.index });
   } else {
-    attempt(state, { target: plan.target, asker: { source } });
+    attempt(state, { target: plan.target, requester: { source } });
   }
 }
 
 /** Begins a change, or has it wait for servers that are about to have what is committed. */
 function attempt(state: ConsensusState, change: WaitingChange): void {
-  const { target, asker } = change;
+  const { target, requester } = change;
   state.change.waiting = change;
   if (beginWaitingChange(state)) return;
   const keepUp = hasQuorumOfServers(target, (id) => id === state.nodeId || keepsUp(state, id));
-  if (!keepUp || (asker === null && !state.change.mayWaitUnasked)) {
+  if (!keepUp || (requester === null && !state.change.mayAutomaticChangeWait)) {
     return refuseWaitingChange(state, serversBehind(state, target));
   }
   state.change.waitHeartbeatsLeft = state.change.waitHeartbeats;
@@ -97,7 +97,7 @@ function attempt(state: ConsensusState, change: WaitingChange): void {
 
 /** Begins the change that waits, if it may; returns whether nothing waits any more. */
 export function beginWaitingChange(state: ConsensusState): boolean {
-  const { target, asker } = state.change.waiting!;
+  const { target, requester } = state.change.waiting!;
   const isBacked = !target.voters.some(({ id }) => id === target.witness) ||
     hasSameVoters(state.membership.latest.configuration, target) ||
     hasQuorumOfServers(target, (id) => storedIndex(state, id) >= state.commitIndex);
@@ -105,7 +105,7 @@ export function beginWaitingChange(state: ConsensusState): boolean {
   state.change.waiting = null;
   state.change.waitHeartbeats = 1;
   const index = begin(state, target);
-  if (asker !== null) state.change.pending = { source: asker.source, index };
+  if (requester !== null) state.change.pending = { source: requester.source, index };
   return true;
 }
 
@@ -120,7 +120,7 @@ export function checkWaitingChange(state: ConsensusState): void {
     2 * state.change.waitHeartbeats,
     CHANGE_WAIT_HEARTBEATS_MAX,
   );
-  state.change.mayWaitUnasked = false;
+  state.change.mayAutomaticChangeWait = false;
   refuseWaitingChange(state, serversBehind(state, target));
 }
 
@@ -155,7 +155,7 @@ export function advanceMembership(state: ConsensusState): void {
   }
   if (!isVoter(configuration, state.nodeId)) return handOver(state);
   maybePromote(state);
-  maybeRaiseFormat(state);
+  maybeUpgrade(state);
 }
 
 /** Makes learners voters that are to become so and have caught up. */
@@ -164,28 +164,31 @@ export function maybePromote(state: ConsensusState): void {
   const { promotions, witness, voters } = configuration;
   // Beside an even number of servers a witness with a vote makes the voters odd.
   const isWitnessDue = witness !== undefined && voters.length % 2 === 0;
-  if ((promotions.length === 0 && !isWitnessDue) || refusalOfTheMoment(state) !== null) return;
+  if ((promotions.length === 0 && !isWitnessDue) || refusalOfAnyChange(state) !== null) return;
   const ready = promotions.filter((id) => isCaughtUp(state, id));
   const isWitnessReady = witness !== undefined && isCaughtUp(state, witness);
   if (ready.length === 0 && !(isWitnessDue && isWitnessReady)) return;
-  attempt(state, { target: withPromoted(configuration, ready, isWitnessReady), asker: null });
+  attempt(state, { target: withPromoted(configuration, ready, isWitnessReady), requester: null });
 }
 
 /** Takes the votes of the servers that are away, until they have caught up. */
-export function takeVotes(state: ConsensusState, isAway: (id: NodeId) => boolean): void {
-  if (refusalOfTheMoment(state) !== null) return;
+export function demoteLaggingServers(
+  state: ConsensusState,
+  isLagging: (id: NodeId) => boolean,
+): void {
+  if (refusalOfAnyChange(state) !== null) return;
   const { configuration } = state.membership.latest;
-  const away = votingServers(configuration).map(({ id }) => id).filter(isAway);
-  attempt(state, { target: withoutVotes(configuration, away), asker: null });
+  const lagging = votingServers(configuration).map(({ id }) => id).filter(isLagging);
+  attempt(state, { target: withoutVotes(configuration, lagging), requester: null });
 }
 
 /** Gives the cluster its next format or version where every member is ready for it. */
-export function maybeRaiseFormat(state: ConsensusState): void {
-  if (refusalOfTheMoment(state) === null) raise(state);
+export function maybeUpgrade(state: ConsensusState): void {
+  if (refusalOfAnyChange(state) === null) appendUpgrade(state);
 }
 
 /** Why no change may begin now, whatever it is; null where one may. */
-function refusalOfTheMoment(state: ConsensusState): ChangeRefusal | null {
+function refusalOfAnyChange(state: ConsensusState): ChangeRefusal | null {
   if (state.role !== "leader" || state.isWitness) return NOT_LEADER;
   if (state.membership.isChanging || state.change.waiting !== null) {
     return refuse("in_progress", { code: "change_in_progress" });
@@ -250,7 +253,7 @@ export function isCaughtUp(state: ConsensusState, id: NodeId): boolean {
  */
 function hasLog(state: ConsensusState, id: NodeId): boolean {
   const progress = state.leader.progress.get(id);
-  if (progress === undefined || progress.leavingIndex !== null || !progress.isUp) return false;
+  if (progress === undefined || progress.removalIndex !== null || !progress.isUp) return false;
   // A place that no data directory has taken yet: whoever answers there may answer for another.
   if (memberOf(state.membership.latest.configuration, id)?.instanceId === "") return false;
   if (progress.witness !== null) return progress.matchIndex >= state.membership.joinIndexOf(id);
@@ -258,7 +261,7 @@ function hasLog(state: ConsensusState, id: NodeId): boolean {
 }
 
 function keepsUp(state: ConsensusState, id: NodeId): boolean {
-  return isUp(state, id) && storedIndex(state, id) >= state.leader.roundTarget;
+  return isUp(state, id) && storedIndex(state, id) >= state.leader.catchUpIndex;
 }
 
 /** Whether the promotion of this learner waits for its state machine: see apply_lag.ts. */

@@ -48,7 +48,7 @@ function refusalOf(state: ConsensusState, { kind, bytes }: Proposal): Refusal["r
   if (state.role !== "leader" || !state.hasStateMachine) return "not_leader";
   if (state.transfer !== null) return "transferring";
   // A tick is as small as an entry can be, and what is due must not wait for somebody's disk.
-  if (kind === EntryKind.command && lacksRoom(state)) return "no_room";
+  if (kind === EntryKind.command && isOutOfSpace(state)) return "no_room";
   // An empty tail takes a batch of any size, so that a large one cannot starve.
   const { uncommittedBytes } = state.leader;
   const isTooMuch = uncommittedBytes > 0 && uncommittedBytes + bytes > UNCOMMITTED_BYTES_MAX;
@@ -56,7 +56,7 @@ function refusalOf(state: ConsensusState, { kind, bytes }: Proposal): Refusal["r
 }
 
 /** Whether too few voters could store what is proposed now. */
-function lacksRoom(state: ConsensusState): boolean {
+function isOutOfSpace(state: ConsensusState): boolean {
   if (state.health.storageFull) return true;
   const { configuration } = state.membership.latest;
   if (!configuration.voters.some(({ id }) => isFull(state, id))) return false;
@@ -68,7 +68,7 @@ function lacksRoom(state: ConsensusState): boolean {
 }
 
 function isFull(state: ConsensusState, id: NodeId): boolean {
-  return state.leader.progress.get(id)?.lacksRoom ?? false;
+  return state.leader.progress.get(id)?.isOutOfSpace ?? false;
 }
 
 /** Appends `count` entries of one kind in the current term, and returns the index of the last. */

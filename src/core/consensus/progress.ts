@@ -7,15 +7,15 @@
 import { assert } from "../../base/assert.ts";
 import { INFLIGHT_BYTES_MAX, INFLIGHT_MESSAGES_MAX } from "../../base/limits.ts";
 import type { Index } from "../../base/types.ts";
-import type { WitnessDuty } from "./witness_progress.ts";
+import type { WitnessProgress } from "./witness_progress.ts";
 
 /**
  * `probe`: where the logs agree is not known; one message at a time. `replicate`: known; messages
  * are sent without waiting for answers, as far as the window allows. `snapshot`: the follower needs
- * entries that were compacted; it gets the newest snapshot, and heartbeats. `rest`: the follower gets
+ * entries that were compacted; it gets the newest snapshot, and heartbeats. `paused`: the follower gets
  * neither entries nor snapshots; never the mode of a server.
  */
-type ProgressMode = "probe" | "replicate" | "snapshot" | "rest";
+type ProgressMode = "probe" | "replicate" | "snapshot" | "paused";
 
 /** What a {@linkcode Progress} keeps to itself: see checkpoint.ts. */
 interface SavedProgress {
@@ -39,27 +39,27 @@ export class Progress {
   /** A send effect was given and its `sent` has not come back. */
   sending = false;
   /** The send under way starts where the follower no longer is thought to be. */
-  #sendingIsVoid = false;
+  #isSendObsolete = false;
   /** In `probe`: a message is unanswered, so wait for the answer or the next heartbeat. */
-  probeUnanswered = false;
+  probeInFlight = false;
   /** In `probe`: it is asked where it stands, and sent no entries before it has answered. */
-  #isAsked = false;
+  #probesWithoutEntries = false;
   /** How many messages have asked that, without an answer, and up to which index. */
-  #asks = { index: 0, count: 0 };
+  #emptyProbes = { index: 0, count: 0 };
   /** Whether it answered since the last quorum check; a new leader has patience until the first. */
   recentlyActive = true;
   /** Whether it answered between the last two quorum checks. */
   #activeBefore = false;
   /** It answered this leader since its connection was last lost. */
-  #heard = false;
+  #hasResponded = false;
   /** Its connection was lost, and it has not answered since. */
-  #lost = false;
+  #isDisconnected = false;
   /** Quorum checks until which it may still answer a leader that has not heard it yet. */
   #awaitedChecks = 1;
   /** The configuration that removed it; null for a member. It is kept until it knows. */
-  leavingIndex: Index | null = null;
+  removalIndex: Index | null = null;
   /** A leaver was told that its removal is committed. */
-  leavingTold = false;
+  removalNotified = false;
   /** The largest confirmation round that it answered (dissertation §6.4). */
   readSequence = 0;
   /** What it promised with that round, in milliseconds; 0 for nothing. */
@@ -84,10 +84,10 @@ export class Progress {
   /** In `snapshot`: the last attempt came to nothing; the next heartbeat starts another. */
   snapshotPaused = false;
   /** Null for a server. */
-  readonly witness: WitnessDuty | null;
+  readonly witness: WitnessProgress | null;
 
   /** Creates the view of a new leader, which starts at its own end (Figure 2). */
-  constructor(nextIndex: Index, session: number, witness: WitnessDuty | null = null) {
+  constructor(nextIndex: Index, session: number, witness: WitnessProgress | null = null) {
     this.witness = witness;
     this.nextIndex = nextIndex;
     this.session = session;
@@ -100,7 +100,7 @@ export class Progress {
 
   /** True if the follower currently needs no entries. A server is never idle. */
   get isIdle(): boolean {
-    return this.witness?.isCalled === false;
+    return this.witness?.isActive === false;
   }
 
   /** True if the follower is brought up to date by log entries. */
@@ -111,18 +111,18 @@ export class Progress {
   /** Whether entries may be sent now. */
   get ready(): boolean {
     if (this.sending || !this.takesEntries) return false;
-    if (this.mode === "probe") return !this.#isAsked && !this.probeUnanswered;
+    if (this.mode === "probe") return !this.#probesWithoutEntries && !this.probeInFlight;
     return !this.inflights.full;
   }
 
   /** Whether it is to be asked now where it stands, by a message without entries. */
-  get askDue(): boolean {
-    return this.mode === "probe" && this.#isAsked && !this.probeUnanswered;
+  get isEmptyProbeDue(): boolean {
+    return this.mode === "probe" && this.#probesWithoutEntries && !this.probeInFlight;
   }
 
   /** Whether it is taken to be there: it has answered within the last election timeout or two. */
   get isUp(): boolean {
-    return this.#heard && (this.recentlyActive || this.#activeBefore);
+    return this.#hasResponded && (this.recentlyActive || this.#activeBefore);
   }
 
   /**
@@ -130,44 +130,44 @@ export class Progress {
    * over a connection that is new. For an election timeout or two at most; then it is not there.
    */
   get isAwaited(): boolean {
-    return !this.#heard && this.#awaitedChecks > 0;
+    return !this.#hasResponded && this.#awaitedChecks > 0;
   }
 
   /** Whether it is known to be gone; of one that a new leader has not heard nothing is known. */
   get isDown(): boolean {
-    return this.#lost || !(this.recentlyActive || this.#activeBefore);
+    return this.#isDisconnected || !(this.recentlyActive || this.#activeBefore);
   }
 
   /**
    * Whether all that an acceptance would tell is that it is there: it acknowledged everything up to
    * `lastIndex` or is idle, and neither leaves nor lacks room.
    */
-  isSettled(lastIndex: Index): boolean {
+  isFullyAcknowledged(lastIndex: Index): boolean {
     const lacksNothing = this.mode === "replicate" ? this.matchIndex === lastIndex : this.isIdle;
-    return lacksNothing && this.isUp && this.leavingIndex === null && !this.storageFull;
+    return lacksNothing && this.isUp && this.removalIndex === null && !this.storageFull;
   }
 
   /** True if the follower is a server that cannot store more entries. */
-  get lacksRoom(): boolean {
+  get isOutOfSpace(): boolean {
     return this.storageFull && this.isServer;
   }
 
   /** Notes that it answered. */
-  answered(): void {
+  responded(): void {
     this.recentlyActive = true;
-    this.#heard = true;
-    this.#lost = false;
+    this.#hasResponded = true;
+    this.#isDisconnected = false;
   }
 
   /** Notes that a connection stands, on which it is asked where it stands. */
-  reached(): void {
+  connected(): void {
     this.#awaitedChecks = 2;
   }
 
   /** Notes that its connection was lost: whether it is there shows with its next answer. */
   disconnected(): void {
-    this.#heard = false;
-    this.#lost = true;
+    this.#hasResponded = false;
+    this.#isDisconnected = true;
     this.#awaitedChecks = 0;
     // Who connects again may be another process, whose tokens mean something else.
     this.ageToken = 0;
@@ -176,7 +176,7 @@ export class Progress {
   }
 
   /** A quorum check was made. */
-  checked(): void {
+  quorumChecked(): void {
     this.applyBehindChecks = this.isApplyBehind && this.isUp ? this.applyBehindChecks + 1 : 0;
     this.#activeBefore = this.recentlyActive;
     this.recentlyActive = false;
@@ -196,8 +196,8 @@ export class Progress {
     this.matchIndex = Math.max(this.matchIndex, matchIndex);
     this.nextIndex = Math.max(this.nextIndex, this.matchIndex + 1);
     this.inflights.freeTo(this.matchIndex);
-    this.probeUnanswered = false;
-    if (this.mode === "rest") return;
+    this.probeInFlight = false;
+    if (this.mode === "paused") return;
     if (this.nextIndex <= baseIndex) this.needSnapshot();
     else this.mode = "replicate";
   }
@@ -208,30 +208,30 @@ export class Progress {
       nextIndex > this.matchIndex,
       () => `next ${nextIndex} is not above match ${this.matchIndex}`,
     );
-    this.#startAnew("probe", nextIndex);
+    this.#resetMode("probe", nextIndex);
   }
 
   /**
    * Asks, without entries, whether the follower's log agrees up to `index`. Where it does not, the
    * answer says where it may: so it is sent what it lacks, however little is known of it.
    */
-  ask(index: Index): void {
+  probeEmpty(index: Index): void {
     this.probeFrom(index + 1);
-    this.#isAsked = true;
+    this.#probesWithoutEntries = true;
   }
 
   /** Notes that a message without entries was sent; while it is asked, that is a question. */
-  asked(): void {
-    if (this.mode !== "probe" || !this.#isAsked) return;
-    this.probeUnanswered = true;
-    this.#asks = { index: this.nextIndex - 1, count: this.#asks.count + 1 };
+  sentEmpty(): void {
+    if (this.mode !== "probe" || !this.#probesWithoutEntries) return;
+    this.probeInFlight = true;
+    this.#emptyProbes = { index: this.nextIndex - 1, count: this.#emptyProbes.count + 1 };
   }
 
   /** The follower has what comes before `nextIndex`, durable or not, and lacks the rest. */
   replicateFrom(nextIndex: Index): void {
-    const { index, count } = this.#asks;
-    this.#startAnew("replicate", nextIndex);
-    this.#asks = { index, count: count - 1 };
+    const { index, count } = this.#emptyProbes;
+    this.#resetMode("replicate", nextIndex);
+    this.#emptyProbes = { index, count: count - 1 };
   }
 
   /**
@@ -240,23 +240,23 @@ export class Progress {
    *
    * @returns Whether it is such an answer.
    */
-  isAnswered(index: Index): boolean {
-    if (this.#asks.index !== index || this.#asks.count <= 0) return false;
-    this.#asks = { index, count: this.#asks.count - 1 };
+  isRepeatedRejection(index: Index): boolean {
+    if (this.#emptyProbes.index !== index || this.#emptyProbes.count <= 0) return false;
+    this.#emptyProbes = { index, count: this.#emptyProbes.count - 1 };
     return true;
   }
 
   /** Stops sending entries until `replicateFrom` or a probe resumes it. */
-  rest(): void {
-    assert(!this.isServer, "a server does not rest");
-    if (this.mode !== "rest") this.#startAnew("rest", this.matchIndex + 1);
+  pause(): void {
+    assert(!this.isServer, "a server is never paused");
+    if (this.mode !== "paused") this.#resetMode("paused", this.matchIndex + 1);
   }
 
   /** The follower needs entries that were compacted. Only a server can install a snapshot. */
   needSnapshot(): void {
-    if (!this.isServer) return this.rest();
+    if (!this.isServer) return this.pause();
     if (this.mode === "snapshot") return;
-    this.#startAnew("snapshot", this.matchIndex + 1);
+    this.#resetMode("snapshot", this.matchIndex + 1);
     this.snapshotPaused = false;
   }
 
@@ -273,15 +273,15 @@ export class Progress {
   sent(lastIndex: Index, bytes: number): void {
     assert(this.sending, "nothing is being sent");
     this.sending = false;
-    if (this.#sendingIsVoid) {
+    if (this.#isSendObsolete) {
       // Its answer says nothing about the probe that is due now, and what it skipped was not sent.
-      this.#sendingIsVoid = false;
+      this.#isSendObsolete = false;
     } else if (bytes === 0) {
       // Nothing could be sent. Asking again at once would never end; a heartbeat asks again.
       this.probeFrom(this.nextIndex);
-      this.probeUnanswered = true;
+      this.probeInFlight = true;
     } else if (this.mode === "probe") {
-      this.probeUnanswered = true;
+      this.probeInFlight = true;
     } else if (lastIndex >= this.nextIndex) {
       this.nextIndex = lastIndex + 1;
       this.inflights.add(lastIndex, bytes);
@@ -291,12 +291,12 @@ export class Progress {
   /** For a checkpoint. */
   save(): SavedProgress {
     return {
-      sendingIsVoid: this.#sendingIsVoid,
-      isAsked: this.#isAsked,
-      asks: this.#asks,
+      sendingIsVoid: this.#isSendObsolete,
+      isAsked: this.#probesWithoutEntries,
+      asks: this.#emptyProbes,
       activeBefore: this.#activeBefore,
-      heard: this.#heard,
-      lost: this.#lost,
+      heard: this.#hasResponded,
+      lost: this.#isDisconnected,
       awaitedChecks: this.#awaitedChecks,
       inflights: this.inflights.messages,
     };
@@ -304,23 +304,23 @@ export class Progress {
 
   /** Goes on from a checkpoint. */
   load(saved: SavedProgress): void {
-    this.#sendingIsVoid = saved.sendingIsVoid;
-    this.#isAsked = saved.isAsked;
-    this.#asks = saved.asks;
+    this.#isSendObsolete = saved.sendingIsVoid;
+    this.#probesWithoutEntries = saved.isAsked;
+    this.#emptyProbes = saved.asks;
     this.#activeBefore = saved.activeBefore;
-    this.#heard = saved.heard;
-    this.#lost = saved.lost;
+    this.#hasResponded = saved.heard;
+    this.#isDisconnected = saved.lost;
     this.#awaitedChecks = saved.awaitedChecks;
     for (const { lastIndex, bytes } of saved.inflights) this.inflights.add(lastIndex, bytes);
   }
 
-  #startAnew(mode: ProgressMode, nextIndex: Index): void {
+  #resetMode(mode: ProgressMode, nextIndex: Index): void {
     this.mode = mode;
     this.nextIndex = nextIndex;
-    this.probeUnanswered = false;
-    this.#isAsked = false;
-    this.#asks = { index: 0, count: 0 };
-    this.#sendingIsVoid = this.sending;
+    this.probeInFlight = false;
+    this.#probesWithoutEntries = false;
+    this.#emptyProbes = { index: 0, count: 0 };
+    this.#isSendObsolete = this.sending;
     this.inflights.reset();
   }
 }

@@ -6,8 +6,8 @@
  */
 import type { Index, NodeId } from "../../base/types.ts";
 import { maybeCommit } from "./commit.ts";
-import { failReads, roundAnswered, startAgeProof, startRound } from "./confirmation.ts";
-import { dropLeaver } from "./followers.ts";
+import { failReads, roundAcknowledged, startAgeProof, startRound } from "./confirmation.ts";
+import { dropIfRemoved } from "./followers.ts";
 import { advanceTransfer } from "./leadership_transfer.ts";
 import { checkWaitingChange, maybePromote } from "./membership_change.ts";
 import type { AppendEntriesRequest, AppendEntriesResponse } from "./messages.ts";
@@ -18,8 +18,8 @@ import {
   checkWitnessNeed,
   checkWitnessSpace,
   isOfWitness,
+  prepareWitnessSend,
   skipCommitted,
-  steerWitness,
 } from "./witness_replication.ts";
 
 const NOBODY: ReadonlySet<NodeId> = new Set();
@@ -31,17 +31,17 @@ const NOBODY: ReadonlySet<NodeId> = new Set();
 export function replicate(state: ConsensusState): void {
   if (state.role !== "leader") return;
   if (state.transfer !== null) advanceTransfer(state, state.transfer);
-  const asked = whoAnswers(state);
+  const responders = requiredResponders(state);
   for (const [to, progress] of state.leader.progress) {
-    const isIdleHeartbeatDue = steerWitness(state, to, progress);
+    const isIdleHeartbeatDue = prepareWitnessSend(state, to, progress);
     // A leader without a state machine has no snapshot. The next leader sends one.
     if (progress.snapshotReady && state.hasStateMachine) sendSnapshot(state, to, progress);
     if (progress.nextIndex <= state.log.lastIndex && progress.ready) {
       sendEntries(state, to, progress);
-    } else if (progress.isIdle ? isIdleHeartbeatDue : isWordDue(state, progress)) {
-      const mayBeSilent = asked !== null && !asked.has(to);
-      const isNotice = mayBeSilent && progress.isSettled(state.log.lastIndex);
-      progress.asked();
+    } else if (progress.isIdle ? isIdleHeartbeatDue : isHeartbeatDue(state, progress)) {
+      const maySkipResponse = responders !== null && !responders.has(to);
+      const isNotice = maySkipResponse && progress.isFullyAcknowledged(state.log.lastIndex);
+      progress.sentEmpty();
       progress.commitIndexSent = state.commitIndex;
       state.outbox.send(to, request(state, progress, isNotice));
     }
@@ -51,8 +51,8 @@ export function replicate(state: ConsensusState): void {
 }
 
 /** Whether a follower that is sent no entries now is to hear from the leader all the same. */
-function isWordDue(state: ConsensusState, progress: Progress): boolean {
-  return state.leader.heartbeatDue || progress.askDue ||
+function isHeartbeatDue(state: ConsensusState, progress: Progress): boolean {
+  return state.leader.heartbeatDue || progress.isEmptyProbeDue ||
     (state.leader.commitNoticeDue && progress.commitIndexSent < state.commitIndex &&
       progress.takesEntries);
 }
@@ -62,19 +62,19 @@ function isWordDue(state: ConsensusState, progress: Progress): boolean {
  * needs no answer. Heartbeats are answered by every other follower in turn, as long as that
  * confirms a round: those who are up must be a quorum with the leader.
  */
-function whoAnswers(state: ConsensusState): ReadonlySet<NodeId> | null {
+function requiredResponders(state: ConsensusState): ReadonlySet<NodeId> | null {
   if (!state.leader.heartbeatDue) return NOBODY;
   if (state.reads.round !== null || state.heartbeatsPerAnswer === 1) return null;
-  const asked = new Set<NodeId>();
+  const responders = new Set<NodeId>();
   let turn = state.leader.heartbeatCount;
   for (const id of state.leader.progress.keys()) {
     turn += 1;
-    if (turn % state.heartbeatsPerAnswer === 0) asked.add(id);
+    if (turn % state.heartbeatsPerAnswer === 0) responders.add(id);
   }
   const isConfirmed = hasQuorum(state.membership.latest.configuration, (id) => {
-    return id === state.nodeId || (asked.has(id) && state.leader.progress.get(id)!.isUp);
+    return id === state.nodeId || (responders.has(id) && state.leader.progress.get(id)!.isUp);
   });
-  return isConfirmed ? asked : null;
+  return isConfirmed ? responders : null;
 }
 
 /**
@@ -89,7 +89,7 @@ export function stepHeartbeatTimer(state: ConsensusState): void {
     maybeCommit(state);
   }
   for (const progress of state.leader.progress.values()) {
-    progress.probeUnanswered = false;
+    progress.probeInFlight = false;
     progress.snapshotPaused = false;
   }
   checkWitnessNeed(state);
@@ -127,8 +127,8 @@ export function stepConnectionLost(state: ConsensusState, peer: NodeId): void {
   if (progress === undefined) return;
   progress.disconnected();
   // Nothing is proven of a new leader's followers, and most of them have nearly everything.
-  progress.ask(state.log.lastIndex);
-  dropLeaver(state, peer);
+  progress.probeEmpty(state.log.lastIndex);
+  dropIfRemoved(state, peer);
 }
 
 /** A follower answered AppendEntries. */
@@ -141,7 +141,7 @@ export function receiveAppendEntriesResponse(
   const progress = state.leader.progress.get(from);
   // An answer of another session is of an earlier membership, and what it promises may be lost.
   if (progress === undefined || response.session !== progress.session) return;
-  progress.answered();
+  progress.responded();
   const hasFilled = response.storageFull && !progress.storageFull;
   progress.storageFull = response.storageFull;
   if (hasFilled) checkWitnessSpace(state, progress);
@@ -152,7 +152,7 @@ export function receiveAppendEntriesResponse(
   if (response.readSequence > progress.readSequence) {
     progress.readSequence = response.readSequence;
     progress.promiseMs = response.promiseMs;
-    roundAnswered(state);
+    roundAcknowledged(state);
   }
   if (!response.accepted) {
     // "If AppendEntries fails because of log inconsistency: decrement nextIndex and retry (§5.3)."
@@ -186,7 +186,7 @@ function receiveRejection(
   // An answer that an acknowledgement or another probe has overtaken.
   if (refused <= progress.matchIndex) return;
   if (progress.mode === "probe" && refused !== progress.nextIndex - 1) return;
-  if (progress.mode === "replicate" && progress.isAnswered(refused)) return;
+  if (progress.mode === "replicate" && progress.isRepeatedRejection(refused)) return;
   const hint = Math.min(response.hintIndex, refused - 1);
   // Everything of a term above the hint's differs at the follower: skip those terms at once.
   const candidate = hint < state.log.baseIndex
@@ -200,7 +200,7 @@ function receiveRejection(
     (agreed === response.hintIndex && state.log.term(agreed) === response.hintTerm);
   // A whole window may be refused, and was sent in vain: only the answer to one question is taken.
   if (isProven && progress.mode === "probe") progress.replicateFrom(agreed + 1);
-  else progress.ask(agreed);
+  else progress.probeEmpty(agreed);
 }
 
 function sendSnapshot(state: ConsensusState, to: NodeId, progress: Progress): void {
@@ -228,7 +228,7 @@ function request(
 ): AppendEntriesRequest {
   // A follower that needs a snapshot rejects whatever comes before it, and so shows that it lives.
   // A paused follower may lack compacted entries, so its heartbeat names index 0.
-  const isBlank = progress.mode === "rest" && progress.nextIndex <= state.log.baseIndex;
+  const isBlank = progress.mode === "paused" && progress.nextIndex <= state.log.baseIndex;
   const prevLogIndex = isBlank ? 0 : Math.max(progress.nextIndex - 1, state.log.baseIndex);
   return {
     type: "appendEntriesRequest",

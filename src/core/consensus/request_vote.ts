@@ -5,11 +5,11 @@
  */
 import { assert } from "../../base/assert.ts";
 import type { NodeId } from "../../base/types.ts";
-import { countVotes, giveWay } from "./election.ts";
+import { countVotes, yieldTurn } from "./election.ts";
 import type { RequestVoteRequest, RequestVoteResponse } from "./messages.ts";
-import { becomeFollower, told } from "./role.ts";
+import { becomeFollower, endStartupElection } from "./role.ts";
 import type { ConsensusState } from "./state.ts";
-import { standForNewerLog } from "./witness.ts";
+import { campaignIfWitness } from "./witness.ts";
 
 /** A candidate asks for this node's vote, or whether it would get it. */
 export function receiveRequestVoteRequest(
@@ -19,7 +19,7 @@ export function receiveRequestVoteRequest(
 ): void {
   // "If a server receives a RequestVote within the minimum election timeout of hearing from a
   // current leader, it does not update its term or grant its vote (§6)."
-  if ((hearsLeader(state) || state.lease.promised) && !request.leadershipTransfer) {
+  if ((hasLeaderContact(state) || state.lease.promised) && !request.leadershipTransfer) {
     answer(state, from, { granted: false, request });
     return;
   }
@@ -35,14 +35,14 @@ export function receiveRequestVoteRequest(
     const granted = request.term > state.currentTerm && isUpToDate(state, request) &&
       (!state.health.storageStalled || state.health.storageFull);
     answer(state, from, { granted, request });
-    if (granted) giveWay(state, from);
+    if (granted) yieldTurn(state, from);
   } else {
     // "If RPC request or response contains term T > currentTerm: set currentTerm = T, convert to
     // follower (§5.1)."
     if (request.term > state.currentTerm) becomeFollower(state, request.term, null);
     answer(state, from, { granted: maybeGrant(state, from, request), request });
   }
-  if (!hearsLeader(state) && !isUpToDate(state, request)) standForNewerLog(state);
+  if (!hasLeaderContact(state) && !isUpToDate(state, request)) campaignIfWitness(state);
 }
 
 /** A voter answered. */
@@ -75,7 +75,7 @@ function maybeGrant(state: ConsensusState, from: NodeId, request: RequestVoteReq
   //    receiver's log, grant vote (§5.2, §5.4).
   if (state.votedFor !== 0 && state.votedFor !== from) return false;
   if (!isUpToDate(state, request)) return false;
-  told(state);
+  endStartupElection(state);
   if (state.votedFor === 0) {
     state.votedFor = from;
     state.outbox.record.hardState = { currentTerm: state.currentTerm, votedFor: from };
@@ -94,7 +94,7 @@ function isUpToDate(state: ConsensusState, request: RequestVoteRequest): boolean
   return request.lastLogIndex >= lastIndex;
 }
 
-function hearsLeader(state: ConsensusState): boolean {
+function hasLeaderContact(state: ConsensusState): boolean {
   // A leader that a quorum answers hears itself; check-quorum ends the other case.
   return state.role === "leader" || (state.leaderId !== null && state.follower.leaderContact);
 }

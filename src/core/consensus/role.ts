@@ -12,7 +12,7 @@ import { followConfiguration } from "./followers.ts";
 import { completeTransfer, failTransfer } from "./leadership_transfer.ts";
 import { appendOwn } from "./own_entries.ts";
 import type { ConsensusState } from "./state.ts";
-import { raise } from "./version_switch.ts";
+import { appendUpgrade } from "./version_upgrade.ts";
 
 /** The refusal of a node that cannot act as leader. */
 export const NOT_LEADER: ChangeRefusal = refuse("not_leader", { code: "not_leader" });
@@ -40,16 +40,16 @@ export function becomeFollower(
   leaveLeadership(state);
   state.role = "follower";
   state.leaderId = leaderId;
-  state.follower.goneLeaderId = 0;
+  state.follower.failedLeaderId = 0;
   state.candidate.votes = new Map();
   state.outbox.arm("election");
   state.tracing?.note("BecomeFollower");
   if (leaderId !== null) {
     state.outbox.cancel("succession");
-    told(state);
+    endStartupElection(state);
     completeTransfer(state, leaderId);
   }
-  tell(state);
+  reportSoftState(state);
 }
 
 /** Asks whether an election could be won; changes neither term nor vote (dissertation §9.6). */
@@ -62,7 +62,7 @@ export function becomePreCandidate(state: ConsensusState): void {
   state.candidate.votes = new Map([[state.nodeId, true]]);
   // A turn is a try besides those of the timer, and puts off none of them.
   if (state.follower.turn !== "taken") state.outbox.arm("election");
-  tell(state);
+  reportSoftState(state);
 }
 
 /** Starts an election: the next term, and the own vote (§5.2). */
@@ -71,16 +71,16 @@ export function becomeCandidate(state: ConsensusState): void {
   assert(state.mayCampaign, () => `node ${state.nodeId} has no vote`);
   forgetLeader(state);
   state.role = "candidate";
-  told(state);
+  endStartupElection(state);
   state.leaderId = null;
-  state.follower.goneLeaderId = 0;
+  state.follower.failedLeaderId = 0;
   state.currentTerm += 1;
   state.votedFor = state.nodeId;
   state.candidate.votes = new Map([[state.nodeId, true]]);
   state.outbox.record.hardState = { currentTerm: state.currentTerm, votedFor: state.votedFor };
   state.outbox.arm("election");
   state.tracing?.becomeCandidate();
-  tell(state);
+  reportSoftState(state);
 }
 
 /**
@@ -95,7 +95,7 @@ export function becomeLeader(state: ConsensusState): void {
   state.lease.isRevoked = false;
   state.leader.isBehindSinceElection = state.health.isApplyBehind;
   state.lease.promisedRound = 0;
-  state.leader.handedOverAt = -1;
+  state.leader.lastHandoverHeartbeat = -1;
   state.lease.configurationIndex = -1;
   resetAgeProof(state);
   failTransfer(state, "elected_again");
@@ -106,20 +106,20 @@ export function becomeLeader(state: ConsensusState): void {
   state.outbox.arm("heartbeat");
   state.outbox.arm("quorum");
   state.tracing?.note("BecomeLeader");
-  const index = raise(state) ?? appendNoop(state);
+  const index = appendUpgrade(state) ?? appendNoop(state);
   state.leader.termStartIndex = index;
-  state.leader.roundTarget = index;
-  tell(state);
+  state.leader.catchUpIndex = index;
+  reportSoftState(state);
 }
 
 /** A leader was heard, or somebody voted for: from here on the election timeout decides. */
-export function told(state: ConsensusState): void {
-  state.follower.isUntold = false;
-  state.follower.reached.clear();
+export function endStartupElection(state: ConsensusState): void {
+  state.follower.awaitsFirstLeader = false;
+  state.follower.connectedPeers.clear();
 }
 
 /** Says who leads, to whoever shows it to people or redirects clients. */
-export function tell(state: ConsensusState): void {
+export function reportSoftState(state: ConsensusState): void {
   const { role, currentTerm: term, leaderId } = state;
   state.outbox.record.softState = { role, term, leaderId };
 }
@@ -143,15 +143,17 @@ function forgetLeader(state: ConsensusState): void {
 
 /** Ends the wait of a change, if there is one: nothing of it was appended. */
 export function refuseWaitingChange(state: ConsensusState, refusal: ChangeRefusal): void {
-  const asker = state.change.waiting?.asker ?? null;
+  const requester = state.change.waiting?.requester ?? null;
   state.change.waiting = null;
-  if (asker !== null) state.outbox.record.changes.push({ ...asker, type: "refused", refusal });
+  if (requester !== null) {
+    state.outbox.record.changes.push({ ...requester, type: "refused", refusal });
+  }
 }
 
 function leaveLeadership(state: ConsensusState): void {
   if (state.role !== "leader") return;
   state.leader.progress = new Map();
-  state.leader.leavers = new Map();
+  state.leader.removedMembers = new Map();
   state.membership.version += 1;
   if (state.change.pending !== null) {
     state.outbox.record.changes.push({ source: state.change.pending.source, type: "lost" });

@@ -17,7 +17,7 @@ import {
   type TermRun,
 } from "../../base/types.ts";
 import type { Role } from "./effects.ts";
-import type { FormatWord } from "./input.ts";
+import type { Capabilities } from "./input.ts";
 import { LogView } from "./log_view.ts";
 import { type IndexedConfiguration, Membership } from "./membership.ts";
 import { Outbox } from "./outbox.ts";
@@ -119,8 +119,8 @@ export class ConsensusState {
   readonly log: LogView;
   readonly membership: Membership;
   /** The formats that this node reads and wants, and those of the peers that it is connected to. */
-  readonly formatWord: FormatWord;
-  readonly formatWords = new Map<NodeId, FormatWord>();
+  readonly capabilities: Capabilities;
+  readonly peerCapabilities = new Map<NodeId, Capabilities>();
   commitIndex: Index;
   /** The index that was last given out as appliable. */
   appliableIndex: Index;
@@ -153,7 +153,7 @@ export class ConsensusState {
     this.membership = new Membership(options.configurations, options.commitIndex);
     this.#hasJoined = options.hasJoined === true || this.#instanceId === "" ||
       this.#hasOwn(options.configurations);
-    this.formatWord = {
+    this.capabilities = {
       instanceId: this.#instanceId,
       formatMax: options.formatMax ?? FORMAT_MIN,
       holdsFormat: options.holdsFormat ?? false,
@@ -177,7 +177,7 @@ export class ConsensusState {
    * the only one that holds that entry. Its own vote counts by the configuration in effect only.
    */
   get mayCampaign(): boolean {
-    return this.hasJoined && !this.health.stateDeviates &&
+    return this.hasJoined && !this.health.stateDiverged &&
       this.membership.held.some(({ configuration }) =>
         isVoter(configuration, this.nodeId) && this.isIn(configuration)
       );
@@ -220,7 +220,7 @@ export class ConsensusState {
    * This node, whose log has had no configuration with it, is a member again or still: what
    * configurations before `index` say of it is of an earlier membership.
    */
-  joinedAnew(index: Index): void {
+  setJoinIndex(index: Index): void {
     assert(!this.hasJoined, () => `node ${this.nodeId} has joined before ${index}`);
     this.#joinIndex = index;
   }

@@ -22,13 +22,13 @@ export class FollowerState {
   /** The index of the snapshot that the state machine is restoring, or 0. */
   restoringIndex: Index = 0;
   /** The leader of the current term if its process has ended, or 0. */
-  goneLeaderId: NodeId = 0;
+  failedLeaderId: NodeId = 0;
   /** The node's single early attempt to replace an unreachable leader: see election.ts. */
   turn: "none" | "awaited" | "taken" = "none";
   /** True from startup until the node sees a leader or casts a vote. */
-  isUntold = true;
+  awaitsFirstLeader = true;
   /** The connected peers. Tracked only during that time. */
-  readonly reached = new Set<NodeId>();
+  readonly connectedPeers = new Set<NodeId>();
 }
 
 /** The current election or pre-vote. */
@@ -42,11 +42,11 @@ export class LeaderState {
   /** One entry for every other member. Empty unless this node is the leader. */
   progress = new Map<NodeId, Progress>();
   /** Removed members that stay in `progress` until they learn of their removal. */
-  leavers = new Map<NodeId, Member>();
+  removedMembers = new Map<NodeId, Member>();
   /** The index of the first entry of this term. */
   termStartIndex: Index = 0;
   /** The last index at the previous quorum check. A follower that has it is keeping up. */
-  roundTarget: Index = 0;
+  catchUpIndex: Index = 0;
   /** The sizes of uncommitted proposals, oldest first. */
   uncommitted: { readonly lastIndex: Index; readonly bytes: number }[] = [];
   uncommittedBytes = 0;
@@ -60,7 +60,7 @@ export class LeaderState {
   /** The state machine was behind when the node won its election, and has not caught up. */
   isBehindSinceElection = false;
   /** The heartbeat count at a witness's last TimeoutNow, or -1. */
-  handedOverAt = -1;
+  lastHandoverHeartbeat = -1;
 }
 
 /** Lease reads: see confirmation.ts. */
@@ -102,7 +102,7 @@ export class ChangeState {
   /** The length of the next wait, in heartbeats. Doubles after each wait that times out. */
   waitHeartbeats = 1;
   /** Automatic changes may wait only if no wait has timed out since the last quorum check. */
-  mayWaitUnasked = true;
+  mayAutomaticChangeWait = true;
 }
 
 /** Local faults that affect leadership: see unfit_to_lead.ts and apply_lag.ts. */
@@ -112,7 +112,7 @@ export class HealthState {
   /** The log cannot grow beyond its preallocated space. */
   storageFull = false;
   /** The state machine differs from that of a majority, so the node must never lead again. */
-  stateDeviates = false;
+  stateDiverged = false;
   isApplyBehind = false;
 }
 
@@ -120,7 +120,7 @@ export class HealthState {
 export interface WaitingChange {
   readonly target: Configuration;
   /** Who waits for its outcome; null where the leader makes it unasked. */
-  readonly asker: { readonly source: unknown } | null;
+  readonly requester: { readonly source: unknown } | null;
 }
 
 /**

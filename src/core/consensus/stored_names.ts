@@ -3,14 +3,15 @@
  *
  * Each table maps a stored name to the path of its field. Incident files of earlier releases contain
  * the stored names, so never change a key. If a field is renamed or moved, the compiler rejects the
- * old path.
+ * old path. checkpoint.ts converts the two values that are stored in an older form: `waitingChange`
+ * and `mode`.
  *
  * @module
  */
 import type { Progress } from "./progress.ts";
 import type { ConsensusState } from "./state.ts";
 import type { ReadQueue } from "./state_groups.ts";
-import type { WitnessDuty } from "./witness_progress.ts";
+import type { WitnessProgress } from "./witness_progress.ts";
 
 /** `field`, or `group.field` for a field of a nested object. */
 type Path<Owner> = {
@@ -37,17 +38,17 @@ export const STATE_NAMES = {
   promised: "lease.promised",
   storageStalled: "health.storageStalled",
   storageFull: "health.storageFull",
-  stateDeviates: "health.stateDeviates",
+  stateDeviates: "health.stateDiverged",
   isApplyBehind: "health.isApplyBehind",
   isBehindSinceElection: "leader.isBehindSinceElection",
   transfer: "transfer",
-  formatWord: "formatWord",
+  formatWord: "capabilities",
   commitIndex: "commitIndex",
   appliableIndex: "appliableIndex",
   verifiedIndex: "follower.verifiedIndex",
-  goneLeaderId: "follower.goneLeaderId",
+  goneLeaderId: "follower.failedLeaderId",
   turn: "follower.turn",
-  isUntold: "follower.isUntold",
+  isUntold: "follower.awaitsFirstLeader",
   leaderReadSequence: "follower.leaderReadSequence",
   leaderSession: "follower.leaderSession",
   acknowledgementDue: "follower.acknowledgementDue",
@@ -61,13 +62,13 @@ export const STATE_NAMES = {
   pendingToken: "ageProof.pendingToken",
   provenToken: "ageProof.provenToken",
   termStartIndex: "leader.termStartIndex",
-  roundTarget: "leader.roundTarget",
+  roundTarget: "leader.catchUpIndex",
   change: "change.pending",
   waitingChange: "change.waiting",
   waitHeartbeatsLeft: "change.waitHeartbeatsLeft",
   waitHeartbeats: "change.waitHeartbeats",
-  mayWaitUnasked: "change.mayWaitUnasked",
-  handedOverAt: "leader.handedOverAt",
+  mayWaitUnasked: "change.mayAutomaticChangeWait",
+  handedOverAt: "leader.lastHandoverHeartbeat",
   uncommitted: "leader.uncommitted",
   uncommittedBytes: "leader.uncommittedBytes",
   heartbeatsPerAnswer: "heartbeatsPerAnswer",
@@ -82,10 +83,10 @@ export const PROGRESS_NAMES = {
   nextIndex: "nextIndex",
   mode: "mode",
   sending: "sending",
-  probeUnanswered: "probeUnanswered",
+  probeUnanswered: "probeInFlight",
   recentlyActive: "recentlyActive",
-  leavingIndex: "leavingIndex",
-  leavingTold: "leavingTold",
+  leavingIndex: "removalIndex",
+  leavingTold: "removalNotified",
   readSequence: "readSequence",
   promiseMs: "promiseMs",
   ageToken: "ageToken",
@@ -101,15 +102,15 @@ export const PROGRESS_NAMES = {
 } as const satisfies NameTable<Progress>;
 
 export const WITNESS_NAMES = {
-  isCalled: "isCalled",
+  isCalled: "isActive",
   wasNeeded: "wasNeeded",
   wantedIndex: "wantedIndex",
   sentIndex: "sentIndex",
   heartbeatIndex: "heartbeatIndex",
   checkedIndex: "checkedIndex",
-  restIndex: "restIndex",
+  restIndex: "idleNoopIndex",
   isHeartbeatDue: "isHeartbeatDue",
-} as const satisfies NameTable<WitnessDuty>;
+} as const satisfies NameTable<WitnessProgress>;
 
 export const READ_NAMES = {
   waiting: "waiting",

@@ -25,7 +25,7 @@
  */
 import type { NodeId } from "../../base/types.ts";
 import { acknowledge } from "./append_entries.ts";
-import { beginTransfer, furthestVoter, sendTimeoutNow } from "./leadership_transfer.ts";
+import { beginTransfer, bestTransferTarget, sendTimeoutNow } from "./leadership_transfer.ts";
 import { becomeFollower } from "./role.ts";
 import type { ConsensusState } from "./state.ts";
 
@@ -33,23 +33,23 @@ import type { ConsensusState } from "./state.ts";
 export function stepStorageStalled(state: ConsensusState): void {
   state.health.storageStalled = true;
   // A leader without other voters stays: nobody could do better.
-  if (state.role === "leader" && furthestVoter(state) === null) return;
-  stepAside(state);
+  if (state.role === "leader" && bestTransferTarget(state) === null) return;
+  stepDown(state);
 }
 
 /** The state of this node is not what the log says. */
-export function stepStateDeviates(state: ConsensusState): void {
-  state.health.stateDeviates = true;
-  stepAside(state);
+export function stepStateDiverged(state: ConsensusState): void {
+  state.health.stateDiverged = true;
+  stepDown(state);
 }
 
 /** Neither leads any more nor stands. */
-function stepAside(state: ConsensusState): void {
+function stepDown(state: ConsensusState): void {
   if (state.role === "follower") return;
-  const heir = state.role === "leader" ? furthestVoter(state) : null;
+  const target = state.role === "leader" ? bestTransferTarget(state) : null;
   // TimeoutNow needs no write here. If the heir lacks entries that others have, it loses, and the
   // next one stands after its timeout.
-  if (heir !== null) sendTimeoutNow(state, heir);
+  if (target !== null) sendTimeoutNow(state, target);
   becomeFollower(state, state.currentTerm, null);
 }
 
@@ -59,21 +59,21 @@ export function stepStorageRoom(state: ConsensusState, isFull: boolean): void {
   state.health.storageFull = isFull;
   // Its leader may wait for no answer, and would go on to take what this node cannot store.
   if (hasChanged && state.role === "follower" && state.leaderId !== null) acknowledge(state);
-  handOverForRoom(state);
+  handOverIfFull(state);
 }
 
 /** The members that are known to have no room: this one, and at a leader the others. */
-export function membersWithoutRoom(state: ConsensusState): NodeId[] {
-  const others = [...state.leader.progress].filter(([, { lacksRoom }]) => lacksRoom);
+export function membersOutOfSpace(state: ConsensusState): NodeId[] {
+  const others = [...state.leader.progress].filter(([, { isOutOfSpace }]) => isOutOfSpace);
   const ids = others.map(([id]) => id);
   return state.health.storageFull ? [...ids, state.nodeId].sort((a, b) => a - b) : ids;
 }
 
 /** Has a voter lead that has room, where this leader has none. Tried once an election timeout. */
-export function handOverForRoom(state: ConsensusState): void {
+export function handOverIfFull(state: ConsensusState): void {
   if (state.role !== "leader" || !state.health.storageFull || state.transfer !== null) return;
   if (state.isWitness) return;
-  const target = furthestVoter(state);
+  const target = bestTransferTarget(state);
   const progress = target === null ? undefined : state.leader.progress.get(target);
   if (target === null || progress === undefined) return;
   // Its answer has said whether it has room.

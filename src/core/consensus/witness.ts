@@ -31,7 +31,7 @@ import type { ConsensusState } from "./state.ts";
  * Called when a node without leader contact has refused a candidate with an older log. A witness
  * normally campaigns last, but now it may be the only node that can win.
  */
-export function standForNewerLog(state: ConsensusState): void {
+export function campaignIfWitness(state: ConsensusState): void {
   if (state.isWitness && state.role !== "candidate") stepElectionTimer(state);
 }
 
@@ -42,12 +42,12 @@ export function standForNewerLog(state: ConsensusState): void {
  */
 export function handOverToServer(state: ConsensusState): void {
   assert(state.isWitness, () => `node ${state.nodeId} is no witness`);
-  if (state.leader.handedOverAt === state.leader.heartbeatCount) return;
+  if (state.leader.lastHandoverHeartbeat === state.leader.heartbeatCount) return;
   const { configuration } = state.membership.latest;
-  const heirs = [...state.leader.progress].filter(([id, { isUp, matchIndex }]) =>
+  const targets = [...state.leader.progress].filter(([id, { isUp, matchIndex }]) =>
     isUp && matchIndex === state.log.lastIndex && isVoter(configuration, id)
   );
-  if (heirs.length === 0) return;
-  state.leader.handedOverAt = state.leader.heartbeatCount;
-  sendTimeoutNow(state, heirs[state.leader.heartbeatCount % heirs.length]![0]);
+  if (targets.length === 0) return;
+  state.leader.lastHandoverHeartbeat = state.leader.heartbeatCount;
+  sendTimeoutNow(state, targets[state.leader.heartbeatCount % targets.length]![0]);
 }

@@ -8,9 +8,9 @@ import type { Membership } from "./membership.ts";
 import { isVoter, memberOf } from "./quorum.ts";
 
 /** The part of the witness's progress that a server does not have. */
-export class WitnessDuty {
+export class WitnessProgress {
   /** True if the witness is to store entries, false if it is idle. */
-  isCalled: boolean;
+  isActive: boolean;
   /** The servers alone were not a quorum at some heartbeat since the last quorum check. */
   wasNeeded = false;
   /** The witness gets a base once this entry is committed, unless it already has the entry. */
@@ -21,14 +21,14 @@ export class WitnessDuty {
   heartbeatIndex: Index = 0;
   checkedIndex: Index = 0;
   /** The no-op that made the witness idle. Reset to 0 at the next quorum check. */
-  restIndex: Index = 0;
+  idleNoopIndex: Index = 0;
   /** An idle witness receives the timer's heartbeats, but not those that reads trigger. */
   isHeartbeatDue = true;
 
   /** An idle witness first gets the base at `nextIndex`, the leader's next entry. */
-  constructor(nextIndex: Index, isCalled: boolean) {
-    this.isCalled = isCalled;
-    this.wantedIndex = isCalled ? 0 : nextIndex;
+  constructor(nextIndex: Index, isActive: boolean) {
+    this.isActive = isActive;
+    this.wantedIndex = isActive ? 0 : nextIndex;
   }
 }
 
@@ -40,8 +40,8 @@ export function newWitnessProgress(
   { held, latest }: Membership,
   id: NodeId,
   nextIndex: Index,
-): WitnessDuty | null {
+): WitnessProgress | null {
   const last = held.findLast(({ configuration }) => memberOf(configuration, id) !== null);
   if (last?.configuration.witness !== id) return null;
-  return new WitnessDuty(nextIndex, isVoter(latest.configuration, id));
+  return new WitnessProgress(nextIndex, isVoter(latest.configuration, id));
 }

@@ -1,28 +1,28 @@
 /**
- * The leader's side of a witness (witness.ts). _At rest_, while the servers alone are a quorum, it
- * is sent heartbeats and writes nothing. _Called_, when they are not, it is sent entries as any
- * follower is. That is a matter of writes to its disk, never of safety.
+ * The leader's side of a witness (witness.ts). While the servers alone are a quorum, the witness is
+ * _idle_: it receives heartbeats and writes nothing. Otherwise it is _active_, and receives entries
+ * like any follower. This distinction only saves disk writes; safety never depends on it.
  *
- * In place of committed entries that it lacks it gets a base: when it is called, behind each
- * configuration, as it must know the members, and when it has come to rest, to clear its log.
+ * The witness gets a base in place of committed entries that it lacks: when it becomes active,
+ * after each configuration (it must know the members), and when it becomes idle (to clear its log).
  *
  * @module
  */
 import { assert } from "../../base/assert.ts";
 import type { Index, NodeId } from "../../base/types.ts";
-import { takeVotes } from "./membership_change.ts";
+import { demoteLaggingServers } from "./membership_change.ts";
 import type { Progress } from "./progress.ts";
 import { isVoter } from "./quorum.ts";
 import { appendNoop } from "./role.ts";
 import type { ConsensusState } from "./state.ts";
-import type { WitnessDuty } from "./witness_progress.ts";
+import type { WitnessProgress } from "./witness_progress.ts";
 import { hasQuorumOfServers } from "./witness_quorum.ts";
 
 /** The leader's view of a witness. */
-type WitnessProgress = Progress & { readonly witness: WitnessDuty };
+type ProgressOfWitness = Progress & { readonly witness: WitnessProgress };
 
 /** Whether this is the leader's view of a witness. */
-export function isOfWitness(progress: Progress): progress is WitnessProgress {
+export function isOfWitness(progress: Progress): progress is ProgressOfWitness {
   return progress.witness !== null;
 }
 
@@ -31,7 +31,7 @@ export function isOfWitness(progress: Progress): progress is WitnessProgress {
  *
  * @returns Whether the witness gets a heartbeat now if it is idle.
  */
-export function steerWitness(state: ConsensusState, to: NodeId, progress: Progress): boolean {
+export function prepareWitnessSend(state: ConsensusState, to: NodeId, progress: Progress): boolean {
   if (!isOfWitness(progress)) return false;
   assert(progress.mode !== "snapshot", "witness {} is to get a snapshot", to);
   sendBaseOrResume(state, to, progress);
@@ -41,34 +41,40 @@ export function steerWitness(state: ConsensusState, to: NodeId, progress: Progre
 }
 
 /** Sends the base that is due. An active witness that has its base gets entries again. */
-function sendBaseOrResume(state: ConsensusState, to: NodeId, progress: WitnessProgress): void {
-  const { witness: duty, matchIndex } = progress;
-  if (!duty.isCalled) progress.rest();
-  if (progress.mode !== "rest") return;
-  const neededIndex = duty.isCalled
+function sendBaseOrResume(state: ConsensusState, to: NodeId, progress: ProgressOfWitness): void {
+  const { witness, matchIndex } = progress;
+  if (!witness.isActive) progress.pause();
+  if (progress.mode !== "paused") return;
+  const neededIndex = witness.isActive
     ? state.log.baseIndex
     : state.membership.latestCommitted?.index ?? 0;
-  duty.wantedIndex = Math.max(duty.wantedIndex, neededIndex);
-  assert(duty.wantedIndex <= state.log.lastIndex, "base {} is not in the log", duty.wantedIndex);
-  if (matchIndex < duty.wantedIndex) sendBase(state, to, progress);
-  else if (duty.isCalled) progress.replicateFrom(matchIndex + 1);
+  witness.wantedIndex = Math.max(witness.wantedIndex, neededIndex);
+  assert(
+    witness.wantedIndex <= state.log.lastIndex,
+    "base {} is not in the log",
+    witness.wantedIndex,
+  );
+  if (matchIndex < witness.wantedIndex) sendBase(state, to, progress);
+  else if (witness.isActive) progress.replicateFrom(matchIndex + 1);
 }
 
 /** It lacks committed entries, and gets a base in their place. */
-export function skipCommitted(state: ConsensusState, progress: WitnessProgress): void {
+export function skipCommitted(state: ConsensusState, progress: ProgressOfWitness): void {
   progress.witness.wantedIndex = state.commitIndex;
-  progress.rest();
+  progress.pause();
 }
 
 /** A base is committed (rule 1): it is made of the commit index. */
-function sendBase(state: ConsensusState, to: NodeId, progress: WitnessProgress): void {
-  const { witness: duty, session } = progress;
+function sendBase(state: ConsensusState, to: NodeId, progress: ProgressOfWitness): void {
+  const { witness, session } = progress;
   const index = state.commitIndex;
   const committed = state.membership.latestCommitted;
-  if (committed === null || index < duty.wantedIndex || duty.sentIndex >= duty.wantedIndex) return;
+  if (
+    committed === null || index < witness.wantedIndex || witness.sentIndex >= witness.wantedIndex
+  ) return;
   assert(index > progress.matchIndex, "witness {} already has base {}", to, index);
   assert(committed.index <= index, "base {} precedes its configuration", index);
-  duty.sentIndex = index;
+  witness.sentIndex = index;
   const base = {
     lastIncludedIndex: index,
     lastIncludedTerm: state.log.term(index),
@@ -91,36 +97,36 @@ export function checkWitnessNeed(state: ConsensusState): void {
   }
 }
 
-function checkNeed(state: ConsensusState, id: NodeId, progress: WitnessProgress): void {
-  const { witness: duty } = progress;
+function checkNeed(state: ConsensusState, id: NodeId, progress: ProgressOfWitness): void {
+  const { witness } = progress;
   // Nobody waits for that no-op. Were it called for it, a slow server would bring about the next.
-  const isNoop = duty.restIndex > 0 && duty.heartbeatIndex === duty.restIndex;
-  const heartbeatIndex = duty.heartbeatIndex - (isNoop ? 1 : 0);
-  duty.heartbeatIndex = state.log.lastIndex;
-  duty.sentIndex = 0;
-  duty.isHeartbeatDue = true;
-  if (!isVoter(state.membership.latest.configuration, id)) rest(state, duty);
-  else if (progress.storageFull) relieve(state, progress);
-  else if (!serversHave(state, heartbeatIndex)) call(state, progress);
+  const isNoop = witness.idleNoopIndex > 0 && witness.heartbeatIndex === witness.idleNoopIndex;
+  const heartbeatIndex = witness.heartbeatIndex - (isNoop ? 1 : 0);
+  witness.heartbeatIndex = state.log.lastIndex;
+  witness.sentIndex = 0;
+  witness.isHeartbeatDue = true;
+  if (!isVoter(state.membership.latest.configuration, id)) deactivate(state, witness);
+  else if (progress.storageFull) handleFullWitness(state, progress);
+  else if (!serversHave(state, heartbeatIndex)) activate(state, progress);
 }
 
 /** The connection to a server is lost: no heartbeat has to show that it is missed. */
-export function callWitnessIfNeeded(state: ConsensusState): void {
+export function activateWitnessIfNeeded(state: ConsensusState): void {
   const { configuration } = state.membership.latest;
   const { witness } = configuration;
   if (witness === undefined || !isVoter(configuration, witness) || serversHave(state, 0)) return;
   const progress = state.leader.progress.get(witness);
-  if (progress !== undefined && isOfWitness(progress)) call(state, progress);
+  if (progress !== undefined && isOfWitness(progress)) activate(state, progress);
 }
 
 /** At a quorum check: the witness rests where it was not needed for an election timeout. */
-export function checkWitnessRest(state: ConsensusState): void {
-  for (const { witness: duty } of state.leader.progress.values()) {
-    if (duty === null) continue;
-    duty.restIndex = 0;
-    if (!duty.wasNeeded) rest(state, duty);
-    duty.wasNeeded = false;
-    duty.checkedIndex = state.leader.roundTarget;
+export function checkWitnessIdle(state: ConsensusState): void {
+  for (const { witness } of state.leader.progress.values()) {
+    if (witness === null) continue;
+    witness.idleNoopIndex = 0;
+    if (!witness.wasNeeded) deactivate(state, witness);
+    witness.wasNeeded = false;
+    witness.checkedIndex = state.leader.catchUpIndex;
   }
 }
 
@@ -129,35 +135,35 @@ export function checkWitnessRest(state: ConsensusState): void {
  * heartbeat: its remaining space is reserved for the change of voters.
  */
 export function checkWitnessSpace(state: ConsensusState, progress: Progress): void {
-  if (isOfWitness(progress) && progress.witness.isCalled) relieve(state, progress);
+  if (isOfWitness(progress) && progress.witness.isActive) handleFullWitness(state, progress);
 }
 
 /**
  * The witness has used up its room. It rests if the servers keep up at all; else those that are
  * away lose their votes until they have caught up, and the others go on without it.
  */
-function relieve(state: ConsensusState, progress: WitnessProgress): void {
-  const { witness: duty } = progress;
-  if (serversHave(state, duty.checkedIndex)) return rest(state, duty);
-  call(state, progress);
-  takeVotes(state, (id) => !serverHas(state, id, duty.checkedIndex));
+function handleFullWitness(state: ConsensusState, progress: ProgressOfWitness): void {
+  const { witness } = progress;
+  if (serversHave(state, witness.checkedIndex)) return deactivate(state, witness);
+  activate(state, progress);
+  demoteLaggingServers(state, (id) => !serverHas(state, id, witness.checkedIndex));
 }
 
-function call(state: ConsensusState, progress: WitnessProgress): void {
-  const { witness: duty } = progress;
+function activate(state: ConsensusState, progress: ProgressOfWitness): void {
+  const { witness } = progress;
   const isFarBehind = progress.mode === "replicate" && progress.nextIndex <= state.commitIndex;
-  if (!duty.isCalled || isFarBehind) skipCommitted(state, progress);
-  duty.isCalled = true;
-  duty.wasNeeded = true;
+  if (!witness.isActive || isFarBehind) skipCommitted(state, progress);
+  witness.isActive = true;
+  witness.wasNeeded = true;
 }
 
 /** A no-op is an entry that it lacks: the base of that clears its log, also where nobody writes. */
-function rest(state: ConsensusState, duty: WitnessDuty): void {
-  if (!duty.isCalled || state.transfer !== null) return;
+function deactivate(state: ConsensusState, witness: WitnessProgress): void {
+  if (!witness.isActive || state.transfer !== null) return;
   assert(state.role === "leader", "a {} makes the witness idle", state.role);
-  duty.isCalled = false;
-  duty.wantedIndex = appendNoop(state);
-  duty.restIndex = duty.wantedIndex;
+  witness.isActive = false;
+  witness.wantedIndex = appendNoop(state);
+  witness.idleNoopIndex = witness.wantedIndex;
 }
 
 function serversHave(state: ConsensusState, index: Index): boolean {

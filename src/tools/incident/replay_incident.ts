@@ -134,7 +134,7 @@ class ReplayedCore {
         core.step(happening.input);
         return null;
       case "joinedAnew":
-        core.joinedAnew(happening.index);
+        core.setJoinIndex(happening.index);
         return null;
       case "broke":
         if (happening.at === "effects") core.takeEffects();

@@ -6,14 +6,14 @@ import { optionsOf, saveState } from "../../../src/core/consensus/checkpoint.ts"
 import { Consensus } from "../../../src/core/consensus/consensus.ts";
 import { Progress } from "../../../src/core/consensus/progress.ts";
 import { ConsensusState } from "../../../src/core/consensus/state.ts";
-import { WitnessDuty } from "../../../src/core/consensus/witness_progress.ts";
+import { WitnessProgress } from "../../../src/core/consensus/witness_progress.ts";
 import { loneLeader } from "../../kit/core_lone_node.ts";
 
 const FOLDER = new URL("../../../src/core/consensus/", import.meta.url);
 
 /** What is worked out anew, or is no state. */
 const LEFT_OUT = {
-  Consensus: ["state", "formatTold"],
+  Consensus: ["state", "formatReported"],
   Inflights: ["messages", "head", "bytes"],
   Outbox: ["tracing"],
 };
@@ -42,7 +42,7 @@ describe("Consensus.checkpoint", () => {
 
   it("stores every public field of the state", () => {
     const state = new ConsensusState(optionsOf(loneLeader().core.checkpoint()));
-    const progress = new Progress(1, 0, new WitnessDuty(1, true));
+    const progress = new Progress(1, 0, new WitnessProgress(1, true));
     state.leader.progress.set(2, progress);
     const markers: string[] = [];
     const mark = (owner: object): void => {

@@ -72,16 +72,20 @@ describe("progress", () => {
   it("ask sends no entries before an answer", () => {
     const progress = replicating(3);
     send(progress, 8);
-    progress.ask(20);
+    progress.probeEmpty(20);
     assert.deepEqual([progress.mode, progress.nextIndex], ["probe", 21]);
-    assert.deepEqual([progress.askDue, progress.ready], [true, false]);
-    progress.probeUnanswered = true;
-    assert.deepEqual([progress.askDue, progress.ready], [false, false]);
+    assert.deepEqual([progress.isEmptyProbeDue, progress.ready], [true, false]);
+    progress.probeInFlight = true;
+    assert.deepEqual([progress.isEmptyProbeDue, progress.ready], [false, false]);
     progress.probeFrom(6);
-    assert.deepEqual([progress.askDue, progress.ready], [false, true]);
-    progress.ask(20);
+    assert.deepEqual([progress.isEmptyProbeDue, progress.ready], [false, true]);
+    progress.probeEmpty(20);
     progress.accept(20, 0);
-    assert.deepEqual([progress.askDue, progress.ready, progress.nextIndex], [false, true, 21]);
+    assert.deepEqual([progress.isEmptyProbeDue, progress.ready, progress.nextIndex], [
+      false,
+      true,
+      21,
+    ]);
   });
 
   it("sent does not block the probe that overtook it", () => {
@@ -112,7 +116,7 @@ describe("progress", () => {
       progress.sent(3, 0);
       assert.deepEqual([progress.mode, progress.nextIndex], ["probe", 4]);
       assert.equal(progress.ready, false);
-      progress.probeUnanswered = false;
+      progress.probeInFlight = false;
       assert.equal(progress.ready, true);
     }
   });

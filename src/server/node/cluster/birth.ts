@@ -150,7 +150,7 @@ export class Birth {
       this.#node.logger.info("Join request accepted", { clusterId, configurationIndex });
       const { running } = this.#node;
       if (running === null) this.#done();
-      else if (members.isUnborn) running.consensus.joinedAnew(configurationIndex);
+      else if (members.isUnborn) running.consensus.setJoinIndex(configurationIndex);
       this.#watch(formation);
     }).catch((error) => this.#node.owner.fail(error));
   }

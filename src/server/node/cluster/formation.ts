@@ -21,7 +21,7 @@
  * @module
  */
 import { assert } from "../../../base/assert.ts";
-import { raisedTo, readyVersion } from "../../../core/consensus/version_switch.ts";
+import { readyVersion, upgradedTo } from "../../../core/consensus/version_upgrade.ts";
 import type { LogContents } from "../../../core/driver/log_contents.ts";
 import { encodeEntry } from "../../../core/storage/log/record.ts";
 import type { PeerAddress } from "../../../core/transport/transport.ts";
@@ -193,7 +193,7 @@ export class Formation {
     const format = word.holdsFormat ? least : word.formatMax;
     const first = configurationOf(voters, format);
     if (format < VERSIONED_FORMAT) return first;
-    return raisedTo(first, { version: readyVersion(word), words: [word] });
+    return upgradedTo(first, { version: readyVersion(word), declared: [word] });
   }
 
   #members(): Member[] {

@@ -5,7 +5,7 @@
  *
  * @module
  */
-import type { FormatWord } from "../../../core/consensus/input.ts";
+import type { Capabilities } from "../../../core/consensus/input.ts";
 import { type Configuration, MACHINE_VERSION_MIN, machineVersionOf } from "../../../base/types.ts";
 import { programWordOf } from "../options/derived_options.ts";
 import type { Running, ThisNode } from "../this_node.ts";
@@ -13,7 +13,7 @@ import { idleFormatHold, idleVersionHold, WITNESS_VERSION_HOLD } from "./hold_ad
 import type { LogFields } from "../../../core/observability/logger.ts";
 
 /** What a member declares about formats and versions. */
-type Declaration = Omit<FormatWord, "instanceId">;
+type Declaration = Omit<Capabilities, "instanceId">;
 
 /** What is known about one member. */
 export interface HoldFacts {

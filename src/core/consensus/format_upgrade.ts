@@ -14,24 +14,24 @@
  */
 import { type Format, FORMAT_MIN, type Member, type NodeId } from "../../base/types.ts";
 import type { UpgradeWait } from "./change_refusal.ts";
-import type { FormatWord } from "./input.ts";
+import type { Capabilities } from "./input.ts";
 import { allMembers } from "./quorum.ts";
 import type { ConsensusState } from "./state.ts";
 
 /** The format that the cluster can have now, if it is a later one than it has; else null. */
 export function nextFormat(state: ConsensusState): Format | null {
   const { configuration } = state.membership.latest;
-  let format = readyFormat(state.formatWord);
-  if (format <= configuration.format || isWithoutRoom(state)) return null;
+  let format = readyFormat(state.capabilities);
+  if (format <= configuration.format || hasFullMember(state)) return null;
   for (const member of allMembers(configuration)) {
-    const word = wordOf(state, member);
-    if (word === null) return null;
-    format = Math.min(format, readyFormat(word));
+    const capabilities = capabilitiesOf(state, member);
+    if (capabilities === null) return null;
+    format = Math.min(format, readyFormat(capabilities));
   }
   // Who leaves is sent entries until it knows that it does.
-  for (const [id, { leavingIndex }] of state.leader.progress) {
-    if (leavingIndex === null) continue;
-    format = Math.min(format, state.formatWords.get(id)?.formatMax ?? format);
+  for (const [id, { removalIndex }] of state.leader.progress) {
+    if (removalIndex === null) continue;
+    format = Math.min(format, state.peerCapabilities.get(id)?.formatMax ?? format);
   }
   return format > configuration.format ? format : null;
 }
@@ -40,29 +40,32 @@ export function nextFormat(state: ConsensusState): Format | null {
 export function formatWaits(state: ConsensusState): UpgradeWait[] {
   const { configuration } = state.membership.latest;
   const next = configuration.format + 1;
-  if (state.role !== "leader" || state.formatWord.formatMax < next) return [];
+  if (state.role !== "leader" || state.capabilities.formatMax < next) return [];
   return allMembers(configuration).flatMap((member): UpgradeWait[] => {
     const { id } = member;
-    const word = wordOf(state, member);
-    if (word === null) return [{ id, cause: "unreachable" }];
-    if (word.formatMax < next) return [{ id, cause: "older_release" }];
-    return word.holdsFormat ? [{ id, cause: "holds_format" }] : [];
+    const capabilities = capabilitiesOf(state, member);
+    if (capabilities === null) return [{ id, cause: "unreachable" }];
+    if (capabilities.formatMax < next) return [{ id, cause: "older_release" }];
+    return capabilities.holdsFormat ? [{ id, cause: "holds_format" }] : [];
   });
 }
 
 /** What a member has said; null where there is no connection to it, on its data directory. */
-export function wordOf(state: ConsensusState, { id, instanceId }: Member): FormatWord | null {
-  if (id === state.nodeId) return state.formatWord;
-  const word = state.formatWords.get(id);
-  return word?.instanceId === instanceId ? word : null;
+export function capabilitiesOf(
+  state: ConsensusState,
+  { id, instanceId }: Member,
+): Capabilities | null {
+  if (id === state.nodeId) return state.capabilities;
+  const capabilities = state.peerCapabilities.get(id);
+  return capabilities?.instanceId === instanceId ? capabilities : null;
 }
 
 /** Each member notes the new format in its data directory first, and waits for room to do so. */
-function isWithoutRoom(state: ConsensusState): boolean {
+function hasFullMember(state: ConsensusState): boolean {
   return state.health.storageFull ||
     [...state.leader.progress.values()].some(({ storageFull }) => storageFull);
 }
 
-function readyFormat({ formatMax, holdsFormat }: FormatWord): Format {
+function readyFormat({ formatMax, holdsFormat }: Capabilities): Format {
   return holdsFormat ? FORMAT_MIN : formatMax;
 }
