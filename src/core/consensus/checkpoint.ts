@@ -9,7 +9,11 @@
  *
  * @module
  */
-import { Progress } from "./progress.ts";
+import type { Configuration, Member, NodeId } from "../../base/types.ts";
+import type { Capabilities } from "./input.ts";
+import type { SavedLog } from "./log_view.ts";
+import type { SavedMembership } from "./membership.ts";
+import { Progress, type SavedProgress } from "./progress.ts";
 import type { ConsensusOptions, ConsensusState } from "./state.ts";
 import {
   loadFields,
@@ -17,15 +21,44 @@ import {
   READ_NAMES,
   saveFields,
   STATE_NAMES,
+  type Stored,
   WITNESS_NAMES,
 } from "./stored_names.ts";
 import { WitnessProgress } from "./witness_progress.ts";
 
+type Entries<Value> = readonly (readonly [NodeId, Value])[];
+
+interface StoredProgress {
+  readonly fields: Omit<Stored<Progress, typeof PROGRESS_NAMES>, "mode"> & {
+    readonly mode: "probe" | "replicate" | "snapshot" | "rest";
+    readonly witness: Stored<WitnessProgress, typeof WITNESS_NAMES> | null;
+  };
+  readonly own: SavedProgress;
+}
+
 /** Shares its arrays with the core, so serialize it before the next step. */
-export type Checkpoint = Readonly<ReturnType<typeof saveState>>;
+export interface Checkpoint {
+  readonly fields: Omit<Stored<ConsensusState, typeof STATE_NAMES>, "waitingChange"> & {
+    readonly waitingChange: { target: Configuration; asker: { source: unknown } | null } | null;
+  };
+  readonly own: ReturnType<ConsensusState["save"]>;
+  /** The sequence number of the next record of effects. */
+  readonly sequence: number;
+  readonly log: SavedLog;
+  readonly membership: SavedMembership;
+  readonly formatWords: Entries<Capabilities>;
+  readonly reached: readonly NodeId[];
+  readonly votes: Entries<boolean>;
+  readonly leavers: Entries<Member>;
+  readonly progress: Entries<StoredProgress>;
+  readonly reads: {
+    readonly fields: Stored<ConsensusState["reads"], typeof READ_NAMES>;
+    readonly asked: readonly number[];
+  };
+}
 
 /** Takes a checkpoint. The keys of the result are stored names. */
-export function saveState(state: ConsensusState) {
+export function saveState(state: ConsensusState): Checkpoint {
   const { waiting } = state.change;
   const waitingChange = waiting && { target: waiting.target, asker: waiting.requester };
   return {
@@ -38,9 +71,7 @@ export function saveState(state: ConsensusState) {
     reached: [...state.follower.connectedPeers],
     votes: [...state.candidate.votes],
     leavers: [...state.leader.removedMembers],
-    progress: [...state.leader.progress].map(([id, progress]) =>
-      [id, saveProgress(progress)] as const
-    ),
+    progress: [...state.leader.progress].map(([id, progress]) => [id, saveProgress(progress)]),
     reads: { fields: saveFields(state.reads, READ_NAMES), asked: [...state.reads.asked] },
   };
 }
@@ -71,14 +102,14 @@ export function loadState(state: ConsensusState, checkpoint: Checkpoint): void {
   for (const readId of checkpoint.reads.asked) state.reads.asked.add(readId);
 }
 
-function saveProgress(progress: Progress) {
+function saveProgress(progress: Progress): StoredProgress {
   const witness = progress.witness && saveFields(progress.witness, WITNESS_NAMES);
   const mode = progress.mode === "paused" ? "rest" as const : progress.mode;
   const fields = { ...saveFields(progress, PROGRESS_NAMES), mode, witness };
   return { fields, own: progress.save() };
 }
 
-function loadProgress({ fields, own }: ReturnType<typeof saveProgress>): Progress {
+function loadProgress({ fields, own }: StoredProgress): Progress {
   const witness = fields.witness &&
     loadFields(new WitnessProgress(0, true), WITNESS_NAMES, fields.witness);
   const progress = loadFields(new Progress(0, 0, witness), PROGRESS_NAMES, fields);

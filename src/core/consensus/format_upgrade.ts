@@ -12,7 +12,7 @@
  *
  * @module
  */
-import { type Format, FORMAT_MIN, type Member, type NodeId } from "../../base/types.ts";
+import { type Format, FORMAT_MIN, type Member } from "../../base/types.ts";
 import type { UpgradeWait } from "./change_refusal.ts";
 import type { Capabilities } from "./input.ts";
 import { allMembers } from "./quorum.ts";

@@ -19,7 +19,7 @@ interface LogViewOptions {
 }
 
 /** All that a {@linkcode LogView} knows: see checkpoint.ts. */
-interface SavedLog extends LogViewOptions {
+export interface SavedLog extends LogViewOptions {
   readonly durability: SavedDurability;
 }
 

@@ -25,7 +25,7 @@ export interface IndexedConfiguration {
 }
 
 /** All that a {@linkcode Membership} knows: see checkpoint.ts. */
-interface SavedMembership {
+export interface SavedMembership {
   readonly version: number;
   readonly configurations: readonly IndexedConfiguration[];
   /** For each of them. */

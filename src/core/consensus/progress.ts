@@ -18,7 +18,7 @@ import type { WitnessProgress } from "./witness_progress.ts";
 type ProgressMode = "probe" | "replicate" | "snapshot" | "paused";
 
 /** What a {@linkcode Progress} keeps to itself: see checkpoint.ts. */
-interface SavedProgress {
+export interface SavedProgress {
   readonly sendingIsVoid: boolean;
   readonly isAsked: boolean;
   readonly asks: { readonly index: Index; readonly count: number };

@@ -24,7 +24,8 @@ type ValueAt<Owner, At> = At extends `${infer Group}.${infer Field}`
   ? ValueAt<Owner[Group & keyof Owner], Field>
   : Owner[At & keyof Owner];
 
-type Stored<Owner, Table> = { readonly [Name in keyof Table]: ValueAt<Owner, Table[Name]> };
+/** The fields of `Owner` under the stored names of `Table`. */
+export type Stored<Owner, Table> = { readonly [Name in keyof Table]: ValueAt<Owner, Table[Name]> };
 
 export const STATE_NAMES = {
   nodeId: "nodeId",

@@ -22,7 +22,7 @@ interface RefusalText {
   readonly reasonCode?: RefusalCode;
 }
 
-const FEATURES = { spare: "add a spare", any_id: "assign an id", witness: "add a witness" };
+const FEATURES = { "spare": "add a spare", "any_id": "assign an id", "witness": "add a witness" };
 const REMOVE_FIRST = "remove it first, or use another id";
 
 /** Explains a refusal to the user. */
