@@ -19,6 +19,7 @@ import {
 import { checkExportStar, checkUnusedExports } from "../scripts/tidy/export_rules.ts";
 import {
   checkCycles,
+  checkFolderCycles,
   checkLayers,
   checkRecipes,
   checkRuntimeGlobals,
@@ -158,6 +159,15 @@ describe("tidy", () => {
     ];
     assert.equal(checkCycles(example).length, 1, "The rule did not find its example");
     assertNone(checkCycles(sources));
+  });
+
+  it("sibling folders do not import each other in a cycle", () => {
+    const example = [
+      parseSource("src/a/first.ts", 'import { b } from "../b/first.ts";'),
+      parseSource("src/b/second.ts", 'import type { a } from "../a/second.ts";'),
+    ];
+    assert.equal(checkFolderCycles(example).length, 1, "The rule did not find its example");
+    assertNone(checkFolderCycles(sources));
   });
 
   it("what is exported is imported", () => {

@@ -205,30 +205,68 @@ export function checkRecipes(sources: readonly SourceFile[]): Problem[] {
   );
 }
 
+/** An import, as an edge between two files or folders. */
+interface Edge {
+  readonly from: string;
+  readonly to: string;
+  readonly source: SourceFile;
+  readonly node: ts.Node;
+}
+
+function importEdges(source: SourceFile): Edge[] {
+  return readImports(source).filter(({ local }) => local)
+    .map(({ target, node }) => ({ from: source.path, to: target, source, node }));
+}
+
+/** Reports each edge that closes a cycle. */
+function findCycles(edges: readonly Edge[]): Problem[] {
+  const outgoing = Map.groupBy(edges, ({ from }) => from);
+  const problems: Problem[] = [];
+  const done = new Set<string>();
+  const trail: string[] = [];
+  const visit = (path: string): void => {
+    trail.push(path);
+    for (const { to, source, node } of outgoing.get(path) ?? []) {
+      const start = trail.indexOf(to);
+      if (start >= 0) {
+        const cycle = [...trail.slice(start), to].join(" → ");
+        problems.push(problemAt(source, node, `Break this cycle of imports: ${cycle}`));
+      } else if (!done.has(to)) visit(to);
+    }
+    trail.pop();
+    done.add(path);
+  };
+  for (const path of outgoing.keys()) if (!done.has(path)) visit(path);
+  return problems;
+}
+
 /**
  * No file imports itself by way of others, types included.
  *
  * @param sources All files.
  */
 export function checkCycles(sources: readonly SourceFile[]): Problem[] {
-  const byPath = new Map(sources.map((source) => [source.path, source]));
-  const problems: Problem[] = [];
-  const done = new Set<string>();
-  const trail: string[] = [];
-  const visit = (path: string): void => {
-    const source = byPath.get(path);
-    if (source === undefined) return;
-    trail.push(path);
-    for (const { target, node } of readImports(source)) {
-      const start = trail.indexOf(target);
-      if (start >= 0) {
-        const cycle = [...trail.slice(start), target].join(" → ");
-        problems.push(problemAt(source, node, `Break this cycle of imports: ${cycle}`));
-      } else if (!done.has(target)) visit(target);
-    }
-    trail.pop();
-    done.add(path);
-  };
-  for (const path of byPath.keys()) if (!done.has(path)) visit(path);
-  return problems;
+  return findCycles(sources.flatMap(importEdges));
+}
+
+/** Returns the child of the deepest common folder of both paths that contains `path`. */
+function siblingOf(path: string, other: string): string {
+  const names = path.split("/");
+  const otherNames = other.split("/");
+  const depth = names.findIndex((name, index) => name !== otherNames[index]);
+  return names.slice(0, depth + 1).join("/");
+}
+
+/**
+ * The subfolders and files of a folder in `src` do not import each other in a cycle.
+ *
+ * @param sources All files.
+ */
+export function checkFolderCycles(sources: readonly SourceFile[]): Problem[] {
+  const edges = sources.filter(({ path }) => path.startsWith("src/")).flatMap(importEdges);
+  return findCycles(edges.map((edge) => ({
+    ...edge,
+    from: siblingOf(edge.from, edge.to),
+    to: siblingOf(edge.to, edge.from),
+  })));
 }
