@@ -1,5 +1,5 @@
 /**
- * The executable `raft`: runs a node or acts as a client.
+ * Entry point of the `raft` executable, which runs a node or acts as a client.
  *
  * @module
  */
@@ -10,12 +10,15 @@ import {
 import { endAtUncaughtErrors } from "./src/base/runtime/shared/uncaught_errors.ts";
 import { exitIfRuntimeUnsupported } from "./src/base/runtime/shared/unsupported_runtime.ts";
 
-/** Set by scripts/compile.ts; not defined when this runs from source. */
+/**
+ * Defined at build time (see scripts/build_constants.ts). Undefined if the CLI runs from source.
+ */
 declare const RAFT_BUILD_VERSION: string | undefined;
 declare const RAFT_BUILD_COMMIT: string | undefined;
 
 exitIfRuntimeUnsupported();
-// Before anything is loaded: where it does something, this process begins anew.
+// Call this before importing the rest of the CLI. It may re-execute the process with new JavaScript
+// engine settings, and every module would then be loaded twice.
 applyEngineSettings();
 endReluctanceToCompile();
 endAtUncaughtErrors();

@@ -1,18 +1,21 @@
 /**
- * Raft for JavaScript runtimes: a replicated log and state machine, from Node, Deno and Bun.
+ * Raft for Node, Deno and Bun: a replicated log and state machine.
  *
- * {@linkcode Raft} is a node inside your application, and serves clients; {@linkcode RaftClient}
- * and {@linkcode KeyValueClient} reach a cluster from outside. Network, files, clock and randomness
- * come by one door, a {@linkcode Runtime}: that of Node, Deno or Bun unless you give another.
+ * {@linkcode Raft} runs a node inside your application and serves clients. {@linkcode RaftClient}
+ * and {@linkcode KeyValueClient} connect to a cluster from another process.
  *
- * @example A state machine of your own, which is deterministic and has no clock
+ * A {@linkcode Runtime} provides all access to the network, files, the clock and random numbers. By
+ * default, the library uses the built-in implementation for Node, Deno or Bun. You can also supply
+ * your own.
+ *
+ * @example A custom state machine, which must be deterministic and must not read the system clock
  * ```ts
  * import { mkdtemp, rm } from "node:fs/promises";
  * import { tmpdir } from "node:os";
  * import { join } from "node:path";
  * import { type ApplyContext, joinChunks, Raft, type StateMachine } from "raft";
  *
- * // Adds up the lengths of what it is given.
+ * // Sums the lengths of all applied commands.
  * class Tally implements StateMachine {
  *   #total = 0;
  *
@@ -46,14 +49,14 @@
  *
  * const { index, result } = await raft.propose(new TextEncoder().encode("seven77"));
  * console.log(index, new TextDecoder().decode(result)); // 3 7
- * const answer = await raft.query(new Uint8Array());
- * console.log(new TextDecoder().decode(answer.result)); // 7
+ * const response = await raft.query(new Uint8Array());
+ * console.log(new TextDecoder().decode(response.result)); // 7
  *
  * await raft.stop();
  * await rm(dataPath, { recursive: true });
  * ```
  *
- * @example A log of your own
+ * @example Custom log storage
  * ```ts
  * import { mkdtemp, rm } from "node:fs/promises";
  * import { tmpdir } from "node:os";
@@ -66,7 +69,7 @@
  *   dataPath,
  *   listen: { host: "127.0.0.1", port: 0 },
  *   formation: { kind: "bootstrap" },
- *   // It keeps nothing: never start the node again on the same data directory.
+ *   // MemoryLog is not durable. Never restart this node on the same data directory.
  *   openLog: async () => new MemoryLog(),
  * });
  * await raft.ready("leader");
