@@ -1,5 +1,5 @@
 /**
- * The gateways that the options of a node ask for. One that nobody asks for is not loaded.
+ * Loads gateways lazily. A gateway's code is imported only if the node's options enable it.
  *
  * @module
  */
@@ -8,15 +8,18 @@ import type { Gateway } from "../node/gateway.ts";
 import type { Port } from "../node/port/port.ts";
 import type { EtcdOptions } from "../node/options/node_options.ts";
 
-/** What a port for etcd's clients takes, once somebody has asked for one. */
+/** The `EtcdPort` class. Null until it has been imported. */
 let etcdPort: typeof EtcdPort | null = null;
 
-/** Loads it, so that no node waits for that: where time is simulated it would never end. */
+/**
+ * Imports the etcd gateway in advance. Simulations need this, because a node that waits for a real
+ * import under a simulated clock would wait forever.
+ */
 export async function preloadEtcdPort(): Promise<void> {
   etcdPort ??= (await import("../gateways/etcd/etcd_port.ts")).EtcdPort;
 }
 
-/** Listens for clients of etcd, where `etcd` says. */
+/** Starts listening for etcd clients, as configured by `etcd`. */
 export async function openEtcdPort(port: Port, etcd: EtcdOptions): Promise<Gateway> {
   if (etcdPort === null) await preloadEtcdPort();
   return await etcdPort!.open(port, etcd);

@@ -1,11 +1,11 @@
 /**
- * The messages about --leave-on-stop.
+ * Advice messages for --leave-on-stop.
  *
  * @module
  */
 import type { NodeId } from "../../base/types.ts";
 
-/** For a node that stopped without leaving its cluster. */
+/** Returns the suggested fix for a node that stopped without leaving its cluster. */
 export function stayedMemberFix(id: NodeId): string {
   return `if the node will not be restarted and is still a member: raft leave ${id}`;
 }

@@ -1,7 +1,8 @@
 /**
- * The stop of a node that runs with --leave-on-stop: it leaves its cluster first. If it cannot
- * leave, it logs the reason and stops as a member. A node that holds back an upgrade gives up only
- * its vote, because its removal would release the hold.
+ * Shutdown of a node that runs with --leave-on-stop. The node leaves its cluster before it stops.
+ * If it cannot leave, it logs the reason and stops as a member. A node that postpones an upgrade
+ * (--hold-format or --hold-version) gives up only its vote, because its removal would let the
+ * upgrade proceed.
  *
  * @module
  */
@@ -15,13 +16,16 @@ import { SPARE_FORMAT } from "../../base/types.ts";
 import { stayedMemberFix } from "./leave_advice.ts";
 import type { Raft } from "./raft.ts";
 
-/** The least time reserved for the stop itself, in milliseconds, unless that is more than half. */
+/**
+ * Minimum time reserved for stopping the node, in milliseconds. The reserve never exceeds half of
+ * the total timeout.
+ */
 const STOP_RESERVE_MS_MIN = 1_000;
 
 interface LeaveOnStopOptions {
   readonly clock: Clock;
   readonly logger: Logger;
-  /** The time for the leave and the stop together, in milliseconds. */
+  /** Total timeout for leaving and stopping, in milliseconds. */
   readonly timeoutMs: number;
 }
 
@@ -30,14 +34,17 @@ export async function leaveOnStop(
   node: Raft,
   { clock, logger, timeoutMs }: LeaveOnStopOptions,
 ): Promise<void> {
-  // Members that stop at the same time must not count on this node.
+  // Announce the stop first, so that other members that stop at the same time do not rely on this
+  // node.
   node.announceStop();
-  // A node stops as soon as it learns of its removal, and that closes its client.
+  // Abort the leave request if the node stops. The node stops as soon as it learns of its removal,
+  // which closes its client.
   const stopped = new AbortController();
   void node.stopped.then(() => stopped.abort());
   const reserveMs = stopReserveMs(timeoutMs);
   const { holdsUpgrade } = node;
-  // Older formats have no spares, so a holder keeps its vote there.
+  // Older formats do not support spares, so a node that postpones an upgrade keeps its vote in
+  // those formats.
   const staysVoter = holdsUpgrade && node.status().format < SPARE_FORMAT;
   const failure = staysVoter ? null : await leaveBeforeStop(node.client, {
     id: node.nodeId,
@@ -46,7 +53,7 @@ export async function leaveOnStop(
     timeoutMs: timeoutMs - reserveMs,
     signal: stopped.signal,
   }).then(() => null, (error: Error) => error);
-  // The other half of the reserve is for closing the files.
+  // The other half of the reserved time is for closing files.
   await node.stop({ timeoutMs: reserveMs / 2 });
   const { error } = await node.stopped;
   if (holdsUpgrade && !(error instanceof RemovedError)) {

@@ -1,6 +1,6 @@
 /**
- * A node of a Raft cluster inside the consuming application: it takes part in the cluster, serves
- * clients, proposes commands, reads linearizably, and says how things stand.
+ * The public `Raft` class: a node that is embedded in an application. It takes part in the cluster,
+ * serves clients, proposes commands, runs linearizable reads and reports its status.
  *
  * @module
  */
@@ -63,13 +63,13 @@ import {
 import type { Readiness } from "../node/status/readiness.ts";
 
 /**
- * One node.
+ * A Raft node that runs in your process.
  *
- * What is asked of it is asked of this node alone: it takes commands and changes where it leads,
- * and rejects with a `NotLeaderError` elsewhere. Its {@linkcode Raft.client} asks the cluster, and
- * works wherever the leader is; so does a `KeyValueClient` that is given the node.
+ * Its methods act on this node only. Commands and membership changes succeed if this node is the
+ * leader, and reject with a `NotLeaderError` otherwise. To reach the leader from any node, use
+ * {@linkcode Raft.client}, or pass the node to a `KeyValueClient`.
  *
- * @example A cluster of one, in process
+ * @example A single-node cluster in one process
  * ```ts
  * import { KeyValueClient, Raft } from "raft";
  *
@@ -79,7 +79,7 @@ import type { Readiness } from "../node/status/readiness.ts";
  *   listen: { host: "127.0.0.1", port: 0 },
  *   formation: { kind: "bootstrap" },
  * });
- * raft.addEventListener("leader", ({ isOwn }) => console.log(isOwn ? "I lead" : "I follow"));
+ * raft.addEventListener("leader", ({ isOwn }) => console.log(isOwn ? "leader" : "follower"));
  * await raft.ready("leader");
  * await new KeyValueClient(raft).put("greeting", "hello");
  * ```
@@ -96,23 +96,23 @@ export class Raft extends EventTarget implements Proposer {
   }
 
   /**
-   * Opens the data directory, listens, and serves clients. The cluster may still have to form: see
-   * {@linkcode Raft.ready}.
+   * Starts a node: opens the data directory, listens, and serves clients. The cluster may not have
+   * formed yet when this resolves. Use {@linkcode Raft.ready} to wait for it.
    *
-   * @throws {InvalidRequestError} If an option cannot be meant.
+   * @throws {InvalidRequestError} If an option is invalid.
    * @throws {BadDataError} If the data directory is damaged or in use.
-   * @throws {DeniedError} If it belongs to another node or cluster.
-   * @throws {NetworkError} If the address cannot be listened on.
+   * @throws {DeniedError} If the data directory belongs to another node or cluster.
+   * @throws {NetworkError} If the node cannot listen on the address.
    * @example
    * ```ts
    * import { Raft } from "raft";
    *
-   * // One of three, which each get the same list.
+   * // Start each of the three nodes with the same list of peers.
    * const peers = [1, 2, 3].map((id) => ({ id, address: `127.0.0.1:${7228 + 10 * id}` }));
    * const start = (nodeId: number) =>
    *   Raft.start({ nodeId, dataPath: `data/${nodeId}`, formation: { kind: "peers", peers } });
    *
-   * // The same with TLS: ca.crt, node.crt and node.key of each, as "raft tls issue" makes them.
+   * // With TLS. Each directory has ca.crt, node.crt and node.key, created by "raft tls issue".
    * const startSecured = (nodeId: number) =>
    *   Raft.start({
    *     nodeId,
@@ -123,11 +123,14 @@ export class Raft extends EventTarget implements Proposer {
    * ```
    */
   static start(options: StartOptions): Promise<Raft>;
-  /** Starts one of several nodes on a port that they share; see {@linkcode RaftPort}. */
+  /**
+   * Starts a node on a port that it shares with nodes of other clusters. See {@linkcode RaftPort}.
+   */
   static start(options: GroupOptions): Promise<Raft>;
   /**
+   * @deprecated Pass the runtime as the `runtime` option.
+   *
    * @ignore
-   * @deprecated The runtime is one of the options.
    */
   static start(runtime: Runtime, options: RaftOptions): Promise<Raft>;
   static async start(
@@ -139,7 +142,7 @@ export class Raft extends EventTarget implements Proposer {
     if ("port" in asked && asked.port !== undefined) return await Raft.#startGroup(asked);
     const options = withListen(asked as StartOptions);
     const given = second === undefined ? options.runtime : first as Runtime;
-    // Awaited in any case: who forgets that `detectRuntime` gives a promise means the same.
+    // Also await a runtime from the caller, who may have passed `detectRuntime()` without `await`.
     const runtime = await (given ?? detectRuntime());
     return await Raft.#startOn(new Port(runtime, options), options);
   }
@@ -161,20 +164,21 @@ export class Raft extends EventTarget implements Proposer {
     return this.#node.nodeId;
   }
 
-  /** Where others reach this node. */
+  /** The address at which peers and clients connect to this node. */
   get address(): Address {
     return this.#node.address;
   }
 
-  /** Where this node answers the v3 API of etcd; null for nowhere. */
+  /** The address at which this node serves the etcd v3 API, or null if that API is disabled. */
   get etcdAddress(): Address | null {
     return this.#node.etcdAddress;
   }
 
   /**
-   * The cluster that this node belongs to, empty before that has formed.
+   * The id of this node's cluster. Empty until the cluster has formed.
    *
-   * @deprecated Use the `cluster` of {@linkcode Raft.status}.
+   * @deprecated Use the `cluster` field of {@linkcode Raft.status}.
+   *
    * @ignore
    */
   get clusterId(): string {
@@ -182,9 +186,11 @@ export class Raft extends EventTarget implements Proposer {
   }
 
   /**
-   * Who leads, as this node knows it; the address is empty where it knows only the id.
+   * The current leader as known to this node, or null. The address is empty if only the leader's id
+   * is known.
    *
-   * @deprecated Use the `leader` of {@linkcode Raft.status}, or the event.
+   * @deprecated Use the `leader` field of {@linkcode Raft.status}, or the `leader` event.
+   *
    * @ignore
    */
   get leader(): LeaderHint | null {
@@ -192,7 +198,7 @@ export class Raft extends EventTarget implements Proposer {
   }
 
   /**
-   * What has happened to this node behind the event with this number.
+   * Returns this node's events with a sequence number greater than `after`.
    *
    * @ignore
    */
@@ -201,7 +207,7 @@ export class Raft extends EventTarget implements Proposer {
   }
 
   /**
-   * Whether one who shows this certificate may read all that there is.
+   * True if a client with this certificate may read all data.
    *
    * @ignore
    */
@@ -215,30 +221,34 @@ export class Raft extends EventTarget implements Proposer {
   }
 
   /**
-   * The cluster as it is seen from here: a client that asks this node without a socket, and goes to
-   * the leader, whoever that is, with what only the leader can answer. All who ask share it: leave
-   * it open, it is closed with the node.
+   * A client for the whole cluster. It connects to this node in memory, and sends requests that
+   * need the leader to the current leader.
+   *
+   * All callers share this client, so do not close it. It is closed when the node stops.
    */
   get client(): RaftClient {
     return this.#node.client;
   }
 
-  /** Whether this node leads, as far as it knows. */
+  /** True if this node considers itself the leader. The value can be out of date. */
   get isLeader(): boolean {
     return this.leader?.id === this.nodeId;
   }
 
   /**
-   * Listens to what happens in this node: who leads, who belongs to the cluster, what is applied,
-   * and alarms. But for those nothing is told of what was so before: see {@linkcode Raft.status}.
-   * What a listener throws is logged, and harms nothing.
+   * Subscribes to this node's events: leader changes, membership changes, applied entries and
+   * alarms.
+   *
+   * Alarms that are already active are also reported. For the other event types, only new events
+   * are reported, so use {@linkcode Raft.status} for the current state. An exception in a listener
+   * is logged and does not affect the node.
    *
    * @example
    * ```ts
    * raft.addEventListener("leader", ({ leader, isOwn }) => {
-   *   console.log(isOwn ? "this node leads" : `${leader?.id ?? "nobody"} leads`);
+   *   console.log(isOwn ? "this node is the leader" : `leader: ${leader?.id ?? "none"}`);
    * });
-   * // A program that is to end where its state machine fails; the others lose its vote then.
+   * // Stop the node if its state machine fails. The cluster then loses this node's vote.
    * raft.addEventListener("alarm", ({ isOwn, isStuck }) => isOwn && isStuck && raft.stop());
    * ```
    */
@@ -251,7 +261,7 @@ export class Raft extends EventTarget implements Proposer {
     super.addEventListener(type, listener && this.#news.guarded(listener), options);
   }
 
-  /** Listens no more. */
+  /** Removes a listener that was added with `addEventListener`. */
   override removeEventListener<Name extends RaftEventName>(
     type: Name,
     listener: RaftListener<RaftEvents[Name]> | null,
@@ -261,46 +271,48 @@ export class Raft extends EventTarget implements Proposer {
   }
 
   /**
-   * Resolves when the node listens, takes part in a cluster (`joined`), or knows its leader, which
-   * is what it is asked for unless told otherwise.
+   * Resolves when the node has reached the given stage: it is listening, it is a member of a
+   * cluster (`joined`), or it knows the leader (`leader`, the default).
    *
-   * @throws {NoQuorumError} If it has not come so far in the given time.
-   * @throws {Error} What stopped the node, or a ShutdownError, where it stops before.
+   * @throws {NoQuorumError} If the node does not reach that stage within the timeout.
+   * @throws {Error} If the node stops first: the error that stopped it, or a ShutdownError.
    * @example
    * ```ts
    * await raft.ready("leader", { timeoutMs: 10_000 });
    * ```
    */
   ready(readiness: Readiness = "leader", options: WaitOptions = {}): Promise<void> {
-    // What is no object is refused by the promise.
+    // If `options` is not an object, the call below returns a rejected promise.
     if (typeof options === "object") tellOfOptions(options, OPTIONS.request);
     return this.#node.ready(readiness, options);
   }
 
   /**
-   * Proposes a command to this node, and waits until it is applied here. Where another node may
-   * lead, use {@linkcode Raft.client}.
+   * Proposes a command on this node, and resolves after this node has applied it. If another node
+   * may be the leader, use {@linkcode Raft.client} instead.
    *
-   * @param command What the state machine understands.
-   * @throws {NotLeaderError} If this node does not lead.
-   * @throws {RaftError} Whose `applied` says what is known of the command.
+   * @param command The command, encoded in your state machine's format.
+   * @throws {NotLeaderError} If this node is not the leader.
+   * @throws {RaftError} For other failures. Its `applied` field shows whether the command may have
+   *   been applied.
    * @example
    * ```ts
    * import { NotLeaderError } from "raft";
    *
-   * const command = new TextEncoder().encode("what your machine understands");
+   * const command = new TextEncoder().encode("a command for your state machine");
    * try {
    *   const { result } = await raft.propose(command);
    * } catch (error) {
    *   if (!(error instanceof NotLeaderError)) throw error;
-   *   console.log(`ask ${error.leaderAddress}`);
+   *   console.log(`retry at ${error.leaderAddress}`);
    * }
    * ```
    */
   propose(command: Uint8Array, options?: ProposeOptions): Promise<ProposeOutcome>;
   /**
+   * @deprecated Pass the command id as the `commandId` option.
+   *
    * @ignore
-   * @deprecated The id of the command is one of the options.
    */
   propose(command: Uint8Array, commandId?: Uint8Array): Promise<ProposeOutcome>;
   async propose(
@@ -325,13 +337,15 @@ export class Raft extends EventTarget implements Proposer {
   }
 
   /**
-   * Asks the state machine of this node, leader or not; linearizable unless told otherwise.
+   * Queries this node's state machine. It works on the leader and on followers. The read is
+   * linearizable by default.
    *
-   * @throws {RaftError} If no quorum confirms in time that the answer is fresh, say.
+   * @throws {RaftError} If the query fails, for example because no quorum confirms in time that
+   *   this node is up to date.
    * @example
    * ```ts
-   * const question = new TextEncoder().encode("what your machine understands");
-   * const { result } = await raft.query(question, { consistency: "stale" });
+   * const query = new TextEncoder().encode("a query for your state machine");
+   * const { result } = await raft.query(query, { consistency: "stale" });
    * ```
    */
   async query(
@@ -350,11 +364,12 @@ export class Raft extends EventTarget implements Proposer {
   }
 
   /**
-   * Changes the members, all at once; resolves when that is committed. Only a leader takes it:
-   * `raft.client` does the same wherever the leader is.
+   * Applies the membership changes atomically, and resolves after they are committed. This node
+   * must be the leader. Use `raft.client` to change the membership from any node.
    *
-   * @throws {NotLeaderError} If this node does not lead.
-   * @throws {RaftError} Whose `applied` says what is known of the change.
+   * @throws {NotLeaderError} If this node is not the leader.
+   * @throws {RaftError} For other failures. Its `applied` field shows whether the change may have
+   *   taken effect.
    * @example
    * ```ts
    * // A learner becomes a voter once it has caught up.
@@ -366,8 +381,9 @@ export class Raft extends EventTarget implements Proposer {
     options?: ChangeMembershipOptions,
   ): Promise<MembershipOutcome>;
   /**
+   * @deprecated Pass the array of changes as the first argument, and the options as the second.
+   *
    * @ignore
-   * @deprecated The changes come first, and then the options.
    */
   changeMembership(request: MembershipRequest): Promise<MembershipOutcome>;
   async changeMembership(
@@ -386,16 +402,18 @@ export class Raft extends EventTarget implements Proposer {
   }
 
   /**
+   * @deprecated Use only `index` in the result: the last log entry that the snapshot covers.
+   *
    * @ignore
-   * @deprecated The result is the last entry that the snapshot covers.
    */
   triggerSnapshot(): Promise<{ readonly index: Index } & StoredSnapshot>;
   /**
-   * Takes a snapshot of what is applied at this node, and lets its log forget what it covers.
+   * Takes a snapshot of this node's applied state, so that the log entries up to that point can be
+   * compacted.
    *
-   * @returns The last entry that the snapshot covers.
-   * @throws {RaftError} If the cluster has not formed, or nothing was applied yet.
-   * @throws {StorageError} If the snapshot could not be written; the node goes on without it.
+   * @returns The index of the last log entry that the snapshot covers.
+   * @throws {RaftError} If the cluster has not formed, or no entry has been applied yet.
+   * @throws {StorageError} If the snapshot could not be written. The node keeps running.
    * @example
    * ```ts
    * const { index } = await raft.triggerSnapshot();
@@ -417,13 +435,16 @@ export class Raft extends EventTarget implements Proposer {
   }
 
   /**
-   * Hands leadership to another node, to the one whose log is furthest unless `target` is given; no
-   * commands are taken meanwhile. Only the leader can: `raft.client` asks it wherever it is.
+   * Transfers leadership to `target`, or by default to the voter with the most up-to-date log.
+   * Commands are not accepted during the transfer. This node must be the leader. Use `raft.client`
+   * to transfer leadership from any node.
    *
-   * @returns Who leads now; where this node is the target and leads, it is that.
-   * @throws {NotLeaderError} If this node does not lead.
-   * @throws {RefusedError} If `target` is no voter, or did not take over in an election timeout.
-   * @throws {LeadershipLostError} If this node stepped down and heard of no leader in that time.
+   * @returns The new leader. If this node is both the leader and the target, it stays the leader.
+   * @throws {NotLeaderError} If this node is not the leader.
+   * @throws {RefusedError} If `target` is not a voter, or did not take over within an election
+   *   timeout.
+   * @throws {LeadershipLostError} If this node stepped down and learned of no new leader within
+   *   that time.
    * @example
    * ```ts
    * const { leaderId } = await raft.transferLeadership({ target: raft.nodeId });
@@ -431,8 +452,9 @@ export class Raft extends EventTarget implements Proposer {
    */
   transferLeadership(options?: TransferOptions): Promise<TransferOutcome>;
   /**
+   * @deprecated Pass the target as the `target` option.
+   *
    * @ignore
-   * @deprecated The target is one of the options.
    */
   transferLeadership(target?: NodeId | null): Promise<TransferOutcome>;
   transferLeadership(asked: TransferOptions | NodeId | null = {}): Promise<TransferOutcome> {
@@ -446,9 +468,10 @@ export class Raft extends EventTarget implements Proposer {
   }
 
   /**
-   * How things stand, as this node sees them; with `activity` also what it is doing, which it notes
-   * while it is asked at least every 5 seconds.
+   * Returns the status of this node and its view of the cluster.
    *
+   * With `activity`, the status also includes the node's current activity. The node records
+   * activity only while it is requested at least every 5 seconds.
    * @example
    * ```ts
    * const { role, appliedIndex, commitIndex, notes } = raft.status();
@@ -463,14 +486,17 @@ export class Raft extends EventTarget implements Proposer {
   }
 
   /**
-   * Has connections from now on see the certificate that the files of `tls` hold now. The node
-   * looks at them every few seconds by itself; what cannot be used leaves what was, and is logged.
+   * Reloads the certificate from the files in the `tls` option. New connections use the new
+   * certificate.
    *
-   * @returns Whether it is another one than before.
-   * @throws {RaftError} If the files cannot be used.
+   * The node also checks the files automatically every few seconds. If they are invalid, it logs
+   * the problem and keeps the previous certificate.
+   *
+   * @returns True if the certificate has changed.
+   * @throws {RaftError} If the files are unreadable or invalid.
    * @example
    * ```ts
-   * if (await raft.renewCertificate()) console.log("there was a new one");
+   * if (await raft.renewCertificate()) console.log("loaded a new certificate");
    * ```
    */
   renewCertificate(): Promise<boolean> {
@@ -478,10 +504,12 @@ export class Raft extends EventTarget implements Proposer {
   }
 
   /**
-   * Stops: answers what waits, ends the connections, and gives the data directory back. A leader
-   * first has another node lead, so that the cluster hardly notices; that takes milliseconds, and
-   * is given up after `timeoutMs`. May be called again, to hurry it.
+   * Stops the node: responds to pending requests, closes the connections, and unlocks the data
+   * directory.
    *
+   * A leader first transfers leadership, to minimize disruption. The transfer normally takes
+   * milliseconds, and is abandoned after `timeoutMs`. You can call `stop` again to speed up a
+   * shutdown that is in progress.
    * @example
    * ```ts
    * process.once("SIGTERM", () => raft.stop({ timeoutMs: 5_000 }));
@@ -493,7 +521,7 @@ export class Raft extends EventTarget implements Proposer {
   }
 
   /**
-   * Lets other members see that this node is about to stop.
+   * Notifies the other members that this node is about to stop.
    *
    * @ignore
    */
@@ -502,7 +530,8 @@ export class Raft extends EventTarget implements Proposer {
   }
 
   /**
-   * Whether this node holds back an upgrade, so that its removal would release the hold.
+   * True if this node postpones a format or version upgrade. Removing the node would let the
+   * upgrade proceed.
    *
    * @ignore
    */
@@ -510,13 +539,13 @@ export class Raft extends EventTarget implements Proposer {
     return this.#node.holdsUpgrade;
   }
 
-  /** Stops, at the end of the block that holds the node by `await using`. */
+  /** Stops the node at the end of an `await using` block. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.stop();
   }
 
   /**
-   * For a client that is given a node where it wants a cluster.
+   * Lets clients such as `KeyValueClient` accept a node and use its cluster client.
    *
    * @ignore
    */
@@ -525,15 +554,16 @@ export class Raft extends EventTarget implements Proposer {
   }
 
   /**
+   * @deprecated Read the log time from {@linkcode Raft.status}.
+   *
    * @ignore
-   * @deprecated The status has it.
    */
   get logTimeMs(): LogTimeMs {
     return this.#node.logTimeMs;
   }
 
   /**
-   * What it has counted since its start, for metrics.
+   * Returns the node's counters since startup, for metrics.
    *
    * @ignore
    */
@@ -542,8 +572,9 @@ export class Raft extends EventTarget implements Proposer {
   }
 
   /**
+   * @deprecated Use `raft.client.openSnapshot` to read a snapshot.
+   *
    * @ignore
-   * @deprecated `raft.client.openSnapshot` gives the bytes of a snapshot.
    */
   openSnapshot(consistency: Consistency = "linearizable"): Promise<SnapshotReader> {
     return this.#node.openSnapshot(consistency);
@@ -576,15 +607,19 @@ export class Raft extends EventTarget implements Proposer {
   }
 
   /**
+   * @deprecated Not needed, because the node handles client handshakes itself.
+   *
    * @ignore
-   * @deprecated The node serves clients itself.
    */
   helloReply(hello: Hello): HelloReply {
     return this.#node.helloReply(hello);
   }
 }
 
-/** A node that fails must not do so in silence, where its program wants no log lines either. */
+/**
+ * Prints a fatal error even if the application has configured no logger, so that the node never
+ * fails silently.
+ */
 function reportFailure({ error }: StopReason): void {
   if (error !== null) console.error("The node has failed and stopped:", error);
 }

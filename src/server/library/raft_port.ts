@@ -1,6 +1,6 @@
 /**
- * A port for several nodes of one process, as programs have it; see port/shared_port.ts for how it
- * finds the one that is meant.
+ * The public API for sharing one port between several nodes in a process. See port/shared_port.ts
+ * for how a connection is routed to its node.
  *
  * @module
  */
@@ -13,7 +13,7 @@ import { SharedPort } from "../node/port/shared_port.ts";
 import { checkNodeOptions, withListen } from "../node/options/check_options.ts";
 import type { NodeOptions, StartOptions } from "../node/options/node_options.ts";
 
-/** What all nodes on a port have in common: the options of {@linkcode RaftPort.open}. */
+/** The options of {@linkcode RaftPort.open}. They apply to all nodes on the port. */
 export interface RaftPortOptions extends
   Pick<
     StartOptions,
@@ -27,35 +27,40 @@ export interface RaftPortOptions extends
     | "connectionsPerAddress"
     | "logger"
   > {
-  /** Where to listen, as `HOST:PORT` or in its two parts; port 0 is one that the system chooses. */
+  /**
+   * The address to listen on, as `HOST:PORT` or as an object with `host` and `port`. With port 0,
+   * the operating system chooses a free port.
+   */
   readonly listen: Address | NodeOptions["listen"];
 }
 
-/** The options of `Raft.start` for one of several nodes on a {@linkcode RaftPort}. */
+/** The options of `Raft.start` for a node on a shared {@linkcode RaftPort}. */
 export interface GroupOptions extends Omit<NodeOptions, keyof RaftPortOptions> {
-  /** What it listens on, with nodes of other clusters; each has another `clusterName`. */
+  /** The shared port to listen on. Each node on the port needs a different `clusterName`. */
   readonly port: RaftPort;
-  /** Takes log lines; that of the port unless given, with the name as `cluster` in each line. */
+  /**
+   * The logger for this node. Default: the port's logger, with the cluster name added to each
+   * message as the field `cluster`.
+   */
   readonly logger?: Logger;
 }
 
-/** What a node may not say otherwise than its port. */
+/** Options that are set on the port and cannot be set per node. */
 const SHARED = [
   ...["runtime", "nodeId", "listen", "advertise", "tls", "tlsOptional", "insecure"],
   ...["connectionsMax", "connectionsPerAddress"],
 ];
 
-/** The first option that was given and is one of these. */
+/** Returns the name of the first option that is set and matches the predicate. */
 function givenOption(options: object, isOne: (name: string) => boolean): string | undefined {
   return Object.entries(options).find(([name, value]) => value !== undefined && isOne(name))?.[0];
 }
 
-/** What is behind the port of a program. */
+/** Returns the internal `SharedPort` of a `RaftPort`. */
 export let sharedPortOf: (port: RaftPort) => SharedPort;
 
 /**
- * A port on which several nodes of one process listen, each of another cluster.
- *
+ * A port that is shared by several nodes in one process. Each node belongs to a different cluster.
  * @example
  * ```ts
  * import { KeyValueClient, Raft, RaftPort } from "raft";
@@ -86,11 +91,12 @@ export class RaftPort {
   }
 
   /**
-   * Listens. Whoever comes for a cluster that is not there yet is told to come again.
+   * Starts listening. A connection for a cluster whose node has not started yet gets a response to
+   * retry later.
    *
-   * @throws {InvalidRequestError} If an option cannot be meant.
-   * @throws {DeniedError} If the certificate is not that of this node.
-   * @throws {NetworkError} If the address cannot be listened on.
+   * @throws {InvalidRequestError} If an option is invalid.
+   * @throws {DeniedError} If the certificate does not belong to this node.
+   * @throws {NetworkError} If the port cannot listen on the address.
    */
   static async open(options: RaftPortOptions): Promise<RaftPort> {
     checkObject("the options", options);
@@ -99,7 +105,8 @@ export class RaftPort {
       throw new InvalidRequestError(`Cannot use ${other} in RaftPort.open: pass it to Raft.start`);
     }
     const { runtime, ...given } = options;
-    // What a node has besides is not decided yet.
+    // Placeholders for the required per-node options, so that the node's option validation can be
+    // reused.
     const rest = { dataPath: "data", formation: { kind: "existing" } } as const;
     const { listen } = withListen({ ...given, ...rest });
     checkNodeOptions({ ...given, ...rest, listen });
@@ -108,26 +115,27 @@ export class RaftPort {
     return new RaftPort(shared);
   }
 
-  /** Where others reach it. */
+  /** The address at which peers and clients connect to this port. */
   get address(): Address {
     return this.#shared.reachedAt;
   }
 
-  /** Stops every node on it, as `Raft.stop` does, and then listens no more. */
+  /** Stops every node on the port, as `Raft.stop` does, and then stops listening. */
   stop(): Promise<void> {
     return this.#shared.stop();
   }
 
-  /** Stops, at the end of the block that holds the port by `await using`. */
+  /** Stops the port and its nodes at the end of an `await using` block. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.stop();
   }
 }
 
 /**
- * The options of a node with those of the port that it shares.
+ * Merges a node's options with the options of its shared port.
  *
- * @throws {InvalidRequestError} If it is no port, or the node wants something else than that.
+ * @throws {InvalidRequestError} If `port` is not a `RaftPort`, or the node sets an option that
+ *   belongs to the port.
  */
 export function withPort({ port, ...own }: GroupOptions): NodeOptions {
   if (!(port instanceof RaftPort)) {

@@ -1,5 +1,5 @@
 /**
- * A node as it was started before {@linkcode Raft} served clients itself.
+ * The deprecated `startNode` API, kept for compatibility. Use {@linkcode Raft} instead.
  *
  * @module
  */
@@ -13,39 +13,45 @@ import type { NodeOptions, RaftOptions } from "../node/options/node_options.ts";
 import type { Readiness } from "../node/status/readiness.ts";
 
 /**
- * A node that runs.
+ * A running node.
+ *
+ * @deprecated Use {@linkcode Raft}, which has the same features.
  *
  * @ignore
- * @deprecated {@linkcode Raft} has all of it.
  */
 export interface RunningNode {
   readonly nodeId: NodeId;
   readonly address: Address;
   readonly clusterId: string;
-  /** The node itself, for an application in the same process. */
+  /** The underlying `Raft` node, for use by the application in the same process. */
   readonly raft: Raft;
   /** Resolves when the node has stopped, with the error that stopped it, if any. */
   readonly stopped: Promise<StopReason>;
-  /** Resolves when the node listens, takes part in a cluster, or knows its leader; see `Raft`. */
+  /**
+   * Resolves when the node is listening, has joined a cluster, or knows the leader. See
+   * `Raft.ready`.
+   */
   ready(readiness: Readiness): Promise<void>;
-  /** How things stand, as this node sees them. */
+  /** Returns the status of this node and its view of the cluster. */
   status(): NodeStatus;
-  /** What it has counted since its start, for metrics. */
+  /** Returns the node's counters since startup, for metrics. */
   readings(): NodeReadings;
-  /** Stops the node; see `Raft`. */
+  /** Stops the node. See `Raft.stop`. */
   stop(options?: { readonly handOver?: boolean }): Promise<void>;
 }
 
 /**
  * Starts a node.
  *
+ * @deprecated Use `Raft.start`.
+ *
  * @ignore
- * @deprecated `Raft.start` does the same.
  */
 export function startNode(options: NodeOptions): Promise<RunningNode>;
 /**
+ * @deprecated Use `Raft.start`.
+ *
  * @ignore
- * @deprecated `Raft.start` does the same.
  */
 export function startNode(runtime: Runtime, options: NodeOptions): Promise<RunningNode>;
 /** @ignore */
@@ -57,7 +63,7 @@ export async function startNode(
   return {
     nodeId: raft.nodeId,
     address: raft.address,
-    // A node that joins learns it later.
+    // A getter, because a joining node learns its cluster id only after it has started.
     get clusterId() {
       return raft.clusterId;
     },
