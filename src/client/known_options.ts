@@ -1,11 +1,13 @@
 /**
- * The options that the calls of the library take, and what becomes of others: plain JavaScript has
- * no compiler that finds a misspelt one.
+ * Lists the options that each library call accepts, and reports unknown options. Plain JavaScript
+ * has no compiler that would catch a misspelled option.
  *
- * A program that worked must go on working, and may well hand the options of its lock to a put. So
- * an unknown option is passed over with one warning, which says the harm where the option seems to
- * ask for a guard, an end or an amount of a write. Only a misspelt `dryRun: true` is refused: no
- * such call has ever done what it was meant to.
+ * Existing applications must keep working, and may for example pass the options of a lock to `put`.
+ * An unknown option is therefore ignored, with one warning. If the name looks like a condition, an
+ * expiry or an amount for a write, the warning also states the consequence of ignoring it.
+ *
+ * Only a misspelled `dryRun: true` throws, because such a call would really delete the keys, which
+ * the caller never intends.
  *
  * @module
  */
@@ -14,13 +16,16 @@ import { nearestMatch } from "../core/config/nearest_match.ts";
 import { InvalidRequestError } from "../base/errors.ts";
 import { OPTION_WARNINGS_MAX } from "../base/limits.ts";
 
-/** A wish that may do harm where a write passes over it. */
+/**
+ * A feature that an unknown option may be meant to request, and that is dangerous to ignore in a
+ * write.
+ */
 interface Wish {
-  /** What people call it, here or in other stores. */
+  /** Matches common option names for the feature, in this library or in other stores. */
   readonly words: RegExp;
-  /** The options that say it, where a call has them. */
+  /** The correct option names for the feature. A given call may accept only some of them. */
   readonly options: readonly string[];
-  /** What a call does without it. */
+  /** The consequence of ignoring the option, as text for the warning. */
   readonly harm: string;
 }
 
@@ -50,14 +55,14 @@ const RELATION: Wish = {
   harm: 'the comparison uses "="',
 };
 
-/** How some options are written. */
+/** Usage hints that warnings show instead of the bare option name. */
 const FORMS: Readonly<Record<string, string>> = {
   lifetime: 'lifetime: { type: "ttl", ttlMs } or { type: "lease", leaseId }',
 };
 
 const warned = new Set<string>();
 
-/** Prints a warning, unless one of that subject was printed before. */
+/** Prints at most one warning per `subject`. */
 export function warnOnce(subject: string, message: () => string): void {
   if (warned.has(subject) || warned.size >= OPTION_WARNINGS_MAX) return;
   warned.add(subject);
@@ -65,10 +70,11 @@ export function warnOnce(subject: string, message: () => string): void {
 }
 
 /**
- * The options of a call.
+ * Creates the option checker for one library call.
  *
- * @param call How messages name it.
- * @param takes Its options, and the wishes whose harm it tells.
+ * @param call The name of the call in messages.
+ * @param takes The accepted option names, and the features for which a warning states the
+ *   consequence.
  */
 export function knownOptions(
   call: string,
@@ -79,7 +85,9 @@ export function knownOptions(
     const near = nearestMatch(name, names);
     return near === undefined ? `expected one of ${names.join(", ")}` : `did you mean ${near}?`;
   };
-  /** Names that were told of: a program may pass one with each of its calls. */
+  /**
+   * Unknown names that were already reported. An application may pass the same name in every call.
+   */
   const told = new Set<string>();
   const tell: KnownOptions["tell"] = (name, given) => {
     const value = given[name];
@@ -96,32 +104,38 @@ export function knownOptions(
     for (const { words, options, harm } of value === false ? [] : wishes) {
       if (!words.test(name) && !isMisspelt(name, options)) continue;
       const own = options.filter((option) => names.includes(option));
-      // The program says it the right way too.
+      // No harm is done if the caller also passed the correct option.
       if (own.some((option) => given[option] !== undefined)) continue;
       const way = own.map((option) => FORMS[option] ?? option).join(" or ") ||
         `one of ${names.join(", ")}`;
       warnOnce(`${name} ${harm}`, () => `${ignored}, so ${harm}: expected ${way}`);
       return void warned.add(name);
     }
-    // By the name alone, for one call hands its options on to the next.
+    // Deduplicate by option name only, because one library call may forward its options to another.
     warnOnce(name, () => `${ignored}: ${wanted(name)}`);
   };
   return { call, names: new Set(names), tell };
 }
 
-/** Tells of the options of a call that has always passed over what is no object. */
+/**
+ * Warns about unknown options. If `options` is not an object, it warns instead of throwing, because
+ * released versions of these calls accept such a value.
+ */
 export function tellOfOptions(options: unknown, known: KnownOptions): void {
   if (typeof options === "object") return checkNames(options ?? {}, known);
   const message = () => `The options of ${known.call} are ignored because they are not an object`;
   warnOnce(`options of ${known.call}`, message);
 }
 
-/** Tells of unknown names in the option `tls`, which is an object. */
+/** Warns about unknown fields in the `tls` option. */
 export function tellOfTls(tls: object): void {
   checkNames(tls, "ca" in tls ? OPTIONS.tlsTexts : OPTIONS.tlsFiles);
 }
 
-/** Whether a name is nearly one of some long ones; short words are near to too many. */
+/**
+ * True if `name` is close to one of `names`. Short names never match, because they are close to too
+ * many other names.
+ */
 function isMisspelt(name: string, names: readonly string[]): boolean {
   return name.length > 4 && nearestMatch(name, names) !== undefined;
 }
@@ -145,14 +159,14 @@ const WATCH = [...QUERY, "from", "initial", "withPrevious", "keepsProcess"];
 const LEASE = [...REQUEST, "ttlMs", "runtime"];
 const CLIENT = ["endpoints", "nearest", "timeoutMs", "clusterName", "clusterId", "tls", "runtime"];
 
-/** What a store's client hands on with a request, having checked it. */
+/** Options that `KeyValueClient` has already checked and forwards to `propose` or `query`. */
 const HANDED_ON = [...PUT, ...LIST, ...WATCH, "dryRun", "amount", "isAwaited"];
 
 function handedOn(known: KnownOptions): KnownOptions {
   return { ...known, names: new Set([...known.names, ...HANDED_ON]) };
 }
 
-/** The options of each call. */
+/** The accepted options of each library call. */
 export const OPTIONS = {
   client: taking("RaftClient", CLIENT, ["isNameRequired"]),
   tlsTexts: taking("tls", ["ca", "certificate", "key", "serverName"]),

@@ -1,5 +1,5 @@
 /**
- * The interface that takes commands and queries to a cluster: a client, or a session of one.
+ * The interface for sending commands and queries to a cluster. Clients and sessions implement it.
  *
  * @module
  */
@@ -7,13 +7,16 @@ import { invalid } from "../base/checks.ts";
 import type { Address, Bytes, Index, Term } from "../base/types.ts";
 import type { Consistency, QueryOutcome } from "../core/wire/messages/client_messages.ts";
 
-/** What every request takes. */
+/** The options that every request accepts. */
 export interface RequestOptions {
-  /** The time for this request, in milliseconds from the call; that of the client unless given. */
+  /**
+   * The timeout of this request in milliseconds, measured from the call. Default: the client's
+   * timeout.
+   */
   readonly timeoutMs?: number;
   /**
-   * Ends the request, which rejects with an `AbortedError`. Nothing is sent where it is aborted
-   * already; a command that was sent may be applied all the same.
+   * Cancels the request, which then rejects with an `AbortedError`. If the signal is already
+   * aborted, nothing is sent. A command that was already sent may still be applied.
    */
   readonly signal?: AbortSignal | undefined;
 }
@@ -21,8 +24,9 @@ export interface RequestOptions {
 /** The options of {@linkcode Proposer.propose}. */
 export interface ProposeOptions extends RequestOptions {
   /**
-   * Repeats a command whose outcome is unknown: the 16 bytes that its error has as `commandId`.
-   * They hold the time, so none can be made up.
+   * Retries a command whose outcome is unknown. Pass the 16-byte `commandId` from the error of the
+   * earlier attempt. You cannot generate an id yourself, because it contains a timestamp from the
+   * cluster.
    *
    * A command with this option starts with an unknown outcome. If it is rejected or times out, the
    * error has `applied: "unknown"`. Limit the number of retries, because a rejection can be
@@ -33,61 +37,75 @@ export interface ProposeOptions extends RequestOptions {
 
 /** The options of {@linkcode Proposer.query}. */
 export interface QueryOptions extends RequestOptions {
-  /** How fresh the answer must be; `linearizable` by default. */
+  /** The consistency level of the read. Default: `linearizable`. */
   readonly consistency?: Consistency;
-  /** For a stale read: how old the state may be, in milliseconds; of any age by default. */
+  /** The maximum age of the data for a stale read, in milliseconds. Default: no limit. */
   readonly maxAgeMs?: number;
-  /** Ask this node and no other. */
+  /** Sends the query only to the node at this address. */
   readonly endpoint?: Address;
-  /** Ask the nodes in turn rather than the leader first. */
+  /**
+   * If true, queries are spread round-robin over all nodes instead of going to the leader first.
+   */
   readonly spread?: boolean;
 }
 
 /**
- * What became of a command that was applied.
+ * The outcome of an applied command.
  *
- * @typeParam Content What its bytes are: {@linkcode Bytes}, unless somebody else made them.
+ * @typeParam Content The type of the byte arrays. It is {@linkcode Bytes}, except for custom
+ *   implementations of `Proposer`.
  */
 export interface ProposeOutcome<Content extends Uint8Array = Bytes> {
-  /** Where in the log the command stands. */
+  /** The log index of the command. */
   readonly index: Index;
-  /** The term of its entry. */
+  /** The term of the command's log entry. */
   readonly term: Term;
-  /** True if the command had been applied before and this is its first answer. */
+  /**
+   * True if an earlier attempt had already applied the command. `result` is then the result of that
+   * attempt.
+   */
   readonly duplicate: boolean;
-  /** What the state machine answered. */
+  /** The result that the state machine returned. */
   readonly result: Content;
-  /** The 16 bytes that name the command: one that is sent again with them is applied once. */
+  /** The 16-byte command id. A retry with this id does not apply the command again. */
   readonly commandId: Content;
 }
 
-/** Takes commands and queries to a cluster. */
+/** Sends commands and queries to a cluster. */
 export interface Proposer {
-  /** Has a command applied by the state machine of the cluster, once. */
+  /**
+   * Proposes a command and resolves with its result. The cluster applies the command at most once.
+   */
   propose(command: Uint8Array, options?: ProposeOptions): Promise<ProposeOutcome<Uint8Array>>;
-  /** Has a query answered by the state machine of one node. */
+  /** Runs a read-only query on the state machine of one node. */
   query(query: Uint8Array, options?: QueryOptions): Promise<QueryOutcome<Uint8Array>>;
 }
 
 /**
- * Where a node in this process has the client of its cluster. A symbol, as a program may have
- * proposers of its own with any names.
+ * The property under which an in-process node (`Raft`) exposes a client for its cluster. It is a
+ * symbol, so that it cannot collide with a property of an application's own `Proposer`.
  */
 export const clusterClient: unique symbol = Symbol.for("raft.clusterClient");
 
 /**
- * Where a client is told that nobody changes the bytes of the next request before its outcome, so
- * that it needs no copy of them. The request itself goes through `propose` or `query`, which a
- * program may have wrapped. It is no method, as a wrapper that inherits one is not the client.
+ * The property through which a caller promises not to modify the bytes of its next request, so that
+ * the client can skip copying them.
+ *
+ * The request itself still goes through `propose` or `query`, because an application may have
+ * wrapped those methods. The property holds an object instead of a method, because a wrapper that
+ * inherited a method would call it with the wrong `this`.
  */
 export const handOver: unique symbol = Symbol.for("raft.handOver");
 
-/** A proposer that may do without copies. */
+/** A proposer that may support sending request bytes without a copy (see `handOver`). */
 export type TakingProposer = Proposer & {
   readonly [handOver]?: { handOver(bytes: Uint8Array): void };
 };
 
-/** Whom to ask for the whole cluster: a node is asked for its client, for it may not lead. */
+/**
+ * Returns a proposer that reaches the whole cluster. For an in-process node this is its cluster
+ * client, because the node itself may not be the leader.
+ */
 export function clusterOf(proposer: Proposer & { readonly [clusterClient]?: Proposer }): Proposer {
   if (![proposer?.propose, proposer?.query].some((method) => typeof method === "function")) {
     throw invalid("the client", proposer, "a RaftClient, a Session or a Raft");

@@ -1,6 +1,6 @@
 /**
- * The client of a cluster: commands with exactly one of three outcomes, and reads that say how
- * fresh they are.
+ * The cluster client. It proposes commands, runs queries with a chosen consistency level, and sends
+ * admin requests.
  *
  * @module
  */
@@ -79,55 +79,63 @@ import { type OpenWatch, openWatch, type WatchReader } from "./watch_opener.ts";
 
 export type { ProposeOptions, QueryOptions, RequestOptions };
 
-/** How long a request may take unless the user says otherwise, in milliseconds. */
+/** The default request timeout, in milliseconds. */
 export const CLIENT_TIMEOUT_MS = 5_000;
 
-/** How long a session may be silent unless the user says otherwise, in milliseconds. */
+/** The default idle timeout of a session, in milliseconds. */
 const CLIENT_SESSION_TIMEOUT_MS = 60_000;
 
-/** What a {@linkcode RaftClient} needs to know. */
+/** The options of a {@linkcode RaftClient}. */
 export interface RaftClientOptions {
-  /** Where to start: one node that lives is enough, the rest is discovered. */
+  /**
+   * The addresses of some nodes. One reachable node is enough, because the client discovers the
+   * other nodes.
+   */
   readonly endpoints: readonly Address[];
-  /** The node that reads go to while it answers; by default the leader. */
+  /** The preferred node for reads. It is used while it is reachable. Default: the leader. */
   readonly nearest?: Address;
-  /** The time for a request with all its attempts; 5 seconds unless given. */
+  /** The timeout of a request including all retries, in milliseconds. Default: 5 seconds. */
   readonly timeoutMs?: number;
-  /** The name of the cluster that is wanted, where nodes of several share a port. */
+  /** The name of the cluster. It selects the cluster if nodes of several clusters share a port. */
   readonly clusterName?: string;
   /**
-   * Refuses a cluster with another name than `clusterName`, also one that has its port for itself.
+   * If true, the client rejects a cluster whose name is not `clusterName`, even if that cluster is
+   * the only one on its port.
    *
    * @ignore
    */
   readonly isNameRequired?: boolean;
-  /** The id of the cluster that is wanted; by default that of the first node that answers. */
+  /** The expected cluster id. Default: the cluster id of the first node that responds. */
   readonly clusterId?: ClusterId;
   /**
-   * Encryption; both sides prove who they are. Files are read anew when a node is dialed, so that a
-   * new certificate is taken.
+   * Enables mutual TLS. Certificate files are read again for each new connection, so renewed
+   * certificates take effect without a restart.
    */
   readonly tls?: TlsSource;
-  /** Time, chance and the network; those of the runtime at hand unless given. */
+  /**
+   * The provider of the clock, random numbers and networking. Default: the detected JavaScript
+   * runtime.
+   */
   readonly runtime?: Runtime;
 }
 
 /** The options of {@linkcode RaftClient.openSession}. */
 export interface OpenSessionOptions extends RequestOptions {
   /**
-   * How long the cluster keeps the session while it hears nothing of it, in milliseconds of log
-   * time; a minute unless given.
+   * How long the cluster keeps the session without receiving a request from it, in milliseconds of
+   * log time (the cluster's clock, which stops while there is no leader). Default: 1 minute.
    */
   readonly sessionTimeoutMs?: number;
 }
 
 /** The options of {@linkcode RaftClient.status}. */
 export interface StatusOptions extends RequestOptions {
-  /** Ask this node and no other. */
+  /** Sends the request only to the node at this address. */
   readonly endpoint?: Address;
   /**
-   * Also ask what the node is doing: its election timer, messages, commits. It notes them while it
-   * is asked at least every 5 seconds, and answers with what it has noted so far.
+   * If true, the status includes the node's recent activity: its election timer, messages and
+   * commits. The node records activity only while it receives such a request at least every 5
+   * seconds, and returns what it has recorded so far.
    */
   readonly activity?: boolean;
 }
@@ -135,65 +143,83 @@ export interface StatusOptions extends RequestOptions {
 /** The options of {@linkcode RaftClient.statusOfAll}. */
 export interface StatusOfAllOptions extends RequestOptions {
   /**
-   * How long those that are silent are waited for where others have answered, or twice as long as
-   * those took if that is more; the whole time unless given.
+   * How long to wait for unresponsive nodes if other nodes have responded, in milliseconds from the
+   * call. The client waits at least twice as long as the slowest response took. Default: the whole
+   * request timeout.
    */
   readonly patienceMs?: number;
 }
 
 /** The options of {@linkcode RaftClient.openSnapshot}. */
 export interface OpenSnapshotOptions extends RequestOptions {
-  /** Take it from this node and no other. */
+  /** Downloads the snapshot only from the node at this address. */
   readonly endpoint?: Address;
-  /** Stale: what the node has applied. With all that was acknowledged before unless given. */
+  /**
+   * With `linearizable`, the snapshot contains every write that was acknowledged before the call.
+   * With `stale`, it contains whatever the node has applied. Default: `linearizable`.
+   */
   readonly consistency?: Consistency;
-  /** The time to find a node; one that lives may take longer to write the snapshot. */
+  /**
+   * The timeout for finding a node, in milliseconds. A responsive node may take longer than this to
+   * write the snapshot.
+   */
   readonly timeoutMs?: number;
-  /** Ends the request, and afterwards the download: its chunks reject with an `AbortedError`. */
+  /**
+   * Cancels the request or the later download. Reading the chunks then rejects with an
+   * `AbortedError`.
+   */
   readonly signal?: AbortSignal | undefined;
 }
 
 /** The options of {@linkcode RaftClient.changeMembership}. */
 export interface ChangeMembershipOptions extends RequestOptions {
-  /** Also where too few of the voters that would be left are up to form a quorum. */
+  /**
+   * If true, the change is made even if too few of the remaining voters are reachable to form a
+   * quorum.
+   */
   readonly force?: boolean;
   /**
-   * Who is demoted gives the vote away for a while only, and is listed as drained until then. A
-   * spare stays one: demoted it is drained, and promoted it is so no more.
+   * If true, `demote` drains the member: it gives up its vote temporarily, and is listed as drained
+   * until it is promoted again. With this option a spare remains a spare: `demote` only marks it as
+   * drained, and `promote` removes that mark.
    */
   readonly isDrain?: boolean;
 }
 
 /** The options of {@linkcode RaftClient.transferLeadership}. */
 export interface TransferOptions extends RequestOptions {
-  /** Who is to lead; the voter that is furthest unless given. */
+  /** The id of the new leader. Default: the most up-to-date voter. */
   readonly target?: NodeId;
 }
 
 /**
- * A client of a cluster. It keeps a connection to each node that it needs, finds the leader and
- * follows it, and sends a request again where that is safe.
+ * A client for a cluster. It connects to nodes on demand, finds the leader, follows leader changes,
+ * and retries requests if that is safe.
  *
- * A command has one of three outcomes: its result; an error with `applied: "no"`; or an error with
- * `applied: "unknown"`, after which the same command may be proposed again with the same id without
- * being applied twice. If that retry is rejected or times out, the outcome is still `"unknown"`,
- * because the first attempt may yet be applied. Every error has a {@linkcode RequestReport} as its
- * cause.
+ * A command has one of three outcomes:
  *
- * It may be created before its cluster is up: a request waits for a leader as long as its time
- * allows. Requests that are too many to be under way wait for their turn, in order. While one
- * waits the process lives; an open client alone does not keep it from ending.
+ * - It succeeds and returns its result.
+ * - It fails with `applied: "no"`. The command was not applied.
+ * - It fails with `applied: "unknown"`. You can propose the command again with the same id, and it
+ *   will not be applied twice. If that retry is rejected or times out, the outcome is still
+ *   `"unknown"`, because the first attempt may yet be applied.
  *
- * @example Prove who you are, to a cluster with TLS
+ * The `cause` of a request's error is a {@linkcode RequestReport}.
+ *
+ * You can create the client before the cluster is running, because a request waits for a leader
+ * until its timeout. If too many requests are in flight, further requests are queued in order. A
+ * pending request keeps the process alive, but an idle client does not.
+ *
+ * @example Connect with a client certificate
  * ```ts
  * import { RaftClient } from "raft";
  *
- * // Made by "raft tls client alice", or by any authority: ca.crt, client.crt and client.key.
+ * // Holds ca.crt, client.crt and client.key, from "raft tls client alice" or from your own CA.
  * const tls = { directory: "tls/alice" };
  * using client = new RaftClient({ endpoints: ["10.0.0.1:7238"], tls });
  * ```
  *
- * @example Give up what nobody waits for
+ * @example Cancel a query if the HTTP request is aborted
  * ```ts
  * import type { RaftClient } from "raft";
  *
@@ -203,19 +229,19 @@ export interface TransferOptions extends RequestOptions {
  * }
  * ```
  *
- * @example Propose a command and tell the three outcomes apart
+ * @example Propose a command and handle the three outcomes
  * ```ts
  * import { RaftClient, RaftError } from "raft";
  *
  * using client = new RaftClient({ endpoints: [raft.address], timeoutMs: 2_000 });
- * const command = new TextEncoder().encode("what your state machine understands");
+ * const command = new TextEncoder().encode("a command for your state machine");
  * try {
  *   const { index, result } = await client.propose(command);
- *   console.log(`entry ${index} was applied, with an answer of ${result.length} bytes`);
+ *   console.log(`entry ${index} was applied, with a result of ${result.length} bytes`);
  * } catch (error) {
  *   if (!(error instanceof RaftError) || error.commandId === null) throw error;
  *   if (error.applied === "no") console.log("nothing was applied");
- *   // Nobody knows. With its id it is applied once, however often it is sent.
+ *   // The outcome is unknown. A retry with the same id cannot apply the command twice.
  *   else await client.propose(command, { commandId: error.commandId });
  * }
  * ```
@@ -226,27 +252,34 @@ export class RaftClient {
   readonly #runtime: DialingRuntime;
   readonly #sessions = new Set<Session>();
   /**
-   * Takes the bytes of the next request as they are, from who has encoded them itself.
+   * Lets a caller that encoded the next request itself pass the bytes without a copy.
    *
    * @ignore
    */
   readonly [handOver]: { handOver(bytes: Uint8Array): void };
-  /** By what they ask for: those that no node can serve must not hold up others. */
+  /**
+   * One limiter per combination of endpoint and consistency, so that watches which no node can
+   * serve do not block other watches.
+   */
   readonly #watchTurns = new Map<string, WatchTurns>();
   #turn = 0;
-  /** Begins anywhere, so that the watches of many clients are spread too. */
+  /**
+   * The round-robin counter for watches. It starts at a random value, so that the watches of many
+   * clients are spread over the nodes too.
+   */
   #watchTurn: number | null = null;
 
   /**
-   * Creates the client; nothing is dialed before the first request.
+   * Creates the client. No connection is opened until the first request.
    *
-   * @throws {InvalidRequestError} If there are no endpoints, or one is not `HOST:PORT`.
+   * @throws {InvalidRequestError} If there are no endpoints, or an endpoint is not `HOST:PORT`.
    */
   constructor(options: RaftClientOptions);
   /**
    * Creates the client.
    *
-   * @deprecated Give the runtime as an option, or none: `new RaftClient({ endpoints })`.
+   * @deprecated Use `new RaftClient({ endpoints })`, with the `runtime` option if you need it.
+   *
    * @ignore
    */
   constructor(runtime: Runtime, options: RaftClientOptions);
@@ -287,28 +320,28 @@ export class RaftClient {
   }
 
   /**
-   * The cluster, empty until a node said hello.
+   * The cluster id. Unless it was configured, it is empty until the first handshake.
    *
-   * @deprecated Use the `cluster` of {@linkcode RaftClient.status}.
+   * @deprecated Use the `cluster` field of {@linkcode RaftClient.status}.
+   *
    * @ignore
    */
   get clusterId(): ClusterId | "" {
     return this.#scheduler.clusterId;
   }
 
-  /** Whether it was closed: every request fails. */
+  /** True if the client was closed. All requests then fail. */
   get isClosed(): boolean {
     return this.#scheduler.isClosed;
   }
 
-  /** What was last seen at each known endpoint. */
+  /** The last known state of each endpoint. */
   get observations(): readonly EndpointObservation[] {
     return this.#scheduler.directory.observations();
   }
 
   /**
-   * How many requests have no outcome yet, and how many had theirs: for the command line, which
-   * says what it waits for.
+   * The numbers of pending and finished requests. The CLI uses them to report that it is waiting.
    *
    * @ignore
    */
@@ -317,12 +350,12 @@ export class RaftClient {
   }
 
   /**
-   * Has a command applied by the state machine of the cluster, once.
+   * Proposes a command and resolves with its result. The cluster applies the command at most once.
    *
-   * @throws {RaftError} Not applied, or unknown: see `applied`.
+   * @throws {RaftError} If the command failed or its outcome is unknown. See `applied`.
    * @example
    * ```ts
-   * const command = new TextEncoder().encode("what your state machine understands");
+   * const command = new TextEncoder().encode("a command for your state machine");
    * const signal = AbortSignal.timeout(2_000);
    * const { index, result } = await client.propose(command, { signal });
    * ```
@@ -333,7 +366,8 @@ export class RaftClient {
       if (command.length > ENTRY_BYTES_MAX - COMMAND_ID_BYTES) throw tooLarge("command", command);
       checkOptions(options, OPTIONS.propose);
       const { commandId = null, isAwaited = true } = options as SessionCommandOptions;
-      // One of text would be taken for zeros, and every command after the first for a repetition.
+      // A string id would be copied as all zeros, so the cluster would treat every later command as
+      // a duplicate of the first.
       if (commandId !== null && !(isBytes(commandId) && commandId.length === COMMAND_ID_BYTES)) {
         throw invalid("commandId", commandId, `a Uint8Array of ${COMMAND_ID_BYTES} bytes`);
       }
@@ -353,16 +387,16 @@ export class RaftClient {
   }
 
   /**
-   * Opens a session, whose commands may be sent again however late and are applied once. Close it
-   * when it is not needed any more, or close the client.
+   * Opens a session. While the session is open, its commands are applied only once, however late
+   * they are retried. Close the session, or the client, when you no longer need it.
    *
-   * @throws {RaftError} If it was not opened, or nobody answered in time.
+   * @throws {RaftError} If the session could not be opened, or the request timed out.
    * @example
    * ```ts
    * import { KeyValueClient } from "raft";
    *
    * await using session = await client.openSession();
-   * // Tried for a minute, through any change of the leader, and counted once.
+   * // Retries for up to a minute, across leader changes, and increments only once.
    * await new KeyValueClient(session).increment("visits", { timeoutMs: 60_000 });
    * ```
    */
@@ -397,15 +431,15 @@ export class RaftClient {
   }
 
   /**
-   * Has a query answered by the state machine of one node.
+   * Runs a read-only query on the state machine of one node.
    *
-   * @throws {RaftError} No node answered; nothing changed anyway.
+   * @throws {RaftError} If no node could serve the query. A query is always safe to retry.
    * @example
    * ```ts
-   * const question = new TextEncoder().encode("what your state machine understands");
-   * const { result } = await client.query(question);
-   * // From any node, and at most half a second old.
-   * const { ageMs } = await client.query(question, { consistency: "stale", maxAgeMs: 500 });
+   * const query = new TextEncoder().encode("a query for your state machine");
+   * const { result } = await client.query(query);
+   * // Reads from any node whose data is at most 500 ms old.
+   * const { ageMs } = await client.query(query, { consistency: "stale", maxAgeMs: 500 });
    * ```
    */
   query(query: Uint8Array, options: QueryOptions = {}): Promise<QueryOutcome> {
@@ -430,7 +464,7 @@ export class RaftClient {
   }
 
   /**
-   * Has nodes tell a watch of the state machine, for `KeyValueClient.watch`.
+   * Starts a watch on the state machine. Used by `KeyValueClient.watch`.
    *
    * @ignore
    */
@@ -457,15 +491,16 @@ export class RaftClient {
   }
 
   /**
-   * What one node says of itself and the cluster: the given one, or the first that answers.
+   * Returns the status of one node and its view of the cluster. The node is `options.endpoint`, or
+   * else the first node that responds.
    *
    * @example
    * ```ts
    * const { nodeId, role, leader } = await client.status();
-   * console.log(`node ${nodeId} is a ${role}; ${leader?.id ?? "nobody"} leads`);
+   * console.log(`node ${nodeId} is a ${role}; leader: ${leader?.id ?? "none"}`);
    * ```
    *
-   * @example See what a node is doing
+   * @example Show the recent messages of a node
    * ```ts
    * const { activity } = await client.status({ endpoint: raft.address, activity: true });
    * for (const { kind, to, entries } of activity?.messages ?? []) console.log(kind, to, entries);
@@ -481,10 +516,11 @@ export class RaftClient {
   }
 
   /**
-   * What has happened to one node and its cluster, as it remembers it: for `raft events`.
+   * Returns the recent events that one node has recorded. Used by `raft events`.
+   *
+   * @throws {InvalidRequestError} If the node runs an older version that does not record events.
    *
    * @ignore
-   * @throws {InvalidRequestError} If the node is of an older version, which remembers nothing.
    */
   async events(
     options: Omit<StatusOptions, "activity"> & {
@@ -496,7 +532,8 @@ export class RaftClient {
     checkIndex("after", after);
     checkNumber("waitMs", waitMs, { min: 0 });
     const route = this.#route(options);
-    // A node that does not know the question ends the connection.
+    // Find out the protocol version first, because an older node closes the connection if it
+    // receives an events request.
     if (route.pinned?.protocol === 0) await this.status(asked);
     if (route.pinned === null || route.pinned.protocol < EVENTS_PROTOCOL) {
       throw new InvalidRequestError(
@@ -510,11 +547,11 @@ export class RaftClient {
   }
 
   /**
-   * Asks every member, those that are discovered on the way included, once and at the same time.
-   * Never rejects for a node that does not answer. One to which the leader has no connection either
-   * is not waited for.
+   * Requests the status of all members concurrently, including members that are discovered during
+   * the call. An unreachable node does not make the call reject. The call does not wait for a node
+   * that the leader cannot reach either.
    *
-   * @returns An element a node, ascending by id.
+   * @returns One element per node, sorted by node id.
    * @example
    * ```ts
    * for (const { address, status, error } of await client.statusOfAll()) {
@@ -529,7 +566,7 @@ export class RaftClient {
   }
 
   /**
-   * Who leads, as the leader itself says.
+   * Returns the current leader, as confirmed by the leader itself.
    *
    * @example
    * ```ts
@@ -542,7 +579,7 @@ export class RaftClient {
   }
 
   /**
-   * The members of the cluster, as the leader says them.
+   * Returns the members of the cluster, as reported by the leader.
    *
    * @example
    * ```ts
@@ -555,14 +592,15 @@ export class RaftClient {
   }
 
   /**
-   * Changes the members, all at once, and waits until the change is committed. A change that is
-   * there already is no error. Where the answer is lost, this looks until the members are as they
-   * were to be, or the time is over.
+   * Applies all membership changes atomically, and waits until they are committed. A change that is
+   * already in effect is not an error. If the response is lost, the client polls the member list
+   * until it shows the changes or the timeout expires.
    *
-   * @throws {RefusedError} If too few voters would be up afterwards, unless `force` is set.
-   * @throws {NotFoundError} If a member that is to be changed does not exist.
-   * @throws {ChangeInProgressError} If another change takes longer than the time for this one.
-   * @throws {RaftError} Not made, or unknown: see `applied`.
+   * @throws {RefusedError} If too few voters would be reachable afterwards, unless `force` is set.
+   * @throws {NotFoundError} If a change refers to a member that does not exist.
+   * @throws {ChangeInProgressError} If another change is still in progress when the timeout
+   *   expires.
+   * @throws {RaftError} If the change failed or its outcome is unknown. See `applied`.
    * @example
    * ```ts
    * // A learner becomes a voter once it has caught up.
@@ -579,9 +617,10 @@ export class RaftClient {
   }
 
   /**
-   * Hands leadership to `target`, or to the voter that is furthest, and waits until it leads.
+   * Transfers leadership to `target`, or to the most up-to-date voter, and waits until that node is
+   * the leader.
    *
-   * @throws {RaftError} It does not lead, or nobody knows: see `applied`.
+   * @throws {RaftError} If the transfer failed or its outcome is unknown. See `applied`.
    * @example
    * ```ts
    * const { leaderId } = await client.transferLeadership({ target: 1 });
@@ -595,14 +634,14 @@ export class RaftClient {
   }
 
   /**
-   * Has one node take a snapshot of its state, the given one or the first that answers, and waits
-   * until it is durable.
+   * Makes one node take a snapshot, and waits until the snapshot is durable. The node is
+   * `options.endpoint`, or else the first node that responds.
    *
-   * @returns The last entry that the snapshot covers.
+   * @returns The index of the last log entry that the snapshot covers.
    * @example
    * ```ts
    * const { index } = await client.triggerSnapshot();
-   * console.log(`what was applied up to entry ${index} is in the snapshot`);
+   * console.log(`the snapshot covers all entries up to ${index}`);
    * ```
    */
   async triggerSnapshot(
@@ -616,11 +655,13 @@ export class RaftClient {
   }
 
   /**
-   * Opens a snapshot of one node to save it here, over a connection of its own: of the given node,
-   * else of the leader, or where it may be stale of any. It holds every write that was acknowledged
-   * before, unless it may be stale. Close it.
+   * Opens a snapshot download on a dedicated connection. Close the download when you are done.
    *
-   * @throws {RaftError} If no node opens one.
+   * The snapshot comes from `options.endpoint` if that is set. Otherwise it comes from the leader,
+   * or from any node if `consistency` is `stale`. Unless it is stale, the snapshot contains every
+   * write that was acknowledged before the call.
+   *
+   * @throws {RaftError} If no node can provide a snapshot.
    * @example
    * ```ts
    * const snapshot = await client.openSnapshot();
@@ -639,7 +680,7 @@ export class RaftClient {
   }
 
   /**
-   * Resolves when everything that was asked so far has its outcome, for the node that owns it.
+   * Resolves after all requests started so far have finished. Used by a node that owns this client.
    *
    * @ignore
    */
@@ -648,16 +689,16 @@ export class RaftClient {
   }
 
   /**
-   * Closes all connections; requests that are under way fail.
+   * Closes all connections. Pending requests fail.
    *
-   * @param reason Why, for the messages of their errors; none unless given.
+   * @param reason Optional text to include in the error messages of those requests.
    */
   close(reason: string = ""): void {
     this.#scheduler.close(reason);
     for (const session of [...this.#sessions]) session.stop(this.#scheduler.endNote);
   }
 
-  /** Closes it at the end of the block that it was declared in by `using`. */
+  /** Closes the client at the end of a `using` block. */
   [Symbol.dispose](): void {
     this.close();
   }
@@ -672,7 +713,10 @@ export class RaftClient {
     return { host: this.#scheduler, timeoutMs: timeoutMs ?? this.#timeoutMs, signal };
   }
 
-  /** Watches last: each goes to another node, unless this client has one of its own. */
+  /**
+   * Spreads watches round-robin over the nodes, because they are long-lived. The `endpoint` and
+   * `nearest` options take precedence.
+   */
   #watchRoute(options: QueryOptions): ReadRoute {
     const { nearest } = this.#scheduler.directory;
     if (options.endpoint !== undefined || nearest !== null) return this.#route(options);

@@ -1,9 +1,9 @@
 /**
- * The error for a command that was sent with an id from the caller.
+ * Builds the error for a command that the caller sent with an explicit command id.
  *
  * Such a command is a retry, so its outcome starts as unknown. A rejection of this attempt proves
- * nothing about an earlier attempt, which may be in the log of a node. A caller that receives
- * `applied: "no"` sends a new command, and the cluster would then apply both.
+ * nothing about an earlier attempt, which may be in the log of a node. If the error reported
+ * `applied: "no"`, the caller would send a new command, and the cluster could apply both.
  *
  * @module
  */
@@ -24,9 +24,9 @@ import {
 } from "../core/state_machine/exactly_once/command_id.ts";
 
 /**
- * An internal option of `RaftClient.propose`. If it is true, an error describes only this attempt,
- * although the command has an id. Sessions set it because their ids are new. The command line sets
- * it because its exit codes describe the attempt.
+ * An internal option of `RaftClient.propose`. If true, an error describes only this attempt, even
+ * though the caller supplied the command id. Sessions set it because their ids are new. The CLI
+ * sets it because its exit codes describe the attempt.
  */
 export const reportsAttemptOnly: unique symbol = Symbol("reportsAttemptOnly");
 
@@ -41,10 +41,10 @@ export interface Retry {
   readonly signal?: AbortSignal | null | undefined;
 }
 
-/** Converts the error of one attempt into the error of the command with all its attempts. */
+/** Converts the error of one attempt into an error that also accounts for the earlier attempts. */
 export function retryError(error: RaftError, { commandId, signal }: Retry): RaftError {
   if (error.applied !== "no") return error;
-  // The cluster rejects every attempt with an id that is malformed or belongs to another command.
+  // If the id is malformed or belongs to another command, the earlier attempts were rejected too.
   const isMalformed = isSessionCommand(commandId) && readSessionCommandId(commandId) === null;
   if (isMalformed || error.reasonCode === "request_id_reused") return error;
   return ofCommand(withUnknownOutcome(error, signal), commandId);
@@ -55,7 +55,10 @@ export function throwRetryError(thrown: unknown, retry: Retry): never {
   throw thrown instanceof RaftError ? retryError(thrown, retry) : thrown;
 }
 
-/** Keeps the class of an error that tells the caller how to continue. */
+/**
+ * Returns a version of the error with `applied: "unknown"`. Preserves the error class if the caller
+ * needs it to decide how to continue.
+ */
 function withUnknownOutcome(error: RaftError, signal: Retry["signal"]): RaftError {
   const options = { cause: error.cause };
   if (error instanceof NotLeaderError) {
@@ -65,7 +68,8 @@ function withUnknownOutcome(error: RaftError, signal: Retry["signal"]): RaftErro
   if (error instanceof SessionExpiredError) {
     return new SessionExpiredError(error.message, "unknown", options);
   }
-  // These two repeat at once on every retry, so a loop on `UnknownOutcomeError` would never end.
+  // Every retry fails immediately with these two errors. As an `UnknownOutcomeError`, they would
+  // make a retry loop spin forever.
   if (error instanceof ShutdownError || error instanceof DeniedError) {
     const Class = error instanceof ShutdownError ? ShutdownError : DeniedError;
     const details = { ...options, ...codedReasonOf(error), fix: error.fix };

@@ -1,10 +1,10 @@
 /**
- * A session of a client with the cluster: commands that may be sent again for as long as the client
- * likes, across leader changes, restarts and snapshots, and are applied once.
+ * Client sessions. A command of a session is applied only once, however late it is retried, even
+ * across leader changes, restarts and snapshots. Outside a session, the cluster deduplicates a
+ * command for only 15 minutes of log time.
  *
- * The commands of a session are numbered, and each says which numbers have all their answers, so
- * the cluster keeps an answer exactly until it is not needed any more. (A command outside of a
- * session is recognised within 15 minutes of log time.)
+ * Each command has a sequence number, and also carries the lowest sequence number that still awaits
+ * its response. The cluster therefore caches each result exactly as long as the client may need it.
  *
  * @module
  */
@@ -41,40 +41,39 @@ import type {
 import { type AttemptOptions, reportsAttemptOnly } from "./retry_error.ts";
 import { type OpenWatch, openWatch, type WatchOpener, type WatchReader } from "./watch_opener.ts";
 
-/** How often in its time-out a session that is not used says that it is still there. */
+/** The number of keep-alives that an idle session sends per session timeout. */
 const KEEP_ALIVES_PER_TIMEOUT = 3;
 
-/** How a session has its client send a command. */
+/** The options with which a session sends a command through its client. */
 export interface SessionCommandOptions extends ProposeOptions, AttemptOptions {
-  /** Whether the process lives until the outcome; it does unless given. */
+  /** If true, the pending command keeps the process alive. Default: true. */
   readonly isAwaited?: boolean;
 }
 
-/** What a session needs of its client. */
+/** The services that the client provides to its sessions. */
 export interface SessionHost extends Proposer {
   readonly clock: Clock;
-  /** Who is ended by a signal. */
   readonly aborts: AbortWatch;
-  /** The time for a command unless it has its own. */
+  /** The default timeout of a command. */
   readonly timeoutMs: number;
   propose(command: Uint8Array, options?: SessionCommandOptions): Promise<ProposeOutcome>;
   query(query: Uint8Array, options?: QueryOptions): Promise<QueryOutcome>;
   readonly [openWatch]: WatchOpener;
-  /** The session needs no end any more. */
+  /** Called after the session has closed or expired, so that the client can drop its reference. */
   ended(session: Session): void;
 }
 
-/** A command that waits for its turn. */
+/** A queued command. */
 interface Waiter extends Abortable {
-  /** It is its turn, or it need not wait any more. */
+  /** Wakes the command because it may be sent, has timed out, or the session has ended. */
   go(): void;
 }
 
 /**
- * A session; `RaftClient.openSession` opens it. It keeps itself alive until it is closed,
- * and may stand wherever a client is wanted that proposes and queries.
+ * A client session, opened by `RaftClient.openSession`. It sends keep-alives until it is closed.
+ * You can use it instead of a client wherever a {@linkcode Proposer} is expected.
  *
- * @example Counting once, whatever happens to the connection
+ * @example Increment exactly once, even if the connection fails
  * ```ts
  * import { KeyValueClient } from "raft";
  *
@@ -83,23 +82,27 @@ interface Waiter extends Abortable {
  * ```
  */
 export class Session implements Proposer {
-  /** The index of the entry that opened it. */
+  /** The session id, which is the index of the log entry that opened the session. */
   readonly number: Index;
   readonly #host: SessionHost;
   readonly #intervalMs: number;
-  /** The numbers of the commands without outcome, ascending. */
+  /** The sequence numbers of the pending commands, in ascending order. */
   readonly #unanswered = new Fifo<number>();
-  /** Commands beyond those whose answers the cluster keeps, in order. */
+  /**
+   * Commands that are waiting because the cluster caches only `SESSION_ANSWERS_MAX` results per
+   * session.
+   */
   readonly #queue = new Fifo<Waiter>();
   #lastSequence = 0;
-  /** Whether the cluster answered a command since the timer fired last. */
+  /** True if a command has succeeded since the keep-alive timer last fired. */
   #wasUsed = true;
   #timer: TimerHandle | null = null;
   #end: "expired" | "closed" | null = null;
   #endNote = "";
 
   /**
-   * Creates the session that the entry with index `number` opened, for `RaftClient.openSession`.
+   * Creates the client-side object for a session that the cluster has opened. Used by
+   * `RaftClient.openSession`.
    *
    * @ignore
    */
@@ -113,19 +116,19 @@ export class Session implements Proposer {
     this.#arm();
   }
 
-  /** Whether the cluster said that it has forgotten the session: open another one. */
+  /** True if the cluster has reported that the session expired. Open a new session to continue. */
   get isExpired(): boolean {
     return this.#end === "expired";
   }
 
   /**
-   * Has a command applied, once, however often it must be sent until its time runs out. A command
-   * that is given up as unknown is never applied after a later one of this session was. Commands
-   * that are too many to be under way wait for their turn, in order.
+   * Proposes a command and retries it until the timeout. The cluster applies the command at most
+   * once. A command that fails with an unknown outcome is never applied after a later command of
+   * this session. If too many commands are in flight, further commands are queued in order.
    *
-   * @param options A `commandId` must be that of an earlier command of this session.
-   * @throws {SessionExpiredError} If the cluster has forgotten the session.
-   * @throws {RaftError} Not applied, or unknown: see `applied`.
+   * @param options If `commandId` is set, it must be the id of an earlier command of this session.
+   * @throws {SessionExpiredError} If the session has expired.
+   * @throws {RaftError} If the command failed or its outcome is unknown. See `applied`.
    */
   async propose(command: Uint8Array, options: ProposeOptions = {}): Promise<ProposeOutcome> {
     checkOptions(options);
@@ -146,20 +149,25 @@ export class Session implements Proposer {
     }
   }
 
-  /** Whether this is the id of an earlier command of this session. */
+  /** True if `commandId` belongs to an earlier command of this session. */
   #hasIssued(commandId: Uint8Array): boolean {
     if (!isBytes(commandId) || commandId.length !== COMMAND_ID_BYTES) return false;
     const id = isSessionCommand(commandId) ? readSessionCommandId(commandId) : null;
     return id?.session === this.number && id.sequence >= 1 && id.sequence <= this.#lastSequence;
   }
 
-  /** Whether the cluster would have to keep more answers than it does. */
+  /**
+   * True if another command would exceed the number of results that the cluster caches per session.
+   */
   get #isFull(): boolean {
     const lowestUnanswered = this.#unanswered.first ?? Infinity;
     return this.#lastSequence + 1 - lowestUnanswered >= SESSION_ANSWERS_MAX;
   }
 
-  /** Waits for the turn of a command; returns its options with what is left of its time. */
+  /**
+   * Waits in the queue until the command may be sent. Returns its options with the remaining
+   * timeout.
+   */
   async #turn(options: ProposeOptions): Promise<ProposeOptions> {
     const { clock, aborts } = this.#host;
     const timeoutMs = options.timeoutMs ?? this.#host.timeoutMs;
@@ -177,11 +185,12 @@ export class Session implements Proposer {
       const waiter: Waiter = { go, aborted: go };
       this.#queue.add(waiter);
       if (signal) aborts.add(signal, waiter);
-      // Those ahead of it may have far more time.
+      // Each waiter needs its own timer, because the commands ahead of it may have much longer
+      // timeouts.
       const timer = clock.setTimer(go, timeoutMs);
       await turn;
       clock.clearTimer(timer);
-      // Not earlier: whoever calls now comes behind it.
+      // Leave the queue only now, so that a new command cannot overtake this one while it wakes up.
       this.#queue.delete(waiter);
       if (signal) aborts.remove(signal, waiter);
     }
@@ -196,7 +205,7 @@ export class Session implements Proposer {
     );
   }
 
-  /** Has the first that waits go on, if there is room; that one does the same for the next. */
+  /** Wakes the first queued command if there is capacity. That command then wakes the next one. */
   #letNextGo(): void {
     if (!this.#isFull) this.#queue.first?.go();
   }
@@ -212,18 +221,18 @@ export class Session implements Proposer {
     try {
       return await sent;
     } finally {
-      // Whatever the outcome is, nobody will ask for the answer again.
+      // Whatever the outcome, the cluster may now drop the cached result.
       this.#unanswered.delete(sequence);
     }
   }
 
-  /** Has a query answered; see {@linkcode Proposer.query}. */
+  /** Runs a read-only query. See {@linkcode Proposer.query}. */
   query(query: Uint8Array, options: QueryOptions = {}): Promise<QueryOutcome> {
     return this.#host.query(query, options);
   }
 
   /**
-   * Has the client tell a watch.
+   * Starts a watch through the session's client.
    *
    * @ignore
    */
@@ -232,8 +241,8 @@ export class Session implements Proposer {
   }
 
   /**
-   * Closes the session: the cluster forgets it and its answers. Where nobody answers in time it
-   * expires by itself.
+   * Closes the session, so that the cluster drops it and its cached results. If the cluster does
+   * not respond in time, the session expires later.
    */
   async close(options: RequestOptions = {}): Promise<void> {
     tellOfOptions(options, OPTIONS.request);
@@ -242,15 +251,17 @@ export class Session implements Proposer {
     await this.#control(SessionControl.close, options).catch(() => {});
   }
 
-  /** Closes it at the end of the block that it was declared in by `await using`. */
+  /** Closes the session at the end of an `await using` block. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }
 
   /**
-   * Takes no more commands and does not keep itself alive any more, as the client was closed.
+   * Ends the session locally, without notifying the cluster. It rejects further commands and stops
+   * the keep-alives.
    *
-   * @param why What the errors of further commands say.
+   * @param why The error message for further commands.
+   *
    * @ignore
    */
   stop(why: string = "The session was closed"): void {
@@ -296,7 +307,8 @@ export class Session implements Proposer {
       const wasUsed = this.#wasUsed;
       this.#wasUsed = false;
       if (wasUsed) return;
-      // One that fails is followed by the next; that the session expired was noted.
+      // Ignore errors. The next keep-alive acts as the retry, and `#send` already handles an
+      // expired session.
       const options = { timeoutMs: this.#intervalMs, isAwaited: false };
       this.#control(SessionControl.keepAlive, options).catch(() => {});
     }, this.#intervalMs);

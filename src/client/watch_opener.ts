@@ -1,5 +1,5 @@
 /**
- * The interface that opens watches: a client, or a session of one.
+ * The internal interface for opening watches. Clients and sessions implement it.
  *
  * @module
  */
@@ -9,35 +9,44 @@ import type { Bytes } from "../base/types.ts";
 import type { ProcessHold } from "./pending/process_hold.ts";
 import type { Proposer, QueryOptions } from "./proposer.ts";
 
-/** Who reads a watch, and knows how far it has been told. */
+/** The consumer of a watch. It tracks the position from which the watch resumes. */
 export interface WatchReader {
-  /** What to ask the state machine of the next node for. */
+  /** Returns the encoded request that starts or resumes the watch on a node. */
   request(): Uint8Array;
-  /** A node told something. */
+  /** Called with each result that the serving node sends. */
   told(result: Bytes): void;
-  /** That node tells nothing more; another one is looked for. */
+  /** Called if the serving node is lost. The client then looks for another node. */
   lost(): void;
-  /** The watch has ended, for a reason that no other node can mend. */
+  /** Called if the watch has failed permanently, so that trying another node would not help. */
   failed(error: RaftError): void;
 }
 
-/** A watch that nodes are asked to tell, one after another. */
+/** A handle for a running watch, which fails over between nodes. */
 export interface OpenWatch {
-  /** Whom to tell that somebody waits for news, so that the process lives. */
+  /**
+   * The reader enters this hold while the application waits for a change, to keep the process
+   * alive.
+   */
   readonly processHold: ProcessHold;
-  /** Has its reader be told how far it is, where the node has said that to all watches at once. */
+  /**
+   * Passes the latest progress notification to the reader. A node sends these notifications once
+   * for all watches on a connection, so they are delivered lazily.
+   */
   catchUp(): void;
-  /** Ends it; its reader hears nothing any more. */
+  /** Closes the watch. The reader receives no further callbacks. */
   close(): void;
 }
 
-/** Has a node tell a watch, and others after it, until the watch is closed or fails. */
+/** Starts a watch, which runs until it is closed or fails permanently. */
 export type WatchOpener = (reader: WatchReader, options: QueryOptions) => OpenWatch;
 
-/** Where a client begins watches. A symbol, as a program may have proposers of its own. */
+/**
+ * The key of a client's `WatchOpener` method. It is a symbol, so that it cannot collide with a
+ * property of an application's own `Proposer`.
+ */
 export const openWatch: unique symbol = Symbol.for("raft.openWatch");
 
-/** How a client begins watches. */
+/** Returns the client's `WatchOpener`. Throws if the client does not support watches. */
 export function watchOpenerOf(
   client: Proposer & { readonly [openWatch]?: WatchOpener },
 ): WatchOpener {

@@ -1,5 +1,6 @@
 /**
- * One question to every member at the same time, those that the first answers name included.
+ * Requests the status of all members concurrently, including members that are discovered from the
+ * responses.
  *
  * @module
  */
@@ -25,43 +26,50 @@ import type { Abortable } from "../pending/abort_watch.ts";
 import { EarliestTimer } from "../pending/earliest_timer.ts";
 import { formatSpan } from "../pending/request_report.ts";
 
-/** What one member of the cluster said of itself, or why it said nothing. */
+/** The status of one cluster member, or the reason why it could not be obtained. */
 export interface MemberStatus {
-  /** Where it was asked. */
+  /** The address to which the status request was sent. */
   readonly address: Address;
-  /** The id of the node there; null where it is not known. */
+  /** The id of the node at that address, or null if it is unknown. */
   readonly id: NodeId | null;
-  /** Null where no node named it as a member. */
+  /** True for a voter, false for a learner. Null if no response listed the node as a member. */
   readonly voter: boolean | null;
-  /** Its answer, or null. */
+  /** The status that the node reported, or null if the request failed. */
   readonly status: NodeStatus | null;
-  /** What happened instead, or null. */
+  /** The error if the request failed, or null. */
   readonly error: RaftError | null;
   /** The reason for `error`, with a code; null if the node reported its status. */
   readonly failure: ProbeFailure | null;
-  /** How long its answer took, dialing included where there was no connection; else null. */
+  /**
+   * The response time in milliseconds, including any time to connect. Null if there was no
+   * response.
+   */
   readonly roundTripMs: number | null;
   /**
-   * How far the clock of its machine is ahead of the one here, in milliseconds, below 0 where it is
-   * behind; up to half of `roundTripMs` off. Null where it did not tell.
+   * How far the node's system clock is ahead of the local clock, in milliseconds. Negative if it is
+   * behind. Accurate to half of `roundTripMs`. Null if the node did not report its time.
    */
   readonly clockAheadMs: number | null;
   /**
-   * The id, 0 where it is not known.
+   * The node id, or 0 if it is unknown.
    *
    * @deprecated Use `id`.
+   *
    * @ignore
    */
   readonly nodeId: NodeId;
 }
 
-/** How long after the others a member may answer that the leader does not reach either, in ms. */
+/**
+ * The extra time, after the other members have responded, to wait for a member that the leader
+ * reports as unreachable.
+ */
 const GONE_PATIENCE_MS = 250;
 
-/** How often the leader is asked again whether it has one to those that are silent. */
+/** How often to ask the leader again which members it can reach, while responses are missing. */
 const LEADER_ASKED_MS = 1_000;
 
-/** The state of the questions to all. */
+/** One round of concurrent status requests to all members. */
 class Survey implements Abortable {
   readonly #host: OperationHost;
   readonly #startedMs: number;
@@ -71,10 +79,10 @@ class Survey implements Abortable {
   readonly #outcome: Settle<MemberStatus[]>;
   readonly #results = new Map<Endpoint, MemberStatus | null>();
   readonly #timer: EarliestTimer;
-  /** The leader of the highest term that answered, and its last answer. */
+  /** The leader with the highest term that has responded, and its latest status. */
   #leader: { readonly endpoint: Endpoint; readonly status: StatusAnswer } | null = null;
   #leaderAskedMs = 0;
-  /** When the last answer came; null before the first. */
+  /** The time of the latest response. Null before the first response. */
   #heardMs: number | null = null;
   #openCount = 0;
   #isAsking = false;
@@ -93,7 +101,7 @@ class Survey implements Abortable {
     this.#timer = new EarliestTimer(host.clock, () => this.#checkSilent());
   }
 
-  /** Asks everybody, unless nobody wants to know any more. */
+  /** Sends the status requests, unless the signal is already aborted. */
   start(): void {
     const signal = this.#signal;
     if (signal?.aborted === true) return this.#outcome.reject(new AbortedError(signal, "no"));
@@ -102,14 +110,16 @@ class Survey implements Abortable {
     this.askNew();
   }
 
-  /** Answers that still come are not waited for. */
+  /** Rejects immediately, without waiting for the outstanding responses. */
   aborted(signal: AbortSignal): void {
     this.#isAborted = true;
     this.#end();
     this.#outcome.reject(new AbortedError(signal, "no"));
   }
 
-  /** Asks everybody who was not asked before; ends where everybody has answered. */
+  /**
+   * Sends a request to each endpoint that has not had one. Resolves if no response is outstanding.
+   */
   askNew(): void {
     this.#isAsking = true;
     for (const endpoint of [...this.#host.directory.values()]) {
@@ -191,7 +201,7 @@ class Survey implements Abortable {
     endpoint: Endpoint,
     result: Pick<MemberStatus, "status" | "error" | "failure" | "roundTripMs" | "clockAheadMs">,
   ): void {
-    // One that was not waited for may answer later.
+    // Ignore a late result from an endpoint that has already timed out.
     if (this.#isAborted || this.#results.get(endpoint) !== null) return;
     const { address, nodeId, voter } = endpoint;
     this.#results.set(endpoint, { address, id: nodeId || null, nodeId, voter, ...result });
@@ -205,7 +215,10 @@ class Survey implements Abortable {
     this.#leaderAskedMs = this.#host.clock.nowMs();
   }
 
-  /** Ends the wait for those that are silent, once each has had its time. */
+  /**
+   * Fails the requests that have timed out, and sets the timer for the others. Does nothing until
+   * at least one node has responded.
+   */
   #checkSilent(): void {
     if (this.#heardMs === null || this.#isAsking || this.#openCount === 0) return;
     const nowMs = this.#host.clock.nowMs();
@@ -237,17 +250,20 @@ class Survey implements Abortable {
     }
   }
 
-  /** Whether the leader has no connection to the node there either. */
+  /** True if the leader reports the node at this endpoint as unreachable. */
   #isGone({ address, nodeId }: Endpoint): boolean {
     const there =
       this.#leader?.status.members.filter((member) =>
         member.address === address || member.id === nodeId
       ) ?? [];
-    // One that is gone may have an heir at its address.
+    // Several members can match, because a replacement may reuse the address of a failed member.
     return there.length > 0 && !there.some(({ reachable }) => reachable);
   }
 
-  /** It may have lost its connection to them meanwhile. */
+  /**
+   * Refreshes the leader's status, because the leader may have lost its connection to a member
+   * since then.
+   */
   #askLeaderAgain(nowMs: number): void {
     if (this.#leader === null || nowMs - this.#leaderAskedMs < LEADER_ASKED_MS) return;
     const { endpoint } = this.#leader;
@@ -262,7 +278,10 @@ class Survey implements Abortable {
     });
   }
 
-  /** One element a node, where two addresses lead to it the one that answered. */
+  /**
+   * Returns one result per node. If two addresses lead to the same node, prefers a successful
+   * result.
+   */
   #byNode(): MemberStatus[] {
     const byNode = new Map<string, MemberStatus>();
     for (const [endpoint, result] of this.#results) {
@@ -285,7 +304,7 @@ class Survey implements Abortable {
   }
 }
 
-/** See {@linkcode RaftClient.statusOfAll}. */
+/** Implements {@linkcode RaftClient.statusOfAll}. */
 export function askEveryMember(place: Place, patienceMs: number): Promise<MemberStatus[]> {
   return new Promise((resolve, reject) =>
     new Survey(place, { patienceMs, settle: { resolve, reject } }).start()

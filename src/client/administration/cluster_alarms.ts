@@ -1,6 +1,9 @@
 /**
- * The alarms of a cluster, out of what several of its nodes say. Each knows a part: the former
- * leader who sent the entry at which nodes are stuck, another one that somebody has got past it.
+ * Combines the alarms that several nodes report into the alarms of the cluster.
+ *
+ * Each node may have only part of the information. For example, a former leader knows which client
+ * sent the entry at which nodes are stuck. Another node may know that some member has applied that
+ * entry.
  *
  * @module
  */
@@ -17,18 +20,18 @@ type Answer = Pick<
   "nodeId" | "appliedIndex" | "members" | "alarms" | "stuck" | "witness"
 >;
 
-/** The nodes that are stuck at one entry. */
+/** The nodes whose state machine threw an exception at the same log entry. */
 export interface StuckEntry extends PastEntry {
   readonly index: Index;
   readonly nodes: readonly NodeId[];
-  /** The most that anybody knows of the entry, and of what was thrown. */
+  /** The most detailed description of the entry and the exception that any node reported. */
   readonly reason: string;
 }
 
-/** The entries at which nodes are stuck, ascending. */
+/** Returns the entries at which nodes are stuck, sorted by index. */
 export function stuckEntries(answers: readonly Answer[]): StuckEntry[] {
   const told = answers.flatMap(({ nodeId: teller, stuck = [] }) =>
-    // Who answers knows best: it may have been mended a moment ago.
+    // Prefer a node's own report to the reports of others, because it may have just been repaired.
     stuck.filter(({ nodeId }) => nodeId === teller || answers.every((a) => a.nodeId !== nodeId))
   );
   // A witness applies nothing, so it cannot have applied the entry.
@@ -53,7 +56,7 @@ export function stuckEntries(answers: readonly Answer[]): StuckEntry[] {
   });
 }
 
-/** The alarms about states that differ: each once, with the first entry that anybody saw it at. */
+/** Returns the divergence alarms, one per node, each with the earliest index that was reported. */
 export function differenceAlarms(answers: readonly Answer[]): ToldAlarm[] {
   const byNode = new Map<NodeId, ToldAlarm>();
   for (const answer of answers) {
@@ -65,7 +68,9 @@ export function differenceAlarms(answers: readonly Answer[]): ToldAlarm[] {
   return [...byNode.values()].sort((a, b) => a.nodeId - b.nodeId);
 }
 
-/** All alarms for people: a sentence for each, and one for all who are stuck at an entry. */
+/**
+ * Returns one message for each divergence alarm, and one for each entry at which nodes are stuck.
+ */
 export function alarmMessages(answers: readonly Answer[]): string[] {
   return [
     ...differenceAlarms(answers).map(({ message }) => message),
@@ -73,7 +78,10 @@ export function alarmMessages(answers: readonly Answer[]): string[] {
   ];
 }
 
-/** A node that was started since does not know what ran where. */
+/**
+ * Prefers the lower index, then the longer message. A node that has restarted since the alarm does
+ * not know which code ran on each node, so its message is shorter.
+ */
 function isBetter(alarm: ToldAlarm, known: ToldAlarm): boolean {
   return (known.index - alarm.index || alarm.message.length - known.message.length) > 0;
 }

@@ -1,6 +1,5 @@
 /**
- * The follower of a cluster's events: it asks the members for what they remember and for what
- * happens next, and makes one story of it.
+ * Long-polls the members of a cluster for past and new events, and merges them into one timeline.
  *
  * @module
  */
@@ -11,16 +10,19 @@ import type { EventsAnswer } from "../../core/wire/messages/client_messages.ts";
 import type { RequestOptions } from "../proposer.ts";
 import { type ClusterEvent, EventMerger } from "./event_merger.ts";
 
-/** How long a node waits for an event before it answers that there is none, in milliseconds. */
+/** How long a node waits for a new event before it sends an empty response. */
 const WAIT_MS = 10_000;
 
-/** How long after that its answer is waited for, in milliseconds. */
+/** How much longer than `WAIT_MS` the client waits for the response. */
 const ANSWER_MS = 5_000;
 
-/** How long an event is to be held back, for what another node saw before it, in milliseconds. */
+/**
+ * How long callers should buffer an event, so that earlier events from other nodes can arrive
+ * first.
+ */
 export const EVENT_HOLD_MS = 300;
 
-/** Asks one node for what has happened behind an event. */
+/** A client that can request the events of one node that follow the event number `after`. */
 interface EventSource {
   events(
     options: RequestOptions & {
@@ -31,28 +33,29 @@ interface EventSource {
   ): Promise<EventsAnswer>;
 }
 
-/** What it is made of. */
 export interface EventFollowerOptions {
   readonly client: EventSource;
   readonly clock: Clock;
-  /** Called where a node has told of something. */
+  /** Called after a node has returned at least one event. */
   readonly heard?: (() => void) | undefined;
 }
 
 export class EventFollower {
   readonly #options: EventFollowerOptions;
   readonly #merger = new EventMerger();
-  /** The number of the last event that each node has told. */
+  /** The number of the last event received from each node. */
   readonly #last = new Map<Address, number>();
-  /** The nodes that are being asked, or tell nothing at all. */
+  /** The nodes that are being polled, and those that are too old to support events. */
   readonly #asked = new Set<Address>();
 
-  /** Asks nobody yet. */
   constructor(options: EventFollowerOptions) {
     this.#options = options;
   }
 
-  /** Asks a node for what it has not told yet; it waits so long for something to happen. */
+  /**
+   * Requests the new events of a node once. If there are none, the node waits up to `waitMs` for
+   * one.
+   */
   async ask(
     endpoint: Address,
     times: RequestOptions & { readonly waitMs: number },
@@ -65,7 +68,10 @@ export class EventFollower {
     if (answer.events.length > 0) heard?.();
   }
 
-  /** Asks a node again and again, until it does not answer; nothing where that is done already. */
+  /**
+   * Polls a node until a request fails or `signal` aborts. Does nothing if the node is already
+   * being polled.
+   */
   async follow(endpoint: Address, signal: AbortSignal): Promise<void> {
     if (this.#asked.has(endpoint)) return;
     this.#asked.add(endpoint);
@@ -75,12 +81,12 @@ export class EventFollower {
       }
       this.#asked.delete(endpoint);
     } catch (error) {
-      // One that is too old stays so; others may come back.
+      // Never retry a node that is too old to support events. Other failures may be temporary.
       if (!(error instanceof InvalidRequestError)) this.#asked.delete(endpoint);
     }
   }
 
-  /** What has happened up to this time of day and was not taken before, in order. */
+  /** Removes and returns the buffered events up to the wall-clock time `untilMs`, oldest first. */
   take(untilMs: number): ClusterEvent[] {
     return this.#merger.take(untilMs);
   }

@@ -1,7 +1,7 @@
 /**
- * The merger of the events that the members of a cluster remember into one sequence. Each tells
- * what it saw, with how long ago that was, so that a clock that is wrong puts nothing out of order;
- * several tell the same.
+ * Merges the events of all members into one ordered sequence, and removes duplicates.
+ *
+ * Each node reports the age of its events, so a wrong clock on a node does not affect the order.
  *
  * @module
  */
@@ -17,15 +17,15 @@ import type {
 } from "../../base/types.ts";
 import type { EventsAnswer, ToldEvent } from "../../core/wire/messages/client_messages.ts";
 
-/** Something that happened, as it is printed. */
+/** A merged event, ready to be printed. */
 export interface ClusterEvent {
-  /** When, by the clock of this machine. */
+  /** The time of the event on the local wall clock. */
   readonly timeMs: number;
-  /** One word for programs. */
+  /** The machine-readable event name, such as `leader`. */
   readonly event: string;
-  /** For people. */
+  /** The human-readable description. */
   readonly message: string;
-  /** What belongs to it. */
+  /** The structured details of the event. */
   readonly fields: JsonObject;
 }
 
@@ -34,14 +34,14 @@ export function isAlarm({ event }: Pick<ClusterEvent, "event">): boolean {
   return event === "alarm" || event === "one_copy" || event === "witness_filling";
 }
 
-/** An event of one node, with its time. */
+/** An event as one node reported it, with its time on the local clock. */
 interface NodeEvent extends Pick<ToldEvent, "number" | "name" | "message"> {
   readonly timeMs: number;
   readonly nodeId: NodeId;
   readonly details: Details;
 }
 
-/** What the nodes of this version say with their events; each has some of it. */
+/** The known detail fields of events. Each kind of event has only some of them. */
 interface Details extends JsonObject {
   readonly term?: Term;
   readonly leader?: NodeId;
@@ -52,12 +52,12 @@ interface Details extends JsonObject {
   readonly bytes?: number;
   readonly index?: Index;
   readonly stuck?: boolean;
-  /** Where old files were put. */
+  /** The directory to which the old files were moved. */
   readonly aside?: string;
   readonly machineVersion?: MachineVersion;
 }
 
-/** The members as they were from an entry on. */
+/** The cluster configuration that took effect at log entry `index`. */
 interface KnownMembers extends JsonObject {
   readonly index: Index;
   readonly members: readonly KnownMember[];
@@ -73,35 +73,45 @@ interface KnownMember extends JsonObject {
   readonly spare?: true;
 }
 
-/** By how much a node's clock may differ from the one here, with the journey of its answer. */
+/**
+ * A node's own timestamp is used if it differs from the local estimate by at most this much. The
+ * difference includes the network delay.
+ */
 const CLOCK_DIFFERENCE_MS_MAX = 500;
 
 type Told = Omit<ClusterEvent, "timeMs">;
 
-/** Puts in order what several nodes tell, and says each thing once. */
+/** Sorts the events of several nodes by time, and reports each cluster-wide event only once. */
 export class EventMerger {
   #waiting: NodeEvent[] = [];
   #term: Term = 0;
   #machineVersion: MachineVersion = 0;
   #members: KnownMembers | null = null;
-  /** The nodes that know no leader, those that others lost, and the alarms that were told. */
+  /**
+   * The nodes that currently have no leader. This set and the next two suppress duplicate reports
+   * of a missing leader, a lost connection and an alarm.
+   */
   readonly #leaderless = new Set<NodeId>();
   readonly #lost = new Set<NodeId>();
   readonly #alarms = new Set<string>();
-  /** What the voters were last said to wait for: each new leader says it again. */
+  /**
+   * The reason of the last `voters_wait` event. Used to drop the duplicate that each new leader
+   * sends.
+   */
   #votersWait: string | undefined = undefined;
 
-  /** Takes what a node has answered at this time of day. */
+  /** Buffers the events of a response that arrived at the wall-clock time `nowMs`. */
   add({ nodeId, events }: EventsAnswer, nowMs: number): void {
     for (const { number, name, message, ageMs, details } of events) {
-      // The number is the time of day there, which log lines have as well.
+      // The event number is the node's wall-clock time. Prefer it, because it matches the node's
+      // log lines.
       const isInStep = Math.abs(nowMs - ageMs - number) <= CLOCK_DIFFERENCE_MS_MAX;
       const timeMs = isInStep ? number : nowMs - ageMs;
       this.#waiting.push({ nodeId, number, name, message, timeMs, details: JSON.parse(details) });
     }
   }
 
-  /** What has happened up to this time and was not taken before, in order. */
+  /** Removes and returns the buffered events up to `untilMs`, oldest first. */
   take(untilMs = Infinity): ClusterEvent[] {
     const due = this.#waiting.filter(({ timeMs }) => timeMs <= untilMs);
     this.#waiting = this.#waiting.filter(({ timeMs }) => timeMs > untilMs);
@@ -121,7 +131,7 @@ export class EventMerger {
         if (this.#leaderless.size > 1) return [];
         return [ofNode(event, "has no leader")];
       case "members":
-        // A node keeps no list that is very long.
+        // A node omits the member list from the event if the list is very long.
         if (details["members"] === undefined) return [];
         return this.#tellMembers(details as unknown as KnownMembers);
       case "disconnected": {
@@ -178,7 +188,10 @@ export class EventMerger {
     return [{ event: "alarm", message: `ALARM: ${what}`, fields }];
   }
 
-  /** There is one leader a term (§5.2): whoever speaks of it first is believed. */
+  /**
+   * Reports a new leader once per term. A term has at most one leader (§5.2), so the first report
+   * is enough.
+   */
   #tellLeader(nodeId: NodeId, { term = 0, leader = nodeId }: Details): Told[] {
     this.#leaderless.delete(nodeId);
     if (term <= this.#term) return [];
@@ -208,12 +221,12 @@ function votersOf(known: KnownMembers | null): string {
   return known?.members.filter(({ voter }) => voter).map(({ id }) => id).join() ?? "";
 }
 
-/** An event that concerns the node that tells it. */
+/** Builds an event about the reporting node, with the message "node N …". */
 function ofNode({ name: event, nodeId: node, details }: NodeEvent, what: string): Told {
   return { event, message: `node ${node} ${what}`, fields: { node, ...details } };
 }
 
-/** What a node did, behind its name. */
+/** Returns the part of the event's message that follows "node N". */
 function describe({ name, message, details }: NodeEvent): string {
   const { version, index, bytes = 0, reason, aside } = details;
   switch (name) {
@@ -236,12 +249,12 @@ function describe({ name, message, details }: NodeEvent): string {
     case "self_repair":
       return `has repaired its data directory (${reason}); the old files are in ${aside}`;
     default:
-      // A newer node knows more kinds.
+      // A newer node may send kinds of events that this version does not know.
       return `reports: ${message}${reason === undefined ? "" : `: ${reason}`}`;
   }
 }
 
-/** What became of the members from one configuration to a later one. */
+/** Returns an event for each difference between two configurations. */
 function changesBetween(before: KnownMembers, now: KnownMembers): Told[] {
   const { index } = now;
   const told: Told[] = [];

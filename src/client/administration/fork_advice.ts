@@ -1,5 +1,5 @@
 /**
- * The messages about a fork, and about the retirement of one side.
+ * Messages about a fork (split brain), and about retiring one of the two clusters.
  *
  * @module
  */
@@ -8,18 +8,20 @@ import type { Address, ClusterId } from "../../base/types.ts";
 import type { LastWrite } from "../../core/wire/messages/node_status.ts";
 import type { Identity } from "../../core/wire/messages/storage_codec.ts";
 
-/** What is known of one side of a fork. */
+/** The available information about one of the two clusters in a fork. */
 export interface ForkSide {
   readonly clusterId: ClusterId;
-  /** Addresses of its members; empty if none is known. */
+  /** The known addresses of the cluster's members. May be empty. */
   readonly addresses: readonly Address[];
-  /** Whether a node responded, or only the backup destination shows that it runs. */
+  /** The evidence that the cluster is running: a node responded, or the cluster wrote a backup. */
   readonly seen: "node" | "backup";
-  /** Its last write, or its last backup if no node responded. */
+  /** The cluster's last write, or its last backup if no node responded. */
   readonly last: (Omit<LastWrite, "isReplayed"> & Partial<LastWrite>) | undefined;
 }
 
-/** The text of the alarm. Each command ends its line, so that it can be pasted. */
+/**
+ * Returns the text of the fork alarm. Each command is on its own line, so that it can be copied.
+ */
 export function forkAlarmText(
   clusterName: string,
   { own, other }: { readonly own: ForkSide; readonly other: ForkSide },
@@ -40,14 +42,14 @@ function describeSide({ clusterId, seen, last }: ForkSide): string {
   return `${clusterId}, seen only at the backup destination: ${describeLast("backup", last)}`;
 }
 
-/** The time and index of a last write or backup. */
+/** Formats the time and index of the last write or backup. */
 export function describeLast(what: "write" | "backup", last: ForkSide["last"]): string {
   if (last === undefined) return `no ${what} is known`;
   const time = new Date(last.timeMs).toISOString().replace(/\.\d+Z$/, "Z");
   return `last ${what} ${last.isReplayed === true ? "before" : "at"} ${time}, index ${last.index}`;
 }
 
-/** The command that retires one side. */
+/** Returns the CLI command that retires one side of a fork. */
 export function retireCommand(
   { clusterId, addresses }: Pick<ForkSide, "clusterId" | "addresses">,
 ): string {
@@ -57,13 +59,13 @@ export function retireCommand(
   return `raft recover retire ${clusterId} -e ${quoted} --confirm ${clusterId}`;
 }
 
-/** Why a retired node stops, and does not start again. */
+/** Returns the error message of a retired node, which stops and refuses to start again. */
 export function retiredText({ nodeId, clusterName, clusterId }: Identity): string {
   return `Node ${nodeId} belongs to cluster "${clusterName}" (${clusterId}), which an operator ` +
     "has retired";
 }
 
-/** What to do with the data directory of a retired node. */
+/** Advice about the data directory of a retired node. */
 export function retiredFix(path: string): Words[] {
   const join = "to join the remaining cluster, start it";
   return [
@@ -76,7 +78,10 @@ export function retiredFix(path: string): Words[] {
   ];
 }
 
-/** Why a witness stops whose servers have all moved to the cluster `otherId`. */
+/**
+ * Returns the error message of a witness that stops because all its servers moved to the cluster
+ * `otherId`.
+ */
 export function abandonedWitnessText({ nodeId, clusterId }: Identity, otherId: ClusterId): string {
   return `Node ${nodeId} is the witness of cluster ${clusterId}, whose servers all belong to ` +
     `cluster ${otherId} now`;

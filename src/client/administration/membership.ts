@@ -1,7 +1,9 @@
 /**
- * The members of a cluster as its leader says them, and what operators ask of that leader. Where an
- * answer was lost, this looks at the cluster until it is as it was wanted: only what is never seen
- * stays unknown.
+ * Client operations to list the members, change them and transfer leadership.
+ *
+ * If the response to a change is lost, the client polls the leader until the requested state
+ * appears. The outcome is reported as unknown only if that state does not appear before the
+ * timeout.
  *
  * @module
  */
@@ -35,65 +37,71 @@ import {
 import { perform, type Place } from "../operations/operation.ts";
 
 /**
- * The last part of the time for a request is for looking what became of it, where no answer came:
- * a quarter, and a second at most.
+ * The end of a request's timeout is reserved for polling the outcome after a lost response. The
+ * reserve is a quarter of the timeout, and at most one second.
  */
 const LOOK_PART = 1 / 4;
 const LOOK_MS_MAX = 1_000;
 
-/** The pause between two looks. */
+/** The pause between two polls of the leader. */
 const LOOK_PAUSE_MS = 50;
 
 /** A member of the cluster. */
 export interface ClusterMember {
   /** The id of the member. */
   readonly id: NodeId;
-  /** Where its peers and clients reach it. */
+  /** The address at which peers and clients connect to the member. */
   readonly address: Address;
-  /** Its vote counts; otherwise it is a learner. */
+  /** True for a voter, false for a learner. */
   readonly voter: boolean;
-  /** A learner that becomes a voter once it has caught up. */
+  /** True for a learner that will become a voter after it has caught up. */
   readonly isPromoted: boolean;
-  /** The leader has a connection to it. */
+  /** True if the leader has a connection to the member. */
   readonly reachable: boolean;
-  /** The last entry that the leader knows to be in its log, and durable. */
+  /** The index of the last entry that the leader knows to be on the member's disk. */
   readonly matchIndex: Index;
 }
 
-/** The members of the cluster. */
+/** The members of the cluster, as the leader reports them. */
 export interface Membership {
-  /** The name that people gave the cluster. */
+  /** The name of the cluster. */
   readonly clusterName: string;
-  /** The node that leads. */
+  /** The id of the leader. */
   readonly leaderId: NodeId;
-  /** The term that it leads. */
+  /** The leader's current term. */
   readonly term: Term;
-  /** The index of the configuration in effect. */
+  /** The log index of the current configuration. */
   readonly configurationIndex: Index;
-  /** The last entry that is on a majority, for good. */
+  /** The index of the last committed entry. */
   readonly commitIndex: Index;
-  /** A change of the voters is under way: who is in the old or the new configuration is listed. */
+  /** True during joint consensus. `members` then lists both the old and the new voters. */
   readonly isJoint: boolean;
-  /** The member that the leader is handing leadership to, or null. */
+  /** The target of the leadership transfer in progress, or null if there is none. */
   readonly successor: NodeId | null;
-  /** By ascending id. */
+  /** The members, sorted by id. */
   readonly members: readonly ClusterMember[];
-  /** The one of them that has no state machine; left out where there is none. */
+  /** The status of the witness (the member without a state machine). Omitted if there is none. */
   readonly witness?: WitnessStatus | undefined;
-  /** The learners that may be given a vote where one is lacking; left out where there are none. */
+  /**
+   * The ids of the spares: learners that can replace a missing voter. Omitted if there are none.
+   */
   readonly spares?: readonly NodeId[] | undefined;
-  /** The members whose state machine is behind, as in the leader's status; left out for none. */
+  /**
+   * The ids of the members that are behind in applying committed entries. Omitted if there are
+   * none.
+   */
   readonly applyBehind?: readonly NodeId[] | undefined;
   /**
-   * The successor, 0 for none.
+   * The target of the leadership transfer in progress, or 0 if there is none.
    *
    * @deprecated Use `successor`.
+   *
    * @ignore
    */
   readonly transferTarget: NodeId;
 }
 
-/** What the leader's status says of the members. */
+/** Extracts the membership from the leader's status. */
 export function membershipOf({ id: leaderId, status }: LeaderStatus): Membership {
   const { clusterName, term, configurationIndex, commitIndex } = status;
   const { joint, promotions, transferTarget, witness, spares, applyBehind } = status;
@@ -120,7 +128,7 @@ export function membershipOf({ id: leaderId, status }: LeaderStatus): Membership
   };
 }
 
-/** Whether the members are, for good, as these changes would make them. */
+/** True if the configuration is committed, is not joint, and reflects all of `changes`. */
 function isChanged(membership: Membership, changes: readonly MemberChange[]): boolean {
   const { isJoint, configurationIndex, commitIndex } = membership;
   if (isJoint || configurationIndex > commitIndex) return false;
@@ -148,26 +156,26 @@ function isMade({ members }: Membership, { action, id, address }: MemberChange):
   }
 }
 
-/** The members in one line: `1 a:7238, 2 b:7238 (learner)`. */
+/** Formats the members as one line: `1 a:7238, 2 b:7238 (learner)`. */
 function describeMembership({ members }: Membership): string {
   return members.map(({ id, address, voter }) => `${id} ${address}${voter ? "" : " (learner)"}`)
     .join(", ");
 }
 
-/** Who leads, as the leader itself says. */
+/** Finds the leader and returns its own status. */
 export function findLeader(
   place: Place,
 ): Promise<LeaderStatus> {
   return perform(place, (options) => new FindLeaderOperation(options));
 }
 
-/** A change of the members that was made. */
+/** The result of a successful membership change. */
 export interface MembershipOutcome {
-  /** The index of the configuration that holds now. */
+  /** The log index of the resulting configuration. */
   readonly configurationIndex: Index;
 }
 
-/** See `RaftClient.changeMembership`. */
+/** Implements `RaftClient.changeMembership`. */
 export async function changeMembership(
   place: Place,
   { changes, force, isDrain }: {
@@ -195,10 +203,13 @@ export async function changeMembership(
   });
 }
 
-/** A format in which every leader knows a change. */
+/**
+ * The minimum data format for a change. From that format on, every possible leader supports the
+ * change.
+ */
 interface Need {
   readonly format: Format;
-  /** The change, for people. */
+  /** A description of the change, for the error message. */
   readonly what: string;
 }
 
@@ -209,7 +220,10 @@ function needOf({ action, id }: MemberChange): Need[] {
   return action === "addWitness" ? [{ format: WITNESS_FORMAT, what: "add a witness" }] : [];
 }
 
-/** An older leader would hang up without a word. Resolves to the time that is left. */
+/**
+ * Throws if the cluster's format is too old for a change. An older leader would close the
+ * connection without an error message. Returns `place` with the remaining timeout.
+ */
 async function checkFormat(place: Place, needed: Need): Promise<Place> {
   const { clock } = place.host;
   const endMs = clock.nowMs() + place.timeoutMs;
@@ -223,15 +237,15 @@ async function checkFormat(place: Place, needed: Need): Promise<Place> {
   );
 }
 
-/** A member that leads now. */
+/** The result of a successful leadership transfer. */
 export interface TransferOutcome {
-  /** The node that leads now. */
+  /** The id of the new leader. */
   readonly leaderId: NodeId;
-  /** The term that it leads. */
+  /** The new leader's term. */
   readonly term: Term;
 }
 
-/** See `RaftClient.transferLeadership`. */
+/** Implements `RaftClient.transferLeadership`. */
 export async function transferLeadership(
   place: Place,
   target: NodeId | null,
@@ -252,11 +266,14 @@ export async function transferLeadership(
   });
 }
 
-/** How an answer, or what is seen without one, becomes the outcome; null where it is none. */
+/**
+ * Derives the outcome of a request from its response (`answered`) or from a later status of the
+ * leader (`seen`). Each returns null if its input does not show success.
+ */
 interface Judgement<Outcome> {
   readonly answered: (answer: LeaderRequestAnswer) => Outcome | null;
   readonly seen: (leader: LeaderStatus) => Outcome | null;
-  /** What was found instead, for people. */
+  /** Describes the current state, for the error message if the outcome stays unknown. */
   readonly describe: (leader: LeaderStatus) => string;
 }
 
@@ -298,7 +315,7 @@ async function askThenLook<Outcome>(
   }
 }
 
-/** The leader; null where none is found in the time that is left. */
+/** Returns the leader's status, or null if no leader is found in the remaining time. */
 async function leaderOrNull(place: Place): Promise<LeaderStatus | null> {
   try {
     return await findLeader({ ...place, timeoutMs: Math.max(1, place.timeoutMs) });

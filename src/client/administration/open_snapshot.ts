@@ -1,7 +1,6 @@
 /**
- * The first step of a backup: finding a node to save a snapshot of, and having it open one. Where
- * that fails for a reason that may pass it is tried again, with another node if need be, for as
- * long as there is time.
+ * The first step of a backup: choose a node and make it open a snapshot. Temporary failures are
+ * retried until the timeout, on another node if necessary.
  *
  * @module
  */
@@ -15,17 +14,16 @@ import { askEveryMember } from "./ask_every_member.ts";
 import { findLeader } from "./membership.ts";
 import { SnapshotDownload } from "./snapshot_download.ts";
 
-/** The pause before another node is tried, in milliseconds. */
+/** The pause before a retry. */
 const RETRY_PAUSE_MS = 50;
 
-/** Which snapshot is wanted. */
 interface WantedSnapshot {
-  /** Of this node and no other; of any unless given. */
+  /** The node to download from. If undefined, a node is chosen automatically. */
   readonly endpoint: Address | undefined;
   readonly consistency: Consistency;
 }
 
-/** See `RaftClient.openSnapshot`. */
+/** Implements `RaftClient.openSnapshot`. */
 export async function openSnapshot(
   place: Place,
   context: EndpointContext,
@@ -38,7 +36,8 @@ export async function openSnapshot(
   for (;;) {
     const address = endpoint ?? await nodeToSave({ ...place, timeoutMs: leftMs() }, consistency);
     checkOpen(host);
-    // The cluster may have become known meanwhile.
+    // Read the context on every attempt, because the client may have learned the cluster id since
+    // the last one.
     const { runtime, clusterName, isNameRequired, clusterId } = context;
     const from = { address, clusterName, isNameRequired, clusterId };
     try {
@@ -53,7 +52,10 @@ export async function openSnapshot(
   }
 }
 
-/** The leader; where a snapshot may be stale, one that has less to do if there is. */
+/**
+ * Returns the address of the leader. If a stale snapshot is acceptable, prefers another server,
+ * which has less load.
+ */
 async function nodeToSave(place: Place, consistency: Consistency): Promise<Address> {
   if (consistency !== "stale") return (await findLeader(place)).reachedAt;
   checkOpen(place.host);

@@ -1,5 +1,6 @@
 /**
- * The retirement of one side of a fork. Each node is contacted directly, so no quorum is needed.
+ * Retires (permanently stops) one of the two clusters in a fork. Each node is contacted directly,
+ * so no quorum is needed.
  *
  * @module
  */
@@ -14,25 +15,27 @@ import { Link } from "../connections/link.ts";
 /** The cluster to retire. */
 export interface RetireTarget {
   readonly clusterId: ClusterId;
-  /** Selects the cluster on a port that several share; may be empty. */
+  /** Selects the cluster if several clusters share a port. May be empty. */
   readonly clusterName: string;
-  /** For each request, in milliseconds. */
+  /** The timeout of each request. */
   readonly timeoutMs: number;
 }
 
-/** A member of that cluster. */
+/** A member of the cluster to retire. */
 export interface SideMember {
   readonly id: NodeId;
   readonly address: Address;
-  /** Its status, or why there is none. */
+  /** The member's status, or the error if the status request failed. */
   readonly status: StatusAnswer | RaftError;
 }
 
-/** The result for one member. */
+/** The result of retiring one member. */
 export interface RetiredMember extends Pick<SideMember, "id" | "address"> {
-  /** Why it may still run; null if it is retired. */
+  /** Null if the member was retired. Otherwise the error, and the member may still be running. */
   readonly error: RaftError | null;
-  /** Why it could not mark the backup destination; empty otherwise. */
+  /**
+   * The reason why the node could not record the retirement at the backup destination, or empty.
+   */
   readonly backupFailure: string;
 }
 
@@ -75,7 +78,10 @@ export async function findSide(
   return [...members.values()].sort((a, b) => a.id - b.id);
 }
 
-/** Retires the members that responded. One failure does not stop the others. */
+/**
+ * Retires the members that responded to `findSide`. A failure on one member does not affect the
+ * others.
+ */
 export function retireSide(
   runtime: DialingRuntime,
   target: RetireTarget & { readonly members: readonly SideMember[] },
@@ -98,9 +104,10 @@ async function statusOf(link: Link, { timeoutMs }: RetireTarget): Promise<Status
   return answer;
 }
 
-/** Returns the `backupFailure` of the response. */
+/** Sends the retire request to one node. Returns the `backupFailure` of the response. */
 async function retire(link: Link, target: RetireTarget): Promise<string> {
-  // The first request reveals the protocol. An older node would end the connection on the second.
+  // Request the status first to learn the protocol version. An older node would close the
+  // connection on a retire request.
   await statusOf(link, target);
   if (link.protocol < RETIRE_PROTOCOL) {
     throw new RefusedError(
@@ -116,7 +123,10 @@ async function retire(link: Link, target: RetireTarget): Promise<string> {
   return answer.backupFailure;
 }
 
-/** The handshake names the cluster id, so a node of any other cluster refuses the connection. */
+/**
+ * Calls `use` with a temporary connection, and returns a RaftError instead of throwing it. The
+ * handshake includes the cluster id, so a node of any other cluster rejects the connection.
+ */
 async function withLink<Result>(
   runtime: DialingRuntime,
   { address, clusterId, clusterName }: RetireTarget & { readonly address: Address },

@@ -1,7 +1,9 @@
 /**
- * A snapshot of a node on its way here, over a connection of its own: so it is one snapshot from
- * its first byte to its last, or an error. A few pieces are asked for ahead, and no more before
- * they were taken: a slow taker slows the node's sending, and neither side holds much.
+ * Downloads a snapshot from a node over a dedicated connection. The download never switches to
+ * another connection, so all bytes belong to the same snapshot.
+ *
+ * Only a few chunks are requested ahead of the consumer. This backpressure limits the memory use on
+ * both sides.
  *
  * @module
  */
@@ -26,45 +28,49 @@ import type {
 import { CONNECT_TIMEOUT_MS } from "../connections/client_connection.ts";
 import { Link } from "../connections/link.ts";
 
-/** How long a node that lives may take to answer with a piece, in milliseconds. */
+/** The timeout for the response to one chunk request. */
 const PIECE_TIMEOUT_MS = 30_000;
 
-/** Where a snapshot is taken from. */
 export interface SnapshotDownloadOptions {
   readonly address: Address;
   readonly clusterId: ClusterId | "";
   readonly clusterName: string;
-  /** Whether a cluster with another name is refused; taken unless given. */
+  /** If true, a cluster with a different name is rejected. Default: false. */
   readonly isNameRequired?: boolean;
-  /** How long to wait for a connection, in milliseconds; CONNECT_TIMEOUT_MS unless given. */
+  /** The timeout for connecting. Default: CONNECT_TIMEOUT_MS. */
   readonly connectTimeoutMs?: number;
-  /** Whether it must hold what was acknowledged before; else, stale, what the node has applied. */
+  /**
+   * A linearizable snapshot includes every write that was acknowledged before the request. A stale
+   * snapshot includes only the entries that the node has applied.
+   */
   readonly consistency: Consistency;
-  /** Ends the download where it is aborted. */
+  /** Aborts the download. */
   readonly signal?: AbortSignal | undefined;
 }
 
-/** The snapshot that a node has opened. */
+/** Describes the snapshot that a node has opened for download. */
 export interface SnapshotSource {
-  /** The node that it is of. */
+  /** The id of the node that provides the snapshot. */
   readonly nodeId: NodeId;
-  /** Where that node was reached. */
+  /** The address at which the client connected to that node. */
   readonly address: Address;
-  /** The cluster of that node. */
+  /** The id of the node's cluster. */
   readonly clusterId: ClusterId;
-  /** Names the file: another one of the same entries has another id. */
+  /**
+   * The id of the snapshot file. Two files have different ids even if they cover the same entries.
+   */
   readonly snapshotId: SnapshotId;
-  /** The last entry that it covers. */
+  /** The index of the last log entry that the snapshot covers. */
   readonly index: Index;
   /** The term of that entry. */
   readonly term: Term;
-  /** The length of its file. */
+  /** The size of the snapshot file in bytes. */
   readonly totalBytes: number;
 }
 
-/** The bytes of one snapshot, piece by piece. */
+/** A download of one snapshot, which is read chunk by chunk. */
 export class SnapshotDownload {
-  /** What is on its way. */
+  /** The snapshot that is being downloaded. */
   readonly source: SnapshotSource;
   readonly #link: Link;
 
@@ -74,9 +80,10 @@ export class SnapshotDownload {
   }
 
   /**
-   * Connects, and has the node take and open a snapshot; waits for that as long as the node lives.
+   * Connects to the node and makes it create and open a snapshot. Waits without a timeout as long
+   * as the node is responsive.
    *
-   * @throws {RaftError} If it cannot.
+   * @throws {RaftError} If the node is unreachable or cannot open a snapshot.
    */
   static async open(
     runtime: DialingRuntime,
@@ -100,8 +107,8 @@ export class SnapshotDownload {
   }
 
   /**
-   * The bytes of the file, in order; to be drawn once. Ends with an error where the connection ends
-   * before. What they are worth, who takes them verifies.
+   * Yields the bytes of the snapshot file in order. Call this method only once. Throws if the
+   * connection ends early. The caller must verify the integrity of the data.
    */
   async *chunks(): AsyncGenerator<Bytes, void> {
     const { totalBytes } = this.source;
@@ -110,7 +117,7 @@ export class SnapshotDownload {
     for (let at = 0; at < totalBytes;) {
       while (asked.length < BACKUP_READS_AHEAD && askedBytes < totalBytes) {
         const piece = this.#ask(askedBytes);
-        // It is awaited later, perhaps never: then the first failure says it all.
+        // Avoid an unhandled rejection. This promise is never awaited if an earlier chunk fails.
         piece.catch(() => {});
         asked.push(piece);
         askedBytes += SNAPSHOT_SEND_BYTES_MAX;
@@ -131,12 +138,12 @@ export class SnapshotDownload {
     assert(asked.length === 0, () => `${asked.length} pieces were asked for in vain`);
   }
 
-  /** Ends the connection; the node closes the snapshot. */
+  /** Closes the connection, which makes the node close the snapshot. */
   close(): void {
     this.#link.close();
   }
 
-  /** Closes it at the end of the block that it was declared in by `using`. */
+  /** Closes the download at the end of a `using` block. */
   [Symbol.dispose](): void {
     this.close();
   }

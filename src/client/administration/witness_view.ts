@@ -1,6 +1,8 @@
 /**
- * The witness of a cluster, out of what its nodes say: what it does, and what a further failure
- * would cost. The leader knows for whom it stands in, and the witness how much it stores.
+ * Summarizes the state of a cluster's witness, and the effect of one more failure.
+ *
+ * The summary combines the status of several nodes. The leader reports which servers the witness is
+ * storing entries for, and the witness reports how much it has stored.
  *
  * @module
  */
@@ -23,40 +25,53 @@ interface Answer
   readonly members: readonly Pick<StatusMember, "id" | "voter" | "reachable">[];
 }
 
-/** Something about a witness that somebody must act upon; it ends with its cause. */
+/** A witness problem that needs operator action. The alarm clears when its cause is fixed. */
 export interface WitnessAlarm {
   readonly name: "one_copy" | "witness_filling";
-  /** The only server that has everything, or the witness. */
+  /** For `one_copy`, the only server that has all the data. For `witness_filling`, the witness. */
   readonly node: NodeId;
   readonly message: string;
 }
 
 export interface WitnessView {
   readonly id: NodeId;
-  /** `unknown` where it is not reached. */
+  /** `unknown` if the witness is unreachable. `at_rest` means idle, and `called` means active. */
   readonly state: "at_rest" | "called" | "full" | "no_vote" | "unknown";
-  /** The servers in whose place it counts. */
+  /** The ids of the servers for which the witness is storing entries. */
   readonly standsInFor: readonly NodeId[];
-  /** Null where it has not answered. */
+  /** Null if the witness has not responded. */
   readonly storedBytes: number | null;
   readonly storeBytesMax: number | null;
-  /** If it goes on as so far; null where it stores nothing, or not for long enough to tell. */
+  /**
+   * The estimated time until the store is full, at the average rate so far. Null if the witness is
+   * not storing entries, or started too recently for an estimate.
+   */
   readonly fullInMs: number | null;
-  /** Milliseconds since 1970; null unless the leader says that there is one copy. */
+  /**
+   * The time since which only one server has all the data, in ms since the Unix epoch. Null unless
+   * the leader reports that condition.
+   */
   readonly oneCopySinceMs: number | null;
-  /** Why it cannot store entries; left out unless the witness itself reports a fault. */
+  /**
+   * The reason why the witness cannot store entries. Omitted unless the witness itself reports a
+   * fault.
+   */
   readonly diskFault?: WitnessDiskFault;
-  /** What it does, for people: `at rest`. */
+  /** A human-readable state, such as `idle`. */
   readonly text: string;
-  /** What is missing, and what a further failure would cost, for people. */
+  /** Human-readable descriptions of unavailable members, and of the effect of one more failure. */
   readonly risks: readonly string[];
   readonly alarms: readonly WitnessAlarm[];
 }
 
-/** The witness by the answers of one node or several; null where the cluster has none. */
+/**
+ * Summarizes the witness from the status of one or more nodes. Returns null if the cluster has no
+ * witness.
+ */
 export function viewWitness(answers: readonly Answer[]): WitnessView | null {
   const leads = ({ role }: Answer): number => Number(role === "leader");
-  // A server that was away may not know that it and the witness have lost their votes.
+  // Use the most up-to-date status. A server that was disconnected may not know that it and the
+  // witness have lost their votes.
   const [chosen] = answers.filter(({ term }) => term > 0).sort((a, b) =>
     b.term - a.term || leads(b) - leads(a) || b.commitIndex - a.commitIndex
   );
@@ -65,7 +80,7 @@ export function viewWitness(answers: readonly Answer[]): WitnessView | null {
   const { id, voter, reachable } = member;
   const own = answers.find(({ nodeId }) => nodeId === id);
   const { storedBytes = null, storeBytesMax = null, storingMs = 0 } = own?.witness ?? {};
-  // Where nobody leads, only the witness knows whether it stores.
+  // Without a leader, only the witness itself knows whether it is storing entries.
   const { isCalled, isFull, standsInFor } = (leads(chosen) ? null : own?.witness) ?? chosen.witness;
   const state = !reachable
     ? "unknown"
@@ -123,7 +138,8 @@ function oneCopy({ members, witness }: Answer): WitnessAlarm {
 
 function risksOf({ members, witness }: Answer, member: Answer["members"][number]): string[] {
   const voters = members.filter(({ voter }) => voter);
-  // Beside an odd number of servers nothing depends on it.
+  // A non-voting witness is no risk if it is reachable, or if the number of voters is odd without
+  // it.
   if (!member.voter && (member.reachable || voters.length % 2 === 1)) return [];
   const away = voters.filter(({ reachable }) => !reachable).map(({ id }) => id);
   const spareCount = Math.floor((voters.length - 1) / 2) - away.length;
@@ -140,18 +156,20 @@ function risksOf({ members, witness }: Answer, member: Answer["members"][number]
   return [`${are(standsInFor)} behind, so the witness is active`];
 }
 
-/** All that takes from the health of the cluster, a sentence each, the gravest first. */
+/**
+ * Returns a sentence for each witness problem that degrades the cluster, the most serious first.
+ */
 export function witnessReasons(view: WitnessView | null): string[] {
   return view === null ? [] : [...view.alarms.map(({ message }) => message), ...view.risks];
 }
 
-/** The witness by the leader's word of the members. */
+/** Summarizes the witness from the membership that the leader reported. */
 export function witnessOf({ leaderId, term, members, witness }: Membership): WitnessView | null {
   const none = { commitIndex: 0, promotions: [], drained: [] };
   return viewWitness([{ nodeId: leaderId, role: "leader", term, members, witness, ...none }]);
 }
 
-/** The witness in a document. */
+/** Returns the fields of the witness for JSON output. */
 export function witnessFields({ text: _, alarms, ...fields }: WitnessView): JsonObject {
   return { ...fields, alarms: alarms.map((alarm) => ({ ...alarm })) };
 }

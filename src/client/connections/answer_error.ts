@@ -1,5 +1,5 @@
 /**
- * The translation of a node's refusal into the error of a caller.
+ * Converts a node's error response into the error that the caller receives.
  *
  * @module
  */
@@ -18,11 +18,11 @@ import { codedReasonOf } from "../../base/reason_codes.ts";
 import type { ErrorAnswer } from "../../core/wire/messages/client_messages.ts";
 
 /**
- * The error for an answer that sending again cannot change; null where it may, at another node or
- * later.
+ * Returns the error for a response that is final. Returns null if a retry may succeed, either later
+ * or on another node.
  *
- * @param answer What a node answered.
- * @param causedBy Gives the cause of the error. Most refusals are none, and need no report.
+ * @param causedBy Builds the cause of the error. It is lazy because most error responses are
+ *   retried and need no report.
  */
 export function answerError(answer: ErrorAnswer, causedBy: () => ErrorOptions): RaftError | null {
   const { message, fix } = answer;

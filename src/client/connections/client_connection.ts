@@ -1,29 +1,37 @@
 /**
- * One connection of a client to one node: dial, hello, then many requests in flight, paired with
- * their answers by number.
+ * One connection from a client to one node. After the handshake it carries many concurrent
+ * requests, which are matched to their responses by request id.
  *
- * Requests share socket writes: those that follow an arrival have one, the rest of the turn has one
- * more. All deadlines share one timer: it fires at the earliest, and the scan that follows finds
- * the next, which is cheaper than a queue while most requests are answered long before their
- * deadline. A connection that owes answers and is silent is asked for its status; if that stays
- * unanswered too, the connection is given up, so that requests to a node that hangs can go
- * elsewhere before their own deadline. Long before that it is _overdue_, if it owes the answer to a
- * command or a query: its owner looks whether another node leads by now, and then recalls those.
+ * Connecting: the round-trip time is unknown before the first response, so a slow attempt is not
+ * cancelled. Because its packets may have been lost, another attempt starts in parallel every
+ * {@linkcode CONNECT_TIMEOUT_MS}, and the first to get a response wins. Requests that another node
+ * can serve wait for only one such interval. Requests for this particular node wait until their
+ * deadline.
  *
- * Queries that may be blocking the node are an exception (wire/messages/query_notice.ts). They are
- * not recalled, and they wait here as long as the node's machine accepts TCP connections.
+ * Batching: the requests that are sent in reaction to received data share one socket write. Later
+ * requests in the same event loop iteration share a second write.
  *
- * Nobody knows how long the line is before the first answer. So a try to connect is not given up
- * for being slow: every {@linkcode CONNECT_TIMEOUT_MS} a further one begins beside it, as its
- * packets may be lost, and the first that is answered wins. Requests that another node may serve
- * wait no longer than that; those that want this node wait until their own deadline.
+ * Deadlines: one timer fires at the earliest deadline, and a scan then finds the next one. This is
+ * cheaper than a priority queue, because most requests complete long before their deadline.
  *
- * A watch is a request with any number of answers, until it is taken back or refused. It takes no
- * request's place, and from its first answer on it is kept apart, where no scan meets it. What the
- * node says to all watches at once, how far they are, is kept once, until one of them looks.
+ * Failure detection has two stages:
  *
- * A node dismisses a client whose certificate has expired, by errors for request 0: see
- * node/clients/client_service_connection.ts. Answers that are under way still come here.
+ * 1. If a command or query is pending and nothing arrives for a short time, the connection is
+ *    _overdue_. The owner checks whether there is a new leader, and if so calls `recall` to move
+ *    those requests there.
+ * 2. If nothing arrives for longer, the connection sends a status probe. If the probe also gets no
+ *    response, the connection is closed, so that its requests can be retried elsewhere before their
+ *    deadlines.
+ *
+ * Queries that may be blocking the node are an exception (see wire/messages/query_notice.ts). They
+ * are never moved, and they keep waiting as long as the node's host accepts TCP connections.
+ *
+ * Watches: a watch receives responses until it is cancelled or rejected. It does not count towards
+ * the request limit. After its first response it moves to a separate map, which the deadline scan
+ * skips. A progress notification for all watches is stored once, and each watch reads it on demand.
+ *
+ * Dismissal: if the client's certificate expires, the node sends errors for request id 0 (see
+ * node/clients/client_service_connection.ts). Responses to requests in progress still arrive.
  *
  * @module
  */
@@ -70,209 +78,262 @@ import { RequestWindow } from "../../base/collections/request_window.ts";
 import { HostCheck } from "./host_check.ts";
 
 /**
- * How long dialing and the hello may take before a further try begins, and before requests go to
- * other nodes, in milliseconds.
+ * The time allowed for dialing and the handshake before a parallel attempt starts and requests go
+ * to other nodes.
  */
 export const CONNECT_TIMEOUT_MS = 2_000;
 
-/** How long dialing and the hello may take at all, in milliseconds. */
+/** The total time allowed for dialing and the handshake, over all attempts. */
 export const CONNECT_TIMEOUT_MS_MAX = 10_000;
 
 /**
- * How long a connection that owes answers may be silent before it is asked, in milliseconds; on a
- * slow line as long as two round trips, if that is more.
+ * How long a connection with pending requests may receive nothing before it sends a status probe.
+ * On a slow network the limit is two round trips, if that is longer.
  */
 const SILENCE_MS = 1_000;
 
 /**
- * How long it may be silent before it is overdue, in milliseconds, or two round trips again: so
- * much it costs to send a request to a dead leader just before the next one is elected.
+ * How long a command or query may wait with nothing received before the connection is overdue. On a
+ * slow network the limit is two round trips, if that is longer. A request that goes to a dead
+ * leader just before the next election is delayed by this much.
  */
 const OVERDUE_MS = 200;
 
-/** How long a connection may be silent before the next request gets a new one, in milliseconds. */
+/** After this much idle time the next request uses a new connection. See `isForgotten`. */
 const FORGOTTEN_MS = 4 * 60 * 1000;
 
-/** Besides its requests a client has a few questions of its own, which the node does not count. */
+/**
+ * The limit on pending requests. It leaves a margin for the client's internal requests, which the
+ * node does not count.
+ */
 export const CONNECTION_REQUESTS_MAX: number = CLIENT_REQUESTS_MAX + 64;
 
-/** Requests whose answers are nothing to wait for when the connection is closed. */
+/**
+ * The request types that do not need a graceful close, because their responses are only
+ * informational.
+ */
 const ENDLESS: ReadonlySet<string> = new Set<OutgoingRequest["type"]>([
   "status",
   "activity",
   "watch",
 ]);
 
-/** Refusals that may pass by themselves. */
+/** The handshake rejections that are temporary. */
 const PASSING_REFUSALS: ReadonlySet<string> = new Set(["notReady", "tooManyConnections"]);
 
-/** Takes the number that pairs a request with its answer away from its owner. */
+/** A request type with a writable `requestId`, which the connection assigns. */
 export type Unnumbered<Request> = Request extends unknown
   ? Omit<Request, "requestId"> & { requestId: number }
   : never;
 
-/** What is sent: a request of the wire whose `requestId` the connection sets. */
+/** A request message to send. The connection sets its `requestId`. */
 export type OutgoingRequest = Unnumbered<Exclude<ClientRequest, CancelWatchRequest>>;
 
-/** The cluster of whoever answers at an endpoint. */
+/** The cluster and node identity that an endpoint reported in the handshake. */
 export type ClusterSeen = Pick<HelloReply, "clusterId" | "clusterName" | "nodeId">;
 
-/** Why a request has no answer from its connection. */
+/** The reason why a request failed without a response. */
 export interface SendFailure {
   /**
-   * `unreachable`: no connection came about. `denied`: the other side refuses this client for good.
-   * `lost`: an open connection ended. `deadline`: the time of the request ran out.
+   * The kind of failure:
+   *
+   * - `unreachable`: no connection could be established.
+   * - `denied`: the node rejects this client permanently.
+   * - `lost`: an open connection ended.
+   * - `deadline`: the request timed out.
    */
   readonly kind: "unreachable" | "denied" | "lost" | "deadline";
-  /** Whether the other side may have received the request. */
+  /** True if the node may have received the request. */
   readonly sent: boolean;
-  /** What happened, such as `connection refused`. */
+  /** A human-readable reason, such as `connection refused`. */
   readonly reason: string;
-  /** The reason for programs; absent if no code describes it. */
+  /** A machine-readable reason. Absent if no code applies. */
   readonly reasonCode?: ReasonCode | undefined;
-  /** With `uninitialized`: what the node waits for. */
+  /** If `reasonCode` is `uninitialized`, describes what the node is waiting for. */
   readonly waitsFor?: string;
-  /** The connection was ended on purpose, so a new connection can be tried at once. */
+  /** True if the connection was ended deliberately, so the client can reconnect immediately. */
   readonly isDismissed?: boolean;
-  /** With `deadline`: the request is a query that may still be blocking the node. */
+  /** For `deadline`: true if the request is a query that may still be blocking the node. */
   readonly isRunning?: boolean;
-  /** Of one that denies: the cluster that it belongs to. */
+  /** For `denied`: the cluster that the rejecting node belongs to. */
   readonly cluster?: ClusterSeen;
 }
 
-/** The part of a failure that states its reason. */
 type Reason = Pick<SendFailure, "reason" | "reasonCode" | "waitsFor">;
 
 /**
- * A request and its receiver in one object, so that a connection allocates nothing for it. Exactly
- * one of `answered` and `failed` is called, later than the `send` that took the request, and once;
- * that of a watch is called for each of its answers, and goes on until one of them is an error.
+ * A request and its callbacks in one object, so that the connection allocates nothing per request.
+ *
+ * Exactly one of `answered` and `failed` is called, once, and never synchronously from `send`. For
+ * a watch, `answered` is called for every response, up to and including the first error.
  */
 export interface ConnectionRequest {
-  /** What is sent; encoded when it is, so it must not change before `answered` or `failed`. */
+  /**
+   * The message to send. It is encoded lazily, so it must not change before `answered` or `failed`
+   * is called.
+   */
   readonly message: OutgoingRequest;
-  /** When to give up, in the clock's milliseconds. */
+  /** The time at which the request fails, on the monotonic clock. */
   readonly deadlineMs: number;
   /**
-   * Until when it waits for a connection to this node, in the clock's milliseconds. Without it, and
-   * where other nodes could serve it, it fails as soon as that takes long.
+   * The time until which the request waits for a connection to this node, on the monotonic clock.
+   * If omitted, the request fails as soon as connecting is slow, so that it can go to another node.
    */
   readonly connectByMs?: number;
   /**
-   * The answer, whatever it says.
+   * Called with the response, which may be an error response.
    *
-   * @param atMs When it arrived, in the clock's milliseconds.
+   * @param atMs The arrival time on the monotonic clock.
    */
   answered(answer: ClientAnswer, atMs: number): void;
-  /** The node has accepted the connection, and the request is sent next: `message` may change. */
+  /** Called after the handshake, just before the request is sent. It may still modify `message`. */
   greeted?(): void;
-  /** Of a watch, before its first answer: where what is said to all of them is kept. */
+  /**
+   * Called before the first response of a watch, with the progress that all watches on the
+   * connection share.
+   */
   served?(common: CommonNews): void;
-  /** No answer will come. */
+  /** Called if the request fails without a response. */
   failed(failure: SendFailure): void;
 }
 
-/** What a node said last to all watches of a connection; it says only how far they are. */
+/** The latest progress notification that the node sent for all watches on a connection. */
 export interface CommonNews {
   readonly result: Uint8Array | null;
 }
 
-/** Hears of the events in the life of a connection. */
+/** Receives the lifecycle events of a connection. */
 export interface ConnectionOwner {
-  /** The other side accepted the hello. */
+  /** Called after the node has accepted the handshake. */
   connectionOpened(reply: HelloReply): void;
-  /** Nobody has answered for {@linkcode CONNECT_TIMEOUT_MS}; somebody still may. */
+  /**
+   * Called if there is no handshake response within {@linkcode CONNECT_TIMEOUT_MS}. The connection
+   * may still open later.
+   */
   connectionDelayed(failure: SendFailure): void;
-  /** The node was silent, was asked how it is, and said so. */
+  /** Called with the response to a status probe, which is sent if the node is unresponsive. */
   connectionProbed?(status: StatusAnswer): void;
-  /** It is overdue, and was last heard then; may be said again while that lasts. */
+  /**
+   * Called, possibly repeatedly, while the connection is overdue. `heardMs` is the time at which
+   * data last arrived.
+   */
   connectionOverdue?(heardMs: number): void;
-  /** The connection takes no further request, but still waits for responses. It closes later. */
+  /**
+   * Called when the connection stops accepting requests. It stays open for the pending responses.
+   */
   connectionDismissed?(failure: SendFailure): void;
-  /** The connection is over, or never came about; requests in flight fail after this call. */
+  /**
+   * Called when the connection has closed or has failed to open. Pending requests fail after this
+   * call.
+   */
   connectionClosed(failure: SendFailure): void;
 }
 
-/** Where to connect and as whom. */
 export interface ClientConnectionOptions {
   readonly address: Address;
-  /** The cluster that is wanted; empty for any. It may become known while this one dials. */
+  /**
+   * The expected cluster id, or empty to accept any cluster. It may change from empty during the
+   * dial.
+   */
   readonly clusterId: ClusterId | "";
-  /** Its name, which chooses where several share a port; may be empty. */
+  /** Selects the cluster if several clusters share a port. May be empty. */
   readonly clusterName: string;
-  /** Whether whoever answers for a cluster with another name is refused; taken unless given. */
+  /** If true, a node of a cluster with a different name is rejected. Default: false. */
   readonly isNameRequired?: boolean;
-  /** The node that is wanted there; any unless given. */
+  /** The expected node id. Default: any node. */
   readonly targetNodeId?: NodeId;
-  /** What becomes of requests for the leader where it is another node; refused unless given. */
+  /**
+   * Controls whether a node that is not the leader forwards requests to the leader. Default:
+   * "none", so it rejects them.
+   */
   readonly forwarding?: Forwarding;
-  /** With `done`: whose requests they are. */
+  /** If `forwarding` is `done`, the identity of the original client. */
   readonly caller?: Caller;
   readonly owner: ConnectionOwner;
 }
 
-/** A try to connect. */
 interface Try {
   readonly dial: Dial;
-  /** Requests below this number went out behind the hello. */
+  /** Requests with a lower id were sent together with the hello. */
   firstUnsentId: number;
 }
 
-/** A connection; it dials as soon as it is created, and is never used again once it closed. */
+/**
+ * A connection to one node. The constructor starts dialing. A closed connection cannot be reopened.
+ */
 export class ClientConnection {
   readonly #runtime: DialingRuntime;
   readonly #clock: Clock;
   readonly #options: ClientConnectionOptions;
   readonly #timer: EarliestTimer;
   readonly #builder = new ByteBuilder();
-  /** Those that are under way; none once the connection is open, or over. */
+  /** The connection attempts in progress. Empty after the connection has opened or closed. */
   readonly #tries = new Set<Try>();
-  /** When to give the connection up where none was answered. */
+  /** The time at which connecting fails if no attempt has had a response. */
   readonly #connectDeadlineMs: number;
-  /** When to begin a further one. */
+  /** The time at which the next parallel attempt starts. */
   #nextTryMs: number;
   #silenceMs = SILENCE_MS;
   #overdueMs = OVERDUE_MS;
-  /** When the first command or query was sent since bytes last arrived; null where none was. */
+  /** The send time of the first command or query since data last arrived. Null if none was sent. */
   #askedMs: number | null = null;
   /**
-   * A request has ended without an answer, and nothing was heard since. Where each is given up
-   * sooner than silence is noticed, that goes on to count from the first.
+   * True if a sent request was abandoned and no data has arrived since then. The next request then
+   * does not reset `#heardMs`. Otherwise requests with short timeouts would never detect an
+   * unresponsive node.
    */
   #isOwed = false;
   readonly #pending = new RequestWindow<ConnectionRequest>();
-  /** How many of those are watches. */
+  /** The number of watches in `#pending`, which have not had their first response yet. */
   #beginningCount = 0;
-  /** The watches that the node has answered, by number. */
+  /** The watches that have had their first response, by request id. */
   readonly #served = new Map<number, ConnectionRequest>();
   readonly #common: { result: Uint8Array | null } = { result: null };
-  /** Watches that nobody wants any more, and of which the node has not been told so. */
+  /** The ids of the cancelled watches for which `cancelWatch` has not been sent yet. */
   readonly #cancelled: number[] = [];
   #state: "connecting" | "open" | "closed" = "connecting";
   #stream: ByteStream | null = null;
-  /** Requests from this id on have not been given to the stream. */
+  /** The id of the first request that has not been written to the stream. */
   #firstUnsentId = 1;
   #flushScheduled = false;
-  /** Bytes arrived since the last early write: whoever was answered may ask again at once. */
+  /**
+   * True if the next flush may run in a microtask. Set when data arrives, because callers often
+   * send their next request right after a response.
+   */
   #mayHurry = true;
-  /** When bytes last arrived, or when the first of the unanswered requests was sent. */
+  /**
+   * The start of the current wait: the time at which data last arrived, or at which a request was
+   * sent on an idle connection.
+   */
   #heardMs = 0;
-  /** When bytes last arrived, whatever was sent since. */
+  /** The time at which data last arrived. Unlike `#heardMs`, sending does not change it. */
   #arrivedMs = -Infinity;
-  /** When the status was asked for because of silence; null while there is no such question. */
+  /** The time at which the wait for a status probe started. Null if no probe is pending. */
   #probedMs: number | null = null;
-  /** The time of day less the clock's when the connection opened: the sleep of a machine adds. */
+  /**
+   * The wall clock minus the monotonic clock, measured when the connection opened. The difference
+   * grows while the host is suspended.
+   */
   #sleepFreeMs = 0;
-  /** How requests fail that the node does not take any more; null while it takes all. */
+  /**
+   * The failure to report for requests that the node rejects after dismissing this client. Null
+   * until then.
+   */
   #dismissal: SendFailure | null = null;
-  /** Queries below this id may be blocking the node. 0 unless the last message is a query notice. */
+  /**
+   * Queries with a lower id may be blocking the node. 0 unless the last message was a query notice.
+   */
   #runningBelowId = 0;
-  /** Accompanies the status probe while queries may be blocking the node. */
+  /**
+   * A TCP reachability check that runs with the status probe while queries may be blocking the
+   * node.
+   */
   #hostCheck: HostCheck | null = null;
-  /** True if the owner has given the connection up, and it stays open only for running queries. */
+  /**
+   * True if the owner no longer uses the connection, and it stays open only for running queries.
+   */
   #isDetached = false;
 
-  /** Starts to dial. */
   constructor(runtime: DialingRuntime, options: ClientConnectionOptions) {
     this.#runtime = runtime;
     this.#clock = runtime.clock;
@@ -285,19 +346,19 @@ export class ClientConnection {
     this.#dial();
   }
 
-  /** Whether the other side accepted the hello and the connection lives. */
+  /** True if the handshake has completed and the connection has not closed. */
   get isOpen(): boolean {
     return this.#state === "open";
   }
 
-  /** Whether the connection is over. */
   get isClosed(): boolean {
     return this.#state === "closed";
   }
 
   /**
-   * Whether nothing was heard for so long that something on the way may have forgotten the
-   * connection: what is sent on it may be lost, and its outcome unknown. A new one would tell.
+   * True if the connection has been idle for so long that a NAT or firewall may have dropped it. A
+   * request sent on it could be lost and have an unknown outcome, so the caller should reconnect
+   * first.
    */
   get isForgotten(): boolean {
     if (this.#state !== "open" || this.pendingCount > 0) return false;
@@ -306,7 +367,7 @@ export class ClientConnection {
     return nowMs - this.#heardMs + sleptMs > FORGOTTEN_MS;
   }
 
-  /** Whether a command or a query waits here, and the node has been silent for long. */
+  /** True if a command or query is pending and nothing has arrived for `#overdueMs`. */
   get isOverdue(): boolean {
     if (this.#clock.nowMs() < this.#overdueAtMs) return false;
     return this.#pending.requestIds().some((id) => isMovable(this.#pending.get(id)));
@@ -317,8 +378,9 @@ export class ClientConnection {
   }
 
   /**
-   * Another node leads: if this one is overdue, its commands and queries fail, to be sent there.
-   * What cannot be repeated goes on to wait, as the node may only be slow.
+   * Called when another node is the leader. If this connection is overdue, fails its commands and
+   * queries so that they are retried on the leader. Requests that are unsafe to retry keep waiting,
+   * because the node may only be slow.
    */
   recall(): void {
     if (!this.isOverdue) return;
@@ -330,12 +392,13 @@ export class ClientConnection {
       this.#take(requestId)?.failed({ kind: "lost", sent, ...noResponse(reason) });
     }
     if (!this.isOpen || this.pendingCount > 0) return;
-    // Nothing is left whose silence would end it, and the next read would go there.
+    // Probe now, because an unresponsive connection is detected only while a request is pending.
+    // Otherwise the next read would be sent to this node.
     this.#probedMs = this.#clock.nowMs();
     this.#probe();
   }
 
-  /** Lets a connection go on which nobody waits for anything, without a word to its owner. */
+  /** Closes a connection that has no pending requests, without notifying the owner. */
   retire(): void {
     assert(this.pendingCount === 0, () => `${this.pendingCount} requests are unanswered`);
     this.#state = "closed";
@@ -344,15 +407,16 @@ export class ClientConnection {
     this.#stream?.destroy();
   }
 
-  /** Requests without an answer, watches and this side's own questions included. */
+  /** The number of pending requests, including watches and status probes. */
   get pendingCount(): number {
     return this.#pending.size + this.#served.size;
   }
 
   /**
-   * Sends a request, once the connection is open.
+   * Queues a request, which is sent as soon as the connection is open.
    *
-   * @returns False, and nothing happens, if the connection is closed or too many requests wait.
+   * @returns False if the request was not queued, because the connection is closed or too many
+   *   requests are pending.
    */
   send(request: ConnectionRequest): boolean {
     if (this.#state === "closed") return false;
@@ -360,7 +424,8 @@ export class ClientConnection {
     else if (this.#pending.size - this.#beginningCount >= CONNECTION_REQUESTS_MAX) return false;
     const wasIdle = this.pendingCount === 0 && !this.#isOwed;
     if (wasIdle) this.#heardMs = this.#clock.nowMs();
-    // Else the timer is set: to set it for a time that is past would have it fire at each request.
+    // Arm the overdue timer only for the first request. For later requests the overdue time may be
+    // in the past, and the timer would fire on every send.
     if ((this.#askedMs === null || this.pendingCount === 0) && isMovable(request)) {
       this.#askedMs ??= wasIdle ? this.#heardMs : this.#clock.nowMs();
       this.#timer.arm(this.#overdueAtMs);
@@ -369,15 +434,16 @@ export class ClientConnection {
     return true;
   }
 
-  /** Has the process end without waiting for an open connection. */
+  /** Lets the process exit while this connection is open. */
   unref(): void {
     this.#stream?.unref?.();
   }
 
   /**
-   * Takes a request back, which hears nothing any more.
+   * Cancels a request. None of its callbacks are called afterwards.
    *
-   * @returns Whether the other side may have received it; false also where it is not here.
+   * @returns True if the node may have received the request. False if it was not sent or is not
+   *   pending on this connection.
    */
   withdraw(request: ConnectionRequest): boolean {
     const { requestId } = request.message;
@@ -391,15 +457,15 @@ export class ClientConnection {
     return isSent;
   }
 
-  /** Gives up a dial that nobody waits for. */
+  /** Cancels connecting. Does nothing if the connection is already open or closed. */
   abandonDial(): void {
     if (this.#state !== "connecting") return;
     this.#end({ kind: "lost", sent: false, ...noResponse("no response yet") });
   }
 
   /**
-   * Closes the connection if it leads to none of `hosts`, the current addresses of its name. It
-   * stays open while it has a request that cannot be sent again.
+   * Closes the connection if its remote address is not in `hosts`, the current addresses of its
+   * host name. It stays open if a pending request is unsafe to retry.
    */
   closeIfStale(hosts: readonly string[]): void {
     if (!this.isOpen || hosts.includes(hostOf(this.#stream!.remoteAddress))) return;
@@ -409,11 +475,11 @@ export class ClientConnection {
     this.#end({ kind: "lost", sent: true, reason, isDismissed: true });
   }
 
-  /** Sends what was written, closes, and fails what is unanswered. */
+  /** Flushes the queued requests, closes the connection and fails all pending requests. */
   close(): void {
     if (this.#state === "closed") return;
-    // Where nobody waits for more than news, nothing is left to deliver. Closing in good order
-    // waits for the other side, and would keep this process from ending while that side is paused.
+    // Destroy the socket if only informational requests are pending. A graceful close waits for the
+    // node, so a paused node would keep this process from exiting.
     const isInUse = this.#state === "open" &&
       this.#pending.requestIds().some((requestId) =>
         !ENDLESS.has(this.#pending.get(requestId)?.message.type ?? "status")
@@ -423,7 +489,7 @@ export class ClientConnection {
     this.#end({ kind: "lost", sent: true, reason: "closed by this client" }, how);
   }
 
-  /** Whether the request is a query that may be blocking the node. */
+  /** True if the request is a query that may be blocking the node. */
   #isRunning(requestId: number): boolean {
     return requestId < this.#runningBelowId &&
       this.#pending.get(requestId)?.message.type === "query";
@@ -448,7 +514,10 @@ export class ClientConnection {
     return watch;
   }
 
-  /** The numbers of all that is here; requests first, so that they are sent elsewhere first. */
+  /**
+   * Returns all pending ids. Established watches come last, so that the other requests are retried
+   * first.
+   */
   #requestIds(): number[] {
     return [...this.#pending.requestIds(), ...this.#served.keys()];
   }
@@ -467,7 +536,7 @@ export class ClientConnection {
         address,
         timeoutMs: Math.max(1, this.#connectDeadlineMs - this.#clock.nowMs()),
         greeting: () => {
-          // The hello goes ahead of the requests that may already wait.
+          // Send the hello first, followed by any status requests that are already queued.
           const builder = new ByteBuilder();
           writeClientMessage(builder, { type: "hello", hello: this.#hello });
           attempt.firstUnsentId = this.#writeQuestions(builder);
@@ -487,15 +556,17 @@ export class ClientConnection {
   get #hello(): Hello {
     const { forwarding = "none", targetNodeId = 0, caller } = this.#options;
     const hello = helloOfClient(this.#options, targetNodeId);
-    // Who does not know what forwarding is refuses the connection.
+    // Require the protocol version that added forwarding, so that an older node rejects the
+    // connection.
     return forwarding === "none"
       ? hello
       : { ...hello, forwarding, ...(caller && { caller }), protocolMin: FORWARDING_PROTOCOL };
   }
 
   /**
-   * Questions for the status change nothing, so those that come first go out behind the hello, for
-   * one round trip less. Returns the number of the first request that has to wait.
+   * Writes the status requests at the head of the queue right after the hello, which saves a round
+   * trip. This is safe because they have no side effects. Returns the id of the first request that
+   * was not written.
    */
   #writeQuestions(builder: ByteBuilder): number {
     let requestId = this.#firstUnsentId;
@@ -567,7 +638,7 @@ export class ClientConnection {
       );
     }
     if (answer.requestId === 0 && answer.type === "errorAnswer") return this.#onDismissed(answer);
-    // There is none where its deadline passed: nobody waits for the answer.
+    // The request is null if it has already timed out. The response is then dropped.
     const request = this.#take(answer.requestId);
     if (this.#dismissal !== null && isNotTaken(answer)) request?.failed(this.#dismissal);
     else request?.answered(answer, this.#heardMs);
@@ -578,18 +649,21 @@ export class ClientConnection {
     if (applied === "no") return this.#end(failure);
     this.#dismissal = failure;
     this.#options.owner.connectionDismissed?.(failure);
-    // What waits for something to happen hears of nothing here any more.
+    // Fail the watches and event polls, because they will receive nothing more on this connection.
     for (const requestId of this.#requestIds()) {
       const type = this.#get(requestId)?.message.type;
       if (type === "watch" || type === "events") this.#take(requestId)?.failed(failure);
     }
   }
 
-  /** Watches that nobody wants any more may still be told something. */
+  /**
+   * Delivers a watch response. A response for a cancelled watch can still arrive, and is ignored.
+   */
   #onWatchAnswer(answer: WatchAnswer): void {
     if (answer.requestId === EVERY_WATCH) {
       this.#common.result = new Uint8Array(answer.result);
-      // One of them hears it now, for what a client does from time to time while it watches.
+      // Deliver it to just one watch, which triggers the periodic work that the client does while
+      // watching.
       return this.#served.values().next().value?.answered(answer, this.#heardMs);
     }
     this.#tell(answer.requestId, answer);
@@ -612,7 +686,9 @@ export class ClientConnection {
     request.answered(answer, this.#heardMs);
   }
 
-  /** The first try that was answered is the connection, unless the answer is a refusal. */
+  /**
+   * Handles a handshake response. The first response decides whether the connection opens or fails.
+   */
   #onReply(attempt: Try, connection: AnsweredConnection): void {
     if (this.#state !== "connecting") return;
     const { reply } = connection;
@@ -639,12 +715,13 @@ export class ClientConnection {
     } else this.#open(attempt, connection);
   }
 
-  /** Why a node that takes this client is not one of the cluster that is wanted; null if it is. */
+  /** Returns an error text if the node belongs to the wrong cluster, and null otherwise. */
   #objectionTo(reply: HelloReply): string | null {
     const { clusterId, clusterName, isNameRequired = false } = this.#options;
     const own = `the node belongs to cluster "${reply.clusterName}"`;
     if (isNameRequired && reply.clusterName !== clusterName) return `${own}, not "${clusterName}"`;
-    // It was asked before another node said which cluster this is.
+    // The hello may have been sent before the client learned the cluster id, so check the id here
+    // too.
     const isOther = clusterId !== "" && reply.clusterId !== clusterId;
     return isOther ? `${own} (${reply.clusterId})` : null;
   }
@@ -677,8 +754,9 @@ export class ClientConnection {
   }
 
   /**
-   * Requests that follow answers leave with the code that runs now, so that the node works on them
-   * while other connections are read. What comes later in the turn shares one more write.
+   * Schedules a write of the queued requests. The first flush after data has arrived runs in a
+   * microtask, so that the node can start working while the client reads its other connections.
+   * Later requests in the same event loop iteration share one deferred write.
    */
   #scheduleFlush(): void {
     if (this.#flushScheduled) return;
@@ -699,7 +777,8 @@ export class ClientConnection {
         writeClientMessage(this.#builder, { type: "cancelWatch", requestId });
       }
     }
-    // Encoded only now: a request that has failed meanwhile was reported as never sent.
+    // Encode requests as late as possible. A request that failed while queued was reported as not
+    // sent, and so must not be written.
     const nextId = this.#pending.next;
     for (let requestId = this.#firstUnsentId; requestId < nextId; requestId += 1) {
       const request = this.#pending.get(requestId);
@@ -737,7 +816,8 @@ export class ClientConnection {
     } else if (this.#isDetached) this.close();
     if (this.isClosed) return;
     if (hasMovable) {
-      // An answer to another request may end the silence, and a new one begin.
+      // Keep checking while overdue, because the connection may receive another response and then
+      // become overdue again.
       const isOverdue = nowMs >= this.#overdueAtMs;
       earliestMs = Math.min(earliestMs, isOverdue ? nowMs + this.#overdueMs : this.#overdueAtMs);
       if (isOverdue) this.#options.owner.connectionOverdue?.(this.#arrivedMs);
@@ -745,7 +825,10 @@ export class ClientConnection {
     if (earliestMs < Infinity && !this.isClosed) this.#timer.arm(earliestMs);
   }
 
-  /** Nobody has answered yet: sends elsewhere what may go there, and begins a further try. */
+  /**
+   * Handles a slow connect. Fails the requests that can go to another node, and starts a parallel
+   * attempt.
+   */
   #delayed(nowMs: number): void {
     const isDialed = [...this.#tries].some(({ dial }) => dial.reachedAtMs !== null);
     const reason = noResponse(isDialed ? "handshake timed out" : "connection timed out");
@@ -762,11 +845,15 @@ export class ClientConnection {
     this.#dial();
   }
 
-  /** Asks a silent node, or gives it up; returns when to look again. */
+  /**
+   * Probes an unresponsive node, and closes the connection if the probe gets no response. Returns
+   * the time of the next check.
+   */
   #checkSilence(nowMs: number): number {
     const quietMs = nowMs - Math.max(this.#heardMs, this.#probedMs ?? 0);
     if (quietMs < this.#silenceMs) return nowMs + this.#silenceMs - quietMs;
-    // After a pause of this process itself, answers wait unread: one more round tells.
+    // If this process was paused, responses may be waiting unread. Wait one more interval in that
+    // case.
     const selfPaused = quietMs > 2 * this.#silenceMs;
     if (this.#probedMs !== null && !selfPaused) {
       const reason = noResponse(`unresponsive for ${Math.round(nowMs - this.#heardMs)} ms`);
@@ -790,7 +877,7 @@ export class ClientConnection {
     this.#hostCheck = new HostCheck(this.#runtime, { address, timeoutMs: this.#silenceMs });
   }
 
-  /** Gives up a blocked node for all requests except the queries that may be blocking it. */
+  /** Stops using a blocked node. Fails all requests except the queries that may be blocking it. */
   #detach(failure: SendFailure): void {
     if (this.#isDetached) return;
     this.#isDetached = true;
@@ -801,7 +888,9 @@ export class ClientConnection {
     }
   }
 
-  /** Asks for the status; any bytes that come back end the silence. */
+  /**
+   * Sends a status request. Any data that arrives afterwards proves that the node is responsive.
+   */
   #probe(): void {
     this.#enqueue({
       message: { type: "status", requestId: 0 },
@@ -822,7 +911,7 @@ export class ClientConnection {
     else this.#unreachable(reason);
   }
 
-  /** Ends a connection that cannot be trusted to answer. */
+  /** Closes the connection because the node is unresponsive or violated the protocol. */
   #giveUp(reason: Reason): void {
     if (this.#state === "connecting") return this.#unreachable(reason);
     this.#end({ kind: "lost", sent: true, ...reason });
@@ -832,7 +921,7 @@ export class ClientConnection {
     this.#end({ kind: "unreachable", sent: false, ...reason });
   }
 
-  /** Reports the end once: to the owner, then to every unanswered request. */
+  /** Closes the connection, notifies the owner, and then fails all pending requests. Idempotent. */
   #end(failure: SendFailure, how: "close" | "destroy" = "destroy"): void {
     if (this.#state === "closed") return;
     this.#state = "closed";
@@ -848,7 +937,7 @@ export class ClientConnection {
   }
 }
 
-/** Whether a request is answered soon, and may be sent to another node once more. */
+/** True for a command or query that should complete quickly and can be retried on another node. */
 function isMovable(request: ConnectionRequest | null): boolean {
   const type = request?.message.type;
   return type === "propose" || (type === "query" && !request?.connectByMs);
@@ -867,7 +956,7 @@ function noResponse(reason: string): Reason {
   return { reason, reasonCode: "no_response" };
 }
 
-/** The reason of a temporary refusal. */
+/** Builds the failure reason for a temporary handshake rejection. */
 function notReady({ reason: sent, reasonCode }: HelloReply): Reason {
   const reason = `not ready: ${sent}`;
   if (reasonCode === "uninitialized") {
@@ -884,7 +973,7 @@ function foreignAnswer(error: ProtocolError): Reason {
   };
 }
 
-/** The words for the codes that dialing meets most. */
+/** Readable messages for the most common system errors during a dial. */
 const REASONS: ReadonlyMap<string, string> = new Map([
   ["EACCES", "permission denied"],
   ["EAI_AGAIN", "host name lookup failed"],
@@ -897,7 +986,7 @@ const REASONS: ReadonlyMap<string, string> = new Map([
   ["ETIMEDOUT", "connection timed out"],
 ]);
 
-/** The reason codes for the error codes of the system. */
+/** Maps system error codes to reason codes. */
 const REASON_CODES: ReadonlyMap<string, ReasonCode> = new Map([
   ["EAI_AGAIN", "name_not_resolved"],
   ["ECONNREFUSED", "connection_refused"],
@@ -905,7 +994,7 @@ const REASON_CODES: ReadonlyMap<string, ReasonCode> = new Map([
   ["ETIMEDOUT", "no_response"],
 ]);
 
-/** What a failed call of the network means, in few words. */
+/** Converts a network error into a short message and a reason code. */
 function describeNetworkError(error: unknown): Reason {
   if (!(error instanceof NetworkError)) {
     return { reason: error instanceof Error ? error.message : String(error) };
@@ -916,9 +1005,9 @@ function describeNetworkError(error: unknown): Reason {
   };
 }
 
-/** Whether an error says that the other side's proof of identity, or ours, was not accepted. */
+/** True if the error shows that the certificate of either side was rejected. */
 function isIdentityRefused(error: unknown): boolean {
-  // The files of this side cannot be used: waiting for a node mends nothing.
+  // The local certificate files are unusable, so a retry cannot help.
   if (error instanceof InvalidRequestError) return true;
   if (!(error instanceof NetworkError)) return false;
   return /CERT|TLS|SSL|SIGNATURE|ISSUER|EPROTO/.test(error.code);

@@ -1,14 +1,15 @@
 /**
- * The choice of the cluster that a client is for. Its endpoints should all lead to the same one.
- * Where they do not, nobody but the user can say which is meant: a member that lost its directory
- * may have founded a cluster anew, and whatever is written there is lost with it. So before the
- * first request goes out every endpoint that the user named has answered, or is out of reach. Those
- * that are silent are waited for only a moment where the cluster that answers names them as its
- * members: then it is the one that is meant, and one of them is merely gone.
+ * Decides which cluster a client uses, and detects endpoints that belong to different clusters.
  *
- * From then on the client stays with its cluster: a node that answers for another one is passed by.
- * But endpoints that were out of reach and are no members are looked after, for the cluster that
- * answered may be the one that is not meant.
+ * Only the user can resolve such a conflict. For example, a member that lost its data directory may
+ * have bootstrapped a new cluster, and writes to that cluster would be lost with it.
+ *
+ * The first request therefore waits until every seed (an endpoint that the user listed) has
+ * responded or is unreachable. The wait is short if the cluster has enough uncontacted members to
+ * account for the missing seeds, because those seeds are then probably members that are down.
+ *
+ * After the choice, the client skips nodes of other clusters. It keeps dialing unreachable seeds
+ * that cannot be explained as members, because they may belong to the cluster that the user meant.
  *
  * @module
  */
@@ -19,45 +20,55 @@ import type { ClusterId, NodeId } from "../../base/types.ts";
 import type { ClusterSeen } from "./client_connection.ts";
 import type { Endpoint } from "./endpoint.ts";
 
-/** How long a silent member is waited for, in milliseconds; on a slow line longer. */
+/** The minimum wait for a seed that is probably a member. The wait is longer on a slow network. */
 const MEMBER_PATIENCE_MS = 50;
 
-/** The choice of one client. */
 export class ClusterChoice {
-  /** Whether requests may go out. */
+  /** True after the cluster is chosen, so that requests may be sent. */
   isMade: boolean;
   readonly #isGiven: boolean;
-  /** What the last dial of each endpoint came to; null where nobody was reached. */
+  /**
+   * The identity that each endpoint reported on its last dial. Null if the endpoint was
+   * unreachable.
+   */
   readonly #seen = new Map<Endpoint, ClusterSeen | null>();
-  /** Endpoints that may lead to the cluster that is meant, although another one answered. */
+  /** Unreachable seeds that may belong to a different cluster than the chosen one. */
   #doubted: readonly Endpoint[] = [];
   #members: readonly NodeId[] = [];
-  /** When the endpoints were dialed, and when a node answered first; null before that. */
+  /**
+   * The time at which dialing started, and (next field) the time of the first response. Null until
+   * then.
+   */
   #lookedMs: number | null = null;
   #heardMs: number | null = null;
   readonly #clock: Clock;
 
-  /** Nothing is known yet, unless the user has said which cluster is wanted. */
+  /**
+   * If `clusterId` is not empty, the user has already chosen the cluster and no checks are needed.
+   */
   constructor(clock: Clock, clusterId: ClusterId | "") {
     this.#clock = clock;
     this.#isGiven = clusterId !== "";
     this.isMade = this.#isGiven;
   }
 
-  /** A dial has come to its end, or takes long. */
+  /** Records the result of a dial. `seen` is null if the dial failed or is slow. */
   saw(endpoint: Endpoint, seen: ClusterSeen | null): void {
     if (this.#isGiven) return;
     this.#seen.set(endpoint, seen);
     if (seen !== null) this.#heardMs ??= this.#clock.nowMs();
   }
 
-  /** A node of the cluster named its members: dials what is in doubt. */
+  /** Records the member list that a node reported, and dials the seeds in `#doubted` again. */
   learned(members: readonly { readonly id: NodeId }[]): void {
     if (members.length > 0) this.#members = members.map(({ id }) => id);
     for (const endpoint of this.#doubted) endpoint.connect();
   }
 
-  /** Makes the choice if that is possible; returns why none can be made, else null. */
+  /**
+   * Chooses the cluster if enough endpoints have responded. Returns an error if they belong to
+   * different clusters, and null otherwise.
+   */
   judge(endpoints: readonly Endpoint[]): DeniedError | null {
     if (this.#isGiven) return null;
     const clusters = this.#clusters(this.isMade ? this.#relevant(endpoints) : endpoints);
@@ -74,13 +85,16 @@ export class ClusterChoice {
     return null;
   }
 
-  /** Dials the endpoints of the user that nobody has dialed yet. */
+  /** Dials the seeds that have no dial result yet. */
   look(endpoints: readonly Endpoint[]): void {
     this.#lookedMs ??= this.#clock.nowMs();
     for (const one of endpoints) if (one.isSeed && !this.#seen.has(one)) one.connect();
   }
 
-  /** Forgets who does not answer now: the next request looks anew. */
+  /**
+   * Undoes the choice and drops the results of disconnected endpoints, so that the next request
+   * checks again.
+   */
   reset(): void {
     this.isMade = this.#isGiven;
     this.#doubted = [];
@@ -89,7 +103,7 @@ export class ClusterChoice {
     for (const endpoint of this.#seen.keys()) if (!endpoint.isOpen) this.#seen.delete(endpoint);
   }
 
-  /** Whether a node that is there may not have had the time to answer. */
+  /** True while a running node may still need more time to respond. */
   get #isPatient(): boolean {
     const nowMs = this.#clock.nowMs();
     const sinceMs = this.#lookedMs ?? nowMs;
@@ -97,7 +111,10 @@ export class ClusterChoice {
     return nowMs - sinceMs < Math.max(MEMBER_PATIENCE_MS, fairMs);
   }
 
-  /** Those that count once the choice is made: who is connected, and who was in doubt. */
+  /**
+   * Returns the endpoints to compare after the choice is made: the connected ones and those in
+   * `#doubted`.
+   */
   #relevant(endpoints: readonly Endpoint[]): Endpoint[] {
     return endpoints.filter((one) => one.isOpen || this.#doubted.includes(one));
   }

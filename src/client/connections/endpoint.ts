@@ -1,6 +1,6 @@
 /**
- * The places where nodes may be reached, and what is known of them: the seeds that a client was
- * given, and the members that the cluster named.
+ * The addresses that a client can connect to, and their last known state. They include the seeds
+ * that the user listed and the members that the cluster reported.
  *
  * @module
  */
@@ -23,75 +23,81 @@ import { heardLeader } from "./heard_leader.ts";
 import { isName } from "./name_check.ts";
 import { type ProbeFailure, probeFailureOf } from "../pending/probe_failure.ts";
 
-/** The least time between two checks of an endpoint's name, in milliseconds. */
+/** The minimum time between two DNS lookups that recheck an endpoint's host name. */
 const NAME_RECHECK_MS = 1_000;
 
-/** What all endpoints of a client share. */
+/** The settings and callbacks that all endpoints of a client share. */
 export interface EndpointContext {
   readonly runtime: DialingRuntime;
   readonly clusterName: string;
   readonly isNameRequired: boolean;
-  /** The cluster that is wanted; empty until one is known. */
+  /** The expected cluster id. Empty until it is known. */
   clusterId: ClusterId | "";
-  /** An endpoint accepted the hello. */
+  /** Called after an endpoint has accepted the handshake. */
   readonly opened: (endpoint: Endpoint, reply: HelloReply) => void;
-  /** An endpoint that was silent said how it is. */
+  /** Called when an endpoint that was unresponsive responds to a status probe. */
   readonly probed: (endpoint: Endpoint, status: StatusAnswer) => void;
-  /** An endpoint owes the answer to a command or a query, and has been silent for long. */
+  /** Called when a command or query has waited unusually long for an endpoint's response. */
   readonly overdue: (endpoint: Endpoint, heardMs: number) => void;
-  /** A connection of an endpoint ended, or takes long to come about. */
+  /** Called when an endpoint's connection has closed or is slow to open. */
   readonly closed: (endpoint: Endpoint, failure: SendFailure) => void;
 }
 
-/** One address; it has at most one connection at a time that takes requests. */
+/**
+ * The address of a node, with its last known state. At most one of its connections accepts requests
+ * at a time.
+ */
 export class Endpoint {
-  /** Where it is. */
   readonly address: Address;
-  /** Named by the user, so never forgotten. */
+  /** True if the user listed this endpoint. A seed is never removed from the directory. */
   readonly isSeed: boolean;
-  /** The node behind the address, 0 where unknown. */
+  /** The id of the node at this address, or 0 if it is unknown. */
   nodeId: NodeId = 0;
-  /** Whether it is a voter, null where unknown. */
+  /** True if the node is a voter. Null if that is unknown. */
   voter: boolean | null = null;
-  /** Whether the node is known to be the witness, which serves nobody. */
+  /** True if the node is known to be the witness, which does not serve client requests. */
   isWitness = false;
-  /** The last dial failed, or takes long, and nobody has looked again. */
+  /** True if the last dial failed or is slow, and the endpoint has not been retried since. */
   isDown = false;
-  /** Why it refuses this client, or null. */
+  /** The reason why the node rejects this client, or null. */
   denial: string | null = null;
-  /** When it last answered anything, in the clock's milliseconds. */
+  /** The time of the node's last response, on the monotonic clock. */
   answeredMs = -Infinity;
-  /** Whether a question about its status is under way. */
+  /** True while a status request to this endpoint is pending. */
   isProbed = false;
-  /** Since when no dial has led to a node, in the clock's milliseconds; null where one has. */
+  /** The monotonic time since which every dial has failed. Null after a successful dial. */
   unreachedSinceMs: number | null = null;
-  /** Since when it is being dialed, in the clock's milliseconds; null where it is not. */
+  /** The monotonic time at which the current dial started. Null if no dial is in progress. */
   dialedSinceMs: number | null = null;
-  /** How long it took to get to the node the last time, in milliseconds. */
+  /** The duration of the last successful dial, including the handshake. */
   dialTookMs = 0;
-  /** The node that answered here last, whoever should; 0 for none. */
+  /**
+   * The node id from the last handshake, or 0. It can differ from `nodeId`, which the member list
+   * also sets.
+   */
   metId: NodeId = 0;
-  /** Of a detour: the endpoint of the same node for all that it answers itself. */
+  /**
+   * For a forwarding endpoint (see `detour`), the normal endpoint of the same node. Otherwise null.
+   */
   readonly direct: Endpoint | null;
   readonly #context: EndpointContext;
   #connection: ClientConnection | null = null;
-  /** Connections that the node has dismissed, and on which it still owes answers. */
+  /** Connections that accept no new requests but still wait for responses. */
   readonly #dismissed = new Set<ClientConnection>();
-  /** The last status or failure. */
+  /** The last status or failure, for error reports. */
   #seen: Pick<EndpointObservation, "text" | "isLeader" | "failure"> = { text: "no response yet" };
-  /** It knows of no configuration. */
+  /** True if the node has no cluster configuration yet. */
   #waits = false;
-  /** What it wants people to know. */
+  /** The notices for operators from the node's last status. */
   #notes: readonly string[] = [];
-  /** The leader that it named last, 0 for none. */
+  /** The leader that the node last reported, or 0 for none. */
   #leaderId: NodeId = 0;
-  /** The protocol that it speaks; 0 before it has said so. */
+  /** The node's protocol version. 0 before the first handshake. */
   protocol = 0;
   #detour: Endpoint | null = null;
-  /** When the name may be checked again, in the clock's milliseconds. */
+  /** The earliest monotonic time for the next `recheckName` lookup. */
   #nameCheckDueMs = -Infinity;
 
-  /** Creates the endpoint without dialing. */
   constructor(
     options: { address: Address; isSeed: boolean; context: EndpointContext; direct?: Endpoint },
   ) {
@@ -102,8 +108,8 @@ export class Endpoint {
   }
 
   /**
-   * The way to a leader that cannot be reached from here: a second connection to this node, on
-   * which it hands on what only the leader can answer. Null where it does not know how.
+   * A second endpoint for the same node, on which the node forwards requests to the leader. Used if
+   * the client cannot reach the leader directly. Null if the node does not support forwarding.
    */
   get detour(): Endpoint | null {
     if (this.protocol < FORWARDING_PROTOCOL) return null;
@@ -112,29 +118,32 @@ export class Endpoint {
     return this.#detour ??= new Endpoint({ address, isSeed: false, context, direct: this });
   }
 
-  /** Whether requests can be sent at once. */
+  /** True if the connection is open, so that requests can be sent immediately. */
   get isOpen(): boolean {
     return this.#connection?.isOpen === true;
   }
 
-  /** Whether it owes the answer to a command or a query, and has been silent for long. */
+  /** True if a command or query has waited unusually long for this node's response. */
   get isOverdue(): boolean {
     return this.#connection?.isOverdue === true;
   }
 
-  /** Another node leads: where this one is overdue, commands and queries go there. */
+  /**
+   * Called when another node is the leader. If this endpoint is overdue, fails its commands and
+   * queries so that they are retried on the leader.
+   */
   recall(): void {
     this.#connection?.recall();
   }
 
-  /** Requests under way. */
+  /** The number of pending requests on all connections to this address. */
   get pendingCount(): number {
     let count = (this.#connection?.pendingCount ?? 0) + (this.#detour?.pendingCount ?? 0);
     for (const { pendingCount } of this.#dismissed) count += pendingCount;
     return count;
   }
 
-  /** What was last seen here. */
+  /** The last known state of this endpoint, for error reports. */
   get observation(): EndpointObservation {
     const { address, nodeId, voter } = this;
     const reached = this.isOpen;
@@ -142,7 +151,10 @@ export class Endpoint {
     return { address, id: nodeId || null, nodeId, voter, reached, ...said, ...this.#seen };
   }
 
-  /** The connection; a new one is dialed where there is none. */
+  /**
+   * Returns the current connection. Dials a new one if there is none or if it has been idle for too
+   * long.
+   */
   connect(): ClientConnection {
     if (this.#connection?.isForgotten === false) return this.#connection;
     this.#connection?.retire();
@@ -162,12 +174,12 @@ export class Endpoint {
     return this.#connection = connection;
   }
 
-  /** Takes a request back; returns whether the node may have received it. */
+  /** Cancels a request. Returns true if the node may have received it. */
   withdraw(request: ConnectionRequest): boolean {
     return [this.#connection, ...this.#dismissed].some((one) => one?.withdraw(request));
   }
 
-  /** Notes what the node says of itself. */
+  /** Records the status that the node reported. */
   observeStatus(status: StatusAnswer): void {
     this.nodeId = status.nodeId;
     this.isWitness = status.witness?.id === status.nodeId;
@@ -182,8 +194,9 @@ export class Endpoint {
   }
 
   /**
-   * Looks the name up again, and drops the connection if the name has moved. The connection is not
-   * simply redialed, because behind a proxy a name can lead to another node permanently.
+   * Resolves the host name again, and closes the connection if the name points to a different
+   * address. Simply reconnecting would not work, because behind a proxy a name can permanently lead
+   * to another node.
    */
   recheckName(): void {
     const { clock, network: { routes } } = this.#context.runtime;
@@ -192,34 +205,33 @@ export class Endpoint {
     if (clock.nowMs() < this.#nameCheckDueMs) return;
     this.#nameCheckDueMs = clock.nowMs() + NAME_RECHECK_MS;
     routes.lookUp(hostOf(this.address)).then((hosts) => connection.closeIfStale(hosts), () => {
-      // An open connection is kept during a DNS outage.
+      // Keep the open connection during a DNS outage.
     });
   }
 
-  /** Notes that the node answered a request. */
   noteAnswer(): void {
     this.answeredMs = this.#context.runtime.clock.nowMs();
   }
 
-  /** Closes the connection, if any. */
   close(): void {
     this.#detour?.close();
     this.#connection?.close();
     for (const connection of [...this.#dismissed]) connection.close();
   }
 
-  /** Whether it is being dialed. */
   get isDialing(): boolean {
     return this.dialedSinceMs !== null || this.#detour?.isDialing === true;
   }
 
-  /** Gives up a dial that nobody waits for. */
   abandonDial(): void {
     this.#detour?.abandonDial();
     this.#connection?.abandonDial();
   }
 
-  /** Hears of a connection; once that is dismissed, it says nothing of the node any more. */
+  /**
+   * Returns the callbacks for a connection. After a connection is dismissed, its closing does not
+   * change the state of the endpoint.
+   */
   #ownerOf(connection: () => ClientConnection): ConnectionOwner {
     return {
       connectionOpened: (reply) => this.#opened(reply),
@@ -273,24 +285,23 @@ export class Endpoint {
   }
 }
 
-/** A member whose address another one has inherited: nobody can ask it. */
+/** A member that cannot be contacted because another member has taken over its address. */
 interface DisplacedMember extends Pick<StatusMember, "id" | "address" | "voter"> {
-  /** Who is there, for people. */
+  /** A message that names the node that now uses the address. */
   readonly reason: string;
 }
 
-/** The endpoints, in the order of discovery. */
+/** All endpoints that a client knows, in the order of discovery. */
 export class EndpointDirectory implements Dialer {
   readonly #context: EndpointContext;
   readonly #endpoints = new Map<Address, Endpoint>();
-  /** The newest configuration that a status answer carried. */
+  /** The index of the newest configuration seen in any status response. */
   #configurationIndex = 0;
   #displaced: readonly DisplacedMember[] = [];
 
-  /** Where reads go first, if not to the leader. */
+  /** The endpoint that reads try first. If null, reads go to the leader first. */
   readonly nearest: Endpoint | null;
 
-  /** Knows the seeds. */
   constructor(
     { endpoints, nearest }: { endpoints: readonly Address[]; nearest: Address | null },
     context: EndpointContext,
@@ -300,25 +311,25 @@ export class EndpointDirectory implements Dialer {
     this.nearest = nearest === null ? null : this.named(nearest);
   }
 
-  /** Every endpoint. */
   values(): IterableIterator<Endpoint> {
     return this.#endpoints.values();
   }
 
-  /** The members that have no endpoint, as another one is at their address. */
+  /** The members that have no endpoint because another member has taken over their address. */
   get displaced(): readonly DisplacedMember[] {
     return this.#displaced;
   }
 
-  /** The endpoint at an address that the user names: added as a seed if it is new. */
+  /**
+   * Returns the endpoint for an address that the user specified. A new address is added as a seed.
+   */
   named(address: Address): Endpoint {
     return this.#endpoints.get(address) ?? this.#add(address, true);
   }
 
   /**
-   * The endpoint that a node named as the leader.
-   *
-   * @returns Null where the hint is none, or leads to no address.
+   * Returns the endpoint for a leader hint from a node, and adds the endpoint if it is new. Returns
+   * null if the hint names no leader, or if no usable address is known.
    */
   hinted(leaderId: NodeId, address: Address | ""): Endpoint | null {
     if (leaderId === 0) return null;
@@ -332,8 +343,9 @@ export class EndpointDirectory implements Dialer {
   }
 
   /**
-   * Learns the members from a status answer, unless a newer configuration is known, and forgets
-   * those that it does not name any more.
+   * Updates the endpoints from the member list in a status response, and removes discovered
+   * endpoints that are not in the list. Ignores the response if a newer configuration is already
+   * known.
    */
   learn(status: StatusAnswer): void {
     if (status.configurationIndex < this.#configurationIndex) return;
@@ -358,9 +370,7 @@ export class EndpointDirectory implements Dialer {
     }
   }
 
-  /**
-   * What was seen at each node: one observation a node, also where two addresses lead to it.
-   */
+  /** Returns the last known state of each node, once per node even if two addresses lead to it. */
   observations(): EndpointObservation[] {
     const observations: EndpointObservation[] = [];
     for (const endpoint of this.#endpoints.values()) {
@@ -381,25 +391,23 @@ export class EndpointDirectory implements Dialer {
     return observations;
   }
 
-  /** Whether any endpoint is being dialed. */
   get isDialing(): boolean {
     for (const endpoint of this.#endpoints.values()) if (endpoint.isDialing) return true;
     return false;
   }
 
-  /** Gives up the dials that nobody waits for. */
   abandonDials(): void {
     for (const endpoint of [...this.#endpoints.values()]) endpoint.abandonDial();
   }
 
-  /** Closes every connection. */
   close(): void {
     for (const endpoint of [...this.#endpoints.values()]) endpoint.close();
   }
 
   /**
-   * Who is at the address of a member. A spare may have inherited that of one that is down: then it
-   * is who answers there, or is reached by the others, or else has come last.
+   * Returns the member that currently uses the address of `member`. A spare may have taken over the
+   * address of a failed member. In that case, prefers the member that responds there, then a
+   * reachable member, then the highest id.
    */
   #holderOf(member: StatusMember, members: readonly StatusMember[]): StatusMember {
     const there = members.filter(({ address }) => address === member.address);
@@ -434,13 +442,16 @@ export class EndpointDirectory implements Dialer {
     return null;
   }
 
-  /** Members of an old and a new configuration, and as many seeds. */
+  /**
+   * The limit allows for the members of an old and a new configuration, plus the same number of
+   * seeds.
+   */
   #hasRoom(): boolean {
     return this.#endpoints.size < 4 * MEMBERS_MAX;
   }
 }
 
-/** A node's status in one line: `follower, term 42, no leader for 38s`. */
+/** Formats a node's status as one line: `follower, term 42, no leader for 38s`. */
 function describeStatus(status: StatusAnswer): string {
   const { role, term, leaderId, leaderContactAgeMs, notes } = status;
   const parts: string[] = [status.witness?.id === status.nodeId ? "witness" : role, `term ${term}`];

@@ -1,13 +1,18 @@
 /**
- * The leader that a node hears. A voter forgets one that is silent, as it stands for election; a
- * learner names its last one for ever, which would hide from people that there is none.
+ * Determines the leader that a node is actually in contact with.
+ *
+ * A voter clears its leader id when it starts an election. A learner never does, so it would keep
+ * reporting an unreachable leader and hide that the cluster has none.
  *
  * @module
  */
 import type { NodeId } from "../../base/types.ts";
 import type { NodeStatus } from "../../core/wire/messages/node_status.ts";
 
-/** Its id; 0 for none. */
+/**
+ * Returns the id of the node's leader. Returns 0 if it has none, or is a learner that cannot reach
+ * its leader.
+ */
 export function heardLeader(
   { role, leaderId, members }: Pick<NodeStatus, "role" | "leaderId" | "members">,
 ): NodeId {

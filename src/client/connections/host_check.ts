@@ -1,5 +1,5 @@
 /**
- * Distinguishes a blocked process from a dead or unreachable machine. The kernel completes a TCP
+ * Distinguishes a blocked process from a dead or unreachable host. The kernel completes a TCP
  * handshake even while the listening process is blocked.
  *
  * @module
@@ -8,9 +8,9 @@ import { splitAddress } from "../../base/address.ts";
 import type { DialingRuntime } from "../../base/runtime/runtime.ts";
 import type { Address } from "../../base/types.ts";
 
-/** One TCP connection attempt. It starts at once, and sends no data. */
+/** One TCP connection attempt. It starts immediately and sends no data. */
 export class HostCheck {
-  /** True after the handshake has completed. */
+  /** True after the TCP handshake has completed. */
   isReachable = false;
   readonly #abort = new AbortController();
 
@@ -29,7 +29,7 @@ export class HostCheck {
     });
   }
 
-  /** Ends the attempt if it is still pending. */
+  /** Cancels the attempt if it is still pending. */
   cancel(): void {
     this.#abort.abort();
   }

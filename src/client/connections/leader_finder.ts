@@ -1,21 +1,21 @@
 /**
- * The search for the leader, shared by all requests of a client: however many wait, one search
- * runs.
+ * Finds the leader. All requests of a client share one search.
  *
- * While somebody waits, every endpoint without an open question is asked for its status, again and
- * again with growing, jittered delays. A node is taken for the leader when it says so itself, or
- * when a node that refused a request names it; a hint that leads nowhere is dropped and not
- * believed again before the next answer. What a follower's *status* says of the leader only adds an
- * address to ask: after a failure such words are old.
+ * While requests are waiting, the finder requests the status of every endpoint in rounds, with
+ * jittered exponential backoff. It accepts a node as the leader if the node reports that role
+ * itself, or if another node names it when rejecting a request. A hint that leads nowhere is
+ * dropped until the next response. The leader id in a follower's *status* only adds an address to
+ * probe, because it is often stale after a failure.
  *
- * A leader whose machine is dead refuses nothing. So the others are asked as well while the leader
- * is overdue with an answer; when one of them leads, what waits is recalled and sent there. They
- * say for how long they have heard no leader, and so when it is worth asking again.
+ * A leader on a dead host does not reject requests; it just stops responding. So the other nodes
+ * are also probed while the leader is overdue (see client_connection.ts). If one of them is the new
+ * leader, the pending requests are moved there. Followers report how long they have had no leader,
+ * which lets the finder time its next round.
  *
- * Where a follower has heard of its leader since the client has failed to reach it, only the way
- * from here to there is closed, as it is behind a load balancer. Then the follower takes the place
- * of the leader, on a connection on which it hands requests on: the detour. Every now and then the
- * leader is tried again directly.
+ * The client may be unable to reach a running leader, for example behind a load balancer. The
+ * finder detects this if a follower has had contact with the leader after the client's dial failed.
+ * It then sends requests to that follower, which forwards them. It periodically tries the leader
+ * directly again.
  *
  * @module
  */
@@ -29,88 +29,100 @@ import { CONNECT_TIMEOUT_MS_MAX } from "./client_connection.ts";
 import type { Endpoint, EndpointDirectory } from "./endpoint.ts";
 
 /**
- * How long a node may take to say its status before it is asked again, in milliseconds. One that
- * hangs is noticed earlier: its connection is given up.
+ * The timeout of a status probe. A hung node is detected sooner, because its connection is closed
+ * for being unresponsive.
  */
 const PROBE_TIMEOUT_MS: number = CONNECT_TIMEOUT_MS_MAX;
 
 /**
- * While requests are answered, the leader is asked for its status so often, in milliseconds: the
- * members that it names are where to look when it is gone, be it that it was removed itself.
+ * How often a busy client refreshes the member list from the leader. The client needs a current
+ * list to find the next leader, even if the current leader is removed from the cluster.
  */
 const MEMBERS_REFRESH_MS = 1_000;
 
 /**
- * Where the way to the leader swallows what is sent there, nobody says that it is closed. It is
- * taken to be so after this time, in milliseconds, or after twice what it took to get to the
- * follower, if that is more; who takes the detour in vain finds the leader directly a little later.
+ * A dial to the leader that takes longer than this is assumed to be blocked, because dropped
+ * packets cause no error. The limit is twice the follower's dial time if that is longer. A wrong
+ * guess is cheap: the client forwards through a follower for a moment, and then finds the leader
+ * directly.
  */
 const DIAL_PATIENCE_MS = 200;
 
-/** During a detour, a leader that was out of reach is tried again so often, in milliseconds. */
+/**
+ * How often to retry an unreachable leader directly while requests are forwarded through a
+ * follower.
+ */
 const RETRY_DIRECT_MS = 10_000;
 
-/** The first round of questions begins at once, the second after this time at most. */
+/** The maximum delay before the second round of probes. The first round starts immediately. */
 const BACKOFF_FIRST_MS = 20;
 
-/** No delay is longer than this, in milliseconds: well below an election, as it adds to one. */
+/**
+ * The maximum delay between rounds. It adds to the failover time, so it is well below the election
+ * timeout.
+ */
 const BACKOFF_MAX_MS = 400;
 
 /**
- * Where the usual election timeout has just passed, the next round comes within so many
- * milliseconds; later within a quarter of the time since.
+ * The maximum delay between rounds right after the default election timeout has expired. Later the
+ * limit grows to a quarter of the time since that expiry.
  */
 const ELECTION_PAUSE_MS = 50;
 
 /**
- * The others are asked within so many milliseconds after an overdue leader was last heard: with the
- * usual election timeout nobody has replaced it yet, and there is time left to dial.
+ * The other nodes are probed within this time after the last data from an overdue leader. It is
+ * below the default election timeout, which leaves time to connect before a new leader is elected.
  */
 const DOUBT_MS_MAX = 800;
 
-/** For how many milliseconds requests may still be under way to a leader that was replaced. */
+/** How long after a leader change requests may still be pending on the previous leader. */
 const FORMER_MS = 2_000;
 
 const TWO_POW_32 = 4294967296;
 
-/** What waits for the finder. */
+/** The component that uses the finder and receives its notifications. */
 export interface LeaderFinderOwner {
-  /** Where to look. */
+  /** The endpoints to probe. */
   readonly directory: EndpointDirectory;
-  /** Whether somebody still waits; if not, the search stops. */
+  /** True while any request is waiting. The search stops when this becomes false. */
   readonly isWaiting: boolean;
-  /** Something changed for the better, or a delay is over: try again. */
+  /**
+   * Called when waiting requests should be retried: a node has responded, or a new round has
+   * started.
+   */
   progressed(): void;
-  /** Every endpoint refuses this client or is out of reach. */
+  /** Called if at least one endpoint rejects this client and the rest are unreachable. */
   denied(reason: string): void;
-  /** A node said how it is. */
+  /** Called with each status that a node reports. */
   learned(status: StatusAnswer): void;
 }
 
-/** The search for the leader, and its last result. */
+/** Searches for the leader and caches the result. */
 export class LeaderFinder {
   readonly #clock: Clock;
   readonly #directory: EndpointDirectory;
   readonly #owner: LeaderFinderOwner;
   readonly #random: Random;
-  /** The pauses of the search that is under way; null where none is. */
+  /** The backoff state of the current search. Null if no search is running. */
   #backoff: Backoff | null = null;
   readonly #timer: EarliestTimer;
   #leader: Endpoint | null = null;
-  /** The term in which the leader said that it leads; 0 where it was only named. */
+  /** The term that the leader reported. 0 if the leader is known only from another node's hint. */
   #leaderTerm: Term = 0;
-  /** The one that it has replaced before that was overdue, and when; null for none. */
+  /**
+   * The previous leader and the time of the change, if it was not overdue yet at that time.
+   * Otherwise null.
+   */
   #former: { readonly endpoint: Endpoint; readonly atMs: number } | null = null;
   #round = 0;
   #lastRoundMs = -Infinity;
-  /** When a leader last said who the members are, or was asked. */
+  /** The time at which the member list was last requested, or received from a leader. */
   #refreshedMs = -Infinity;
-  /** When a leader was last tried directly during a detour. */
+  /** The time of the last direct attempt to reach the leader while requests are forwarded. */
   #triedDirectMs = -Infinity;
   #isScheduled = false;
   #isClosed = false;
 
-  /** Creates a finder that knows no leader. */
   constructor({ clock, random }: DialingRuntime, owner: LeaderFinderOwner) {
     this.#clock = clock;
     this.#directory = owner.directory;
@@ -119,21 +131,27 @@ export class LeaderFinder {
     this.#timer = new EarliestTimer(clock, () => this.#startRound());
   }
 
-  /** The endpoint to send commands to, or null. */
+  /** The endpoint to send commands to, or null if the leader is unknown. */
   get leader(): Endpoint | null {
     return this.#leader;
   }
 
-  /** How many rounds of questions were started: what was refused in one waits for the next. */
+  /**
+   * The number of probe rounds started so far. A request that is rejected in one round waits for
+   * the next.
+   */
   get round(): number {
     return this.#round;
   }
 
-  /** Somebody waits: makes sure that a round of questions is coming. */
+  /**
+   * Schedules a round of probes, unless one is already scheduled. Called when a request starts to
+   * wait.
+   */
   wake(): void {
     if (this.#isScheduled || this.#isClosed) return;
     this.#isScheduled = true;
-    // A search that starts after a quiet time is a new one, and starts at once.
+    // After an idle period, reset the backoff so that the new search starts immediately.
     if (this.#clock.nowMs() - this.#lastRoundMs > 2 * BACKOFF_MAX_MS) this.#backoff = null;
     this.#backoff ??= new Backoff(this.#random, {
       firstMs: BACKOFF_FIRST_MS,
@@ -146,19 +164,22 @@ export class LeaderFinder {
   }
 
   /**
-   * `endpoint` is overdue with an answer: it may be dead, and another node lead.
+   * Handles an overdue endpoint, which may be a dead leader that another node has replaced.
    *
-   * @param heardMs When it was last heard, by the clock.
+   * @param heardMs The monotonic time at which data last arrived from the endpoint.
    */
   doubt(endpoint: Endpoint, heardMs: number): void {
     const nowMs = this.#clock.nowMs();
     if (endpoint === this.#leader) {
-      // It is said again and again, and the leader may only be slow.
+      // Limit the rate of rounds, because this method is called repeatedly and the leader may only
+      // be slow.
       if (nowMs - this.#lastRoundMs < BACKOFF_MAX_MS) return;
-      // Then all its clients doubt at once, and their handshakes would hold up the followers.
+      // Add jitter. All clients of a slow leader get here at the same time, and their handshakes
+      // would overload the followers.
       this.#timer.arm(nowMs + this.#jittered(Math.max(0, heardMs + DOUBT_MS_MAX - nowMs)));
     } else if (endpoint === this.#former?.endpoint) {
-      // Later it is a follower like others, where a query may take long.
+      // Move the requests only shortly after the leader change. Later the node is a normal
+      // follower, on which a slow query is legitimate.
       const isRecent = nowMs - this.#former.atMs < FORMER_MS;
       this.#former = null;
       if (isRecent) endpoint.recall();
@@ -166,43 +187,49 @@ export class LeaderFinder {
   }
 
   /**
-   * A node served a request: the next search starts without delay, and will know the members of
-   * late.
+   * Called after a node has served a request. Resets the backoff and keeps the member list fresh
+   * for the next search.
    *
-   * @param nowMs The clock's milliseconds.
+   * @param nowMs The current time on the monotonic clock.
    */
   confirmed(nowMs: number): void {
     this.#backoff = null;
     if (this.#leader !== null) this.refreshMembers(nowMs, this.#leader);
   }
 
-  /** Asks who the members are, unless that was done of late: the leader, or `server` instead. */
+  /**
+   * Requests the member list, unless that was done recently. Uses `server` if the leader is
+   * unknown.
+   */
   refreshMembers(nowMs: number, server: Endpoint): void {
     if (nowMs - this.#refreshedMs < MEMBERS_REFRESH_MS) return;
     this.#refreshedMs = nowMs;
     this.#probe(this.#leader ?? server);
   }
 
-  /** `refuser` said that it does not lead, and perhaps who does. */
+  /**
+   * Handles a "not leader" rejection from `refuser`, and follows the leader hint if there is one.
+   */
   follow(refuser: Endpoint, hint: { leaderId: NodeId; leaderAddress: Address | "" }): void {
     this.dismiss(refuser);
     if (this.#leader !== null) return;
     const named = this.#directory.hinted(hint.leaderId, hint.leaderAddress);
     if (named === null || named === refuser || named.isDown) return;
-    // There may be no way: its status comes as soon as a request could go, and holds up none.
+    // The hinted node may be unreachable, so probe it instead of queueing requests on it. This adds
+    // no delay, because the status arrives as soon as the connection opens.
     if (!named.isOpen) return this.#probe(named);
     this.#leader = named;
     this.#leaderTerm = 0;
   }
 
-  /** `endpoint` does not lead, or cannot be reached. */
+  /** Clears the cached leader if it is `endpoint`. */
   dismiss(endpoint: Endpoint): void {
     if (this.#leader !== endpoint) return;
     this.#leader = null;
     this.#leaderTerm = 0;
   }
 
-  /** Stops for good. */
+  /** Stops the finder permanently. */
   close(): void {
     this.#isClosed = true;
     this.#timer.clear();
@@ -216,7 +243,7 @@ export class LeaderFinder {
     this.#round++;
     this.#lastRoundMs = this.#clock.nowMs();
     for (const endpoint of [...this.#directory.values()]) {
-      // One that is still being dialed has not been looked at anew.
+      // Give down endpoints another chance, except those whose previous probe is still pending.
       if (!endpoint.isProbed) endpoint.isDown = false;
     }
     if (this.#leader === null || isInDoubt) {
@@ -234,7 +261,7 @@ export class LeaderFinder {
     endpoint.isProbed = endpoint.connect().send({
       message: { type: "status", requestId: 0 },
       deadlineMs,
-      // While somebody looks for the leader, a node may be slow to connect.
+      // Let the probe wait for a slow connection instead of failing early.
       connectByMs: deadlineMs,
       answered: (answer) => this.#onProbed(endpoint, answer),
       failed: () => this.#onProbed(endpoint, null),
@@ -250,7 +277,7 @@ export class LeaderFinder {
     }
     this.learnStatus(endpoint, answer);
     this.#expectElection(answer);
-    // Members that were not known before are asked in the same round.
+    // Probe newly discovered members in the same round.
     if (this.#leader === null) {
       for (const other of [...this.#directory.values()]) {
         if (!other.isOpen && !other.isDown && other !== endpoint) this.#probe(other);
@@ -259,38 +286,42 @@ export class LeaderFinder {
     this.#owner.progressed();
   }
 
-  /** Has the next round come soon after a node that hears no leader may have got a new one. */
+  /**
+   * Schedules the next round for shortly after the expected election, based on how long this node
+   * has had no contact with a leader.
+   */
   #expectElection({ role, leaderContactAgeMs }: StatusAnswer): void {
     const leader = this.#leader;
     if (role === "leader" || !(leader === null ? this.#owner.isWaiting : leader.isOverdue)) return;
     const overMs = leaderContactAgeMs - ELECTION_TIMEOUT_MS_DEFAULT;
-    // Another round comes before that in any case.
+    // The election is so far away that a regular round will run before it.
     if (-overMs > 2 * BACKOFF_MAX_MS) return;
     const pauseMs = this.#jittered(Math.max(ELECTION_PAUSE_MS, overMs / 4));
-    // The first in turn waits for about as long behind the timeout.
+    // The first candidate starts its election about `ELECTION_PAUSE_MS` after the timeout.
     const delayMs = Math.max(0, ELECTION_PAUSE_MS - overMs) + pauseMs;
     this.#timer.arm(this.#clock.nowMs() + delayMs);
   }
 
-  /** Between half and all of a time. */
+  /** Returns a random delay between half of `boundMs` and `boundMs`. */
   #jittered(boundMs: number): number {
     return boundMs * (1 - this.#random.uint32() / TWO_POW_32 / 2);
   }
 
-  /** Takes in what a node says of itself and of the others. */
+  /** Updates the endpoints and the cached leader from a node's status. */
   learnStatus(endpoint: Endpoint, status: StatusAnswer): void {
     endpoint.observeStatus(status);
     this.#directory.learn(status);
     this.#owner.learned(status);
     if (status.role === "leader") this.#refreshedMs = this.#clock.nowMs();
-    // A witness leads only to hand over, and is no way to the leader for reads.
+    // Never use a witness. It is the leader only until it can transfer leadership, and it cannot
+    // route reads to the leader.
     if (endpoint.isWitness) this.dismiss(endpoint);
     else if (status.role !== "leader") this.#learnFollower(endpoint, status);
     else if (status.term > this.#leaderTerm) {
       const former = this.#leader;
       this.#leader = endpoint.direct ?? endpoint;
       this.#leaderTerm = status.term;
-      // A node may be known at two addresses.
+      // Compare the node ids too, because one node may be known at two addresses.
       if (former === null || former === this.#leader || former.nodeId === status.nodeId) return;
       if (former.isOverdue) former.recall();
       else this.#former = { endpoint: former, atMs: this.#clock.nowMs() };
@@ -311,14 +342,14 @@ export class LeaderFinder {
     }
   }
 
-  /** Whether the leader that a node follows lives, and cannot be reached from here. */
+  /** True if a follower is in contact with its leader, but this client cannot reach that leader. */
   #isOutOfReach(
     { dialTookMs }: Endpoint,
     { leaderId, leaderAddress, leaderContactAgeMs }: StatusAnswer,
   ): boolean {
     const there = this.#directory.hinted(leaderId, leaderAddress);
     if (there === null) return true;
-    // Where another node answers at its address, nobody will ever get to it there.
+    // If a different node responds at the leader's address, the leader cannot be reached there.
     if (there.isOpen) return there.metId !== leaderId;
     const heardMs = this.#clock.nowMs() - leaderContactAgeMs;
     const patienceMs = Math.max(DIAL_PATIENCE_MS, 2 * dialTookMs);
@@ -326,7 +357,10 @@ export class LeaderFinder {
     return heardMs > sinceMs;
   }
 
-  /** Asks the leader itself, during a detour: at once where it is one that was not tried. */
+  /**
+   * Probes the leader directly while requests are being forwarded. A leader that is known to be
+   * unreachable is probed only every `RETRY_DIRECT_MS`.
+   */
   #tryDirect({ leaderId, leaderAddress }: StatusAnswer): void {
     const there = this.#directory.hinted(leaderId, leaderAddress);
     const nowMs = this.#clock.nowMs();
@@ -337,7 +371,7 @@ export class LeaderFinder {
     this.#probe(there);
   }
 
-  /** Gives up early where waiting cannot help: everybody refuses this client. */
+  /** Fails early if retrying cannot help, because every reachable endpoint rejects this client. */
   #checkDenial(): void {
     let denial: string | null = null;
     for (const endpoint of this.#directory.values()) {

@@ -20,15 +20,15 @@ interface LinkOptions {
   readonly address: Address;
   readonly clusterId: ClusterId | "";
   readonly clusterName: string;
-  /** Whether a cluster with another name is refused; taken unless given. */
+  /** If true, a cluster with a different name is rejected. Default: false. */
   readonly isNameRequired?: boolean;
-  /** Closes the link when it is aborted. */
+  /** Aborting this signal closes the link. */
   readonly signal?: AbortSignal | undefined;
 }
 
-/** A connection for requests that are sent once. */
+/** A connection to one node whose requests are never retried. The constructor starts dialing. */
 export class Link {
-  /** The protocol that the node speaks; 0 before it has said so. */
+  /** The node's protocol version. 0 before the handshake has completed. */
   protocol = 0;
   readonly #runtime: DialingRuntime;
   readonly #address: Address;
@@ -36,10 +36,9 @@ export class Link {
   readonly #hold: ProcessHold;
   readonly #signal: AbortSignal | null;
   readonly #abort = (): void => this.close();
-  /** Why the connection ended. */
+  /** The reason why the connection ended, or null if it has not ended. */
   #failure: SendFailure | null = null;
 
-  /** Dials. */
   constructor(runtime: DialingRuntime, options: LinkOptions) {
     const { address, clusterId, clusterName, isNameRequired = false, signal = null } = options;
     this.#runtime = runtime;
@@ -56,7 +55,7 @@ export class Link {
       owner: {
         connectionOpened: ({ protocol }) => {
           this.protocol = protocol;
-          // A program that forgot to close it ends all the same.
+          // Let the process exit even if the application forgets to close the link.
           this.#connection.unref();
         },
         connectionDelayed: () => {},
@@ -68,7 +67,7 @@ export class Link {
     });
   }
 
-  /** Sends a request; rejects with what a refusal says, or with how the connection ended. */
+  /** Sends a request. Rejects on an error response, a timeout or a connection failure. */
   ask(
     message: OutgoingRequest,
     { timeoutMs, connectTimeoutMs = 0 }: { timeoutMs: number; connectTimeoutMs?: number },
@@ -92,12 +91,11 @@ export class Link {
     return answered.finally(() => this.#hold.leave());
   }
 
-  /** Ends the connection. */
   close(): void {
     this.#connection.close();
   }
 
-  /** Throws where the signal was aborted. */
+  /** Throws an AbortedError if the signal was aborted. */
   checkWanted(): void {
     if (this.#signal?.aborted === true) throw new AbortedError(this.#signal, "no");
   }

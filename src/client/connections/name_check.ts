@@ -1,6 +1,8 @@
 /**
- * The check that an endpoint name leads to one cluster. A dial reaches only one address of a name,
- * so without this check a client would use either side of a fork, by the order of the addresses.
+ * Checks that all addresses of an endpoint's host name belong to the same cluster.
+ *
+ * A dial reaches only one of those addresses. Without this check, the order of the DNS records
+ * would decide which side of a fork (split brain) a client uses.
  *
  * @module
  */
@@ -11,10 +13,12 @@ import type { DialingRuntime } from "../../base/runtime/runtime.ts";
 import type { Address, ClusterId } from "../../base/types.ts";
 import { Link } from "./link.ts";
 
-/** How long the first request waits for the check, in milliseconds. */
+/** The maximum time for which the check delays the client's first request. */
 const CHECK_MS_MAX = 250;
 
-/** The endpoints that are names and can be resolved here. */
+/**
+ * Returns the endpoints that have a host name. Returns none if the runtime cannot resolve names.
+ */
 export function namesAmong(runtime: DialingRuntime, endpoints: readonly Address[]): Address[] {
   if (runtime.network.routes === undefined) return [];
   return endpoints.filter(isName);
@@ -25,7 +29,9 @@ export function isName(address: Address): boolean {
   return !/^(\[|[\d.]+:)/.test(address);
 }
 
-/** Returns an error if one of the names leads to more than one cluster, or else null. */
+/**
+ * Returns an error if one of the names resolves to nodes of different clusters, and null otherwise.
+ */
 export async function checkNames(
   runtime: DialingRuntime,
   { names, clusterName }: { readonly names: readonly Address[]; readonly clusterName: string },
@@ -38,7 +44,7 @@ export async function checkNames(
     const { host, port } = splitAddress(name)!;
     const hosts = await network.routes!.lookUp(host).catch(() => []);
     if (hosts.length < 2 || signal.aborted) return;
-    // A certificate must be valid for the name, and need not list the address.
+    // Verify the certificate against the host name, because it may not list the IP address.
     const connect: typeof network.connect = (options) =>
       network.connect({ ...options, resolvedFrom: host });
     const dialing = { clock, random, network: { connect } };

@@ -1,5 +1,5 @@
 /**
- * The runtime that a client dials with where it has a certificate.
+ * Adds TLS to the connections of a client that has a certificate.
  *
  * @module
  */
@@ -8,7 +8,9 @@ import type { DialingRuntime, Runtime } from "../../base/runtime/runtime.ts";
 import { Credentials, type TlsSource } from "../../core/transport/credentials.ts";
 import { connectSecured } from "../../core/transport/secured_network.ts";
 
-/** The same runtime, with connections that are encrypted where there are credentials. */
+/**
+ * Returns a runtime whose connections use TLS. Returns `runtime` unchanged if `tls` is undefined.
+ */
 export function securedRuntime(
   runtime: DialingRuntime & Partial<Pick<Runtime, "files">>,
   tls: TlsSource | undefined,

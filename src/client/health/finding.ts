@@ -1,5 +1,6 @@
 /**
- * Builds findings and actions, and assigns each reason code its severity.
+ * Builds the findings and suggested actions of the health report, and assigns a severity to each
+ * reason code.
  *
  * @module
  */
@@ -29,7 +30,10 @@ const CRITICAL: readonly FindingCode[] = [
   "forked_cluster",
 ];
 
-/** A drained node is planned maintenance, and a wrong address does not affect this cluster. */
+/**
+ * Findings that do not degrade the cluster. A drained node is planned maintenance, and a wrong
+ * address does not affect this cluster.
+ */
 const INFO: readonly FindingCode[] = [
   "drained",
   "uninitialized_node",
@@ -37,12 +41,11 @@ const INFO: readonly FindingCode[] = [
   "other_cluster_suspected",
 ];
 
-/** The severity of every finding with this code. */
 function severityOf(code: FindingCode): HealthFinding["severity"] {
   return CRITICAL.includes(code) ? "critical" : INFO.includes(code) ? "info" : "warning";
 }
 
-/** A finding about the whole cluster, without actions, unless `details` has them. */
+/** Builds a finding. By default it concerns the whole cluster and has no suggested actions. */
 export function finding(
   code: FindingCode,
   message: string,
@@ -51,12 +54,15 @@ export function finding(
   return { code, severity: severityOf(code), nodes, message, actions };
 }
 
-/** An action, with the command that performs it if there is one. */
+/** Builds a suggested action, optionally with the CLI command that performs it. */
 export function action(code: ActionCode, text: string, command?: string): HealthAction {
   return { code, text, command: command ?? null };
 }
 
-/** Marks every action after the first as an alternative, so that they are not read as steps. */
+/**
+ * Marks every action after the first as an alternative, so that the list is not read as a sequence
+ * of steps.
+ */
 export function alternatives(actions: readonly HealthAction[]): HealthAction[] {
   return actions.map((one, at) => at === 0 ? one : { ...one, text: `alternatively, ${one.text}` });
 }

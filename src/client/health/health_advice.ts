@@ -1,5 +1,5 @@
 /**
- * The recommended actions that name a command or a flag.
+ * The suggested actions of the health report that mention a CLI command or flag.
  *
  * @module
  */
@@ -9,10 +9,10 @@ import type { HealthAction } from "../../core/wire/messages/health_verdict.ts";
 import type { NoteCode } from "../../core/wire/messages/note_codes.ts";
 import { action } from "./finding.ts";
 
-/** For servers that run different state machines. */
+/** Advice for servers that run different state machines. */
 export const SAME_MACHINE_FIX = "start all nodes with the same --state-machine";
 
-/** For a member whose process is not running. */
+/** Suggests starting a member whose process is not running. */
 export function startAction(id: NodeId): HealthAction {
   return action(
     "start_node",
@@ -21,7 +21,7 @@ export function startAction(id: NodeId): HealthAction {
   );
 }
 
-/** For a drained node. */
+/** Suggests restoring the vote of a drained node. */
 export function undrainAction(id: NodeId): HealthAction {
   return action(
     "undrain",
@@ -30,7 +30,7 @@ export function undrainAction(id: NodeId): HealthAction {
   );
 }
 
-/** For a member that the leader cannot reach, and that is not replaced automatically. */
+/** Suggests replacing or removing an unreachable member that will not be replaced automatically. */
 export function replaceAction(id: NodeId, kind: "voter" | "witness" | "learner"): HealthAction {
   const steps = {
     voter: ["replace the node", `raft member replace ${id} NEW HOST:PORT`],
@@ -45,7 +45,10 @@ export function replaceAction(id: NodeId, kind: "voter" | "witness" | "learner")
   );
 }
 
-/** For voters that are needed for a quorum, and that may be running. */
+/**
+ * Suggests checking the hosts of unreachable voters that are needed for a quorum and may still be
+ * running.
+ */
 export function checkHostsAction(ids: readonly NodeId[]): HealthAction {
   return action(
     "check_node",
@@ -55,7 +58,10 @@ export function checkHostsAction(ids: readonly NodeId[]): HealthAction {
   );
 }
 
-/** For a cluster without a quorum. A firewall can also refuse connections, hence the check. */
+/**
+ * Suggests recovery for a cluster that has lost its quorum. The text asks for a check on the hosts
+ * first, because a refused connection can also come from a firewall.
+ */
 export function recoverAction(missing: readonly NodeId[]): HealthAction {
   return action(
     "recover_cluster",
@@ -67,7 +73,10 @@ export function recoverAction(missing: readonly NodeId[]): HealthAction {
   );
 }
 
-/** The actions for a note of node `id`. The other notes contain their own advice. */
+/**
+ * Returns the suggested actions for a note (a problem that node `id` reports in its status). Notes
+ * that are not listed here include advice in their own text.
+ */
 export function actionsFor(code: NoteCode, id: NodeId): HealthAction[] {
   switch (code) {
     case "one_copy":

@@ -1,5 +1,5 @@
 /**
- * The findings about the configuration, its members and the connections between them.
+ * Health findings about the configuration, its members and the connections between them.
  *
  * @module
  */
@@ -13,7 +13,10 @@ import { replaceAction, startAction, undrainAction } from "./health_advice.ts";
 import { type ClusterState, lacksConnection, type MemberState } from "./survey.ts";
 import { LAG_MAX } from "./tolerance.ts";
 
-/** At most one finding for each member, and one for each missing connection. */
+/**
+ * Returns the findings about members, with at most one for each member's state and one for each
+ * missing connection.
+ */
 export function memberFindings(state: ClusterState): HealthFinding[] {
   return [
     ...configurationFindings(state),
@@ -23,12 +26,12 @@ export function memberFindings(state: ClusterState): HealthFinding[] {
   ];
 }
 
-/** Explains how a drained node gets its vote back. */
+/** Returns the message that explains how a drained node gets its vote back. */
 export function drainedText(id: NodeId): string {
   return `node ${id} is drained: it has no vote until you run raft undrain ${id}`;
 }
 
-/** States when the leader will replace an unreachable voter. */
+/** Returns the message that states when the leader will replace an unreachable voter. */
 function replacementText({ id, dueInMs, hasSpare }: PendingReplacement): string {
   const when = dueInMs === 0 ? "now" : `in ${formatDuration(Math.ceil(dueInMs / 1000) * 1000)}`;
   return hasSpare
@@ -45,7 +48,8 @@ function configurationFindings({ reference, members, leaderId }: ClusterState): 
       actions: [undrainAction(id)],
     })
   );
-  // One drained node is maintenance. Several that leave a single voter were probably forgotten.
+  // One drained node is normal maintenance. If several are drained and one voter is left, the
+  // operator probably forgot to undrain them.
   if (drained.length >= 2 && members.filter(({ voter }) => voter).length <= 1) {
     const message =
       `only one voter is left, and ${drained.length} nodes are drained: if the voter fails, ` +
@@ -54,7 +58,8 @@ function configurationFindings({ reference, members, leaderId }: ClusterState): 
       finding("single_voter", message, { nodes: drained, actions: drained.map(undrainAction) }),
     );
   }
-  // A restarted node learns only from a leader that the last change was committed.
+  // Without a leader, ignore `outgoingVoters`. A restarted node learns only from a leader that the
+  // last change was committed.
   if (joint || (outgoingVoters !== undefined && leaderId !== null)) {
     const message = "a membership change is in progress: writes need a majority of the old " +
       "voters and of the new voters";
@@ -82,7 +87,8 @@ function memberFinding(member: MemberState, state: ClusterState): HealthFinding 
   }
   if (leader === null || id === leader.nodeId) return null;
   if (!member.reachable) {
-    // A node that was downgraded is refused by the leader, and cannot report the reason.
+    // Suggest a downgrade as the cause. The leader rejects a downgraded node, and that node cannot
+    // report the reason.
     const guess = own !== null && own.format < leader.format
       ? `: it may run an older raft. The cluster uses data format ${leader.format}, so upgrade ` +
         "the node"
@@ -119,7 +125,10 @@ function absenceFinding(member: MemberState, state: ClusterState): HealthFinding
   });
 }
 
-/** A replacement needs a quorum, and only the leader knows that it cannot reach the member. */
+/**
+ * Suggests how to replace a missing member. Returns nothing without the leader's status, because a
+ * replacement needs a quorum and only the leader knows whether it can reach the member.
+ */
 function replacementActions(
   { id, voter, failure }: MemberState,
   { leader }: ClusterState,
@@ -137,7 +146,7 @@ function replacementActions(
   return [replaceAction(id, id === leader.witness?.id ? "witness" : voter ? "voter" : "learner")];
 }
 
-/** Problems of the observer's own access, which are no evidence of an outage. */
+/** Returns findings about nodes that this client cannot access. They do not indicate an outage. */
 function clientFindings({ members, probes }: ClusterState): HealthFinding[] {
   const hidden = members.filter(({ presence, failure }) =>
     presence === "connected" && failure !== null
@@ -161,7 +170,10 @@ function clientFindings({ members, probes }: ClusterState): HealthFinding[] {
   return [finding("unreachable_from_client", message, { nodes, actions: [check] }), ...findings];
 }
 
-/** Missing connections between running members, except those from the leader. */
+/**
+ * Returns a finding for each missing connection between running members. `memberFinding` covers the
+ * members to which the leader has no connection.
+ */
 function linkFindings({ members, leader }: ClusterState): HealthFinding[] {
   const running = members.filter(({ presence, own, reachable }) =>
     (presence === "connected" || (own !== null && own.configurationIndex > 0)) &&

@@ -1,5 +1,5 @@
 /**
- * The findings that nodes report themselves: alarms, notes, and the state of the witness.
+ * Health findings that nodes report themselves: alarms, status notes and the state of the witness.
  *
  * @module
  */
@@ -17,7 +17,7 @@ import type { ClusterState } from "./survey.ts";
 
 const STORE_NOTES: readonly FindingCode[] = ["store_full", "store_nearly_full"];
 
-/** Each fact appears once, even if several nodes report it. */
+/** Returns the reported findings. A problem appears once even if several nodes report it. */
 export function reportedFindings(state: ClusterState): HealthFinding[] {
   const { statuses } = state;
   return [
@@ -28,7 +28,8 @@ export function reportedFindings(state: ClusterState): HealthFinding[] {
     ...stuckEntries(statuses).map((entry) =>
       finding("stuck", stuckMessage(entry.nodes, entry), { nodes: entry.nodes })
     ),
-    // All servers have the same store, so the report of the most current node is enough.
+    // All servers have the same key-value store, so take its notes only from the most up-to-date
+    // node.
     ...statuses.flatMap((status, at) =>
       noteFindings(status, statuses.slice(0, at)).filter(({ code }) =>
         !STORE_NOTES.includes(code) || status === state.reference || isOfWitness(state.reference)
@@ -39,7 +40,10 @@ export function reportedFindings(state: ClusterState): HealthFinding[] {
   ];
 }
 
-/** The witness, according to the reference node and the witness itself; null if there is none. */
+/**
+ * Summarizes the witness from the statuses that are not newer than the reference node's term.
+ * Returns null if the cluster has no witness.
+ */
 export function witnessOfState({ statuses, reference }: ClusterState): WitnessView | null {
   return viewWitness(statuses.filter(({ term }) => term <= reference.term));
 }
@@ -56,13 +60,17 @@ function witnessFindings(state: ClusterState): HealthFinding[] {
   ];
 }
 
-/** `witnessFindings` covers the first two, and the last is a step of another note. */
+/**
+ * Notes that get no finding here. `witnessFindings` covers the first two, and the last is only the
+ * advice for another note.
+ */
 const SKIPPED_NOTES: readonly NoteCode[] = ["one_copy", "witness_filling", "other_cluster_fix"];
 
 function noteFindings(status: NodeStatus, earlier: readonly NodeStatus[]): HealthFinding[] {
   const { nodeId, forkedClusterIds = [] } = status;
   const notes = notesOf(status);
-  // A fork is described in several lines by every node. The notes are in the order of the ids.
+  // Report each fork once, because every node repeats its long description. The fork notes are in
+  // the same order as `forkedClusterIds`.
   const repeatedForks = notes.filter(({ code }) => code === "forked_cluster").filter((_, at) =>
     earlier.some((other) => other.forkedClusterIds?.includes(forkedClusterIds[at]!))
   );
@@ -75,7 +83,7 @@ function noteFindings(status: NodeStatus, earlier: readonly NodeStatus[]): Healt
     );
 }
 
-/** What the leader knows about the servers that did not respond, or were not probed. */
+/** Returns the problems that the leader reports about servers whose own status is not available. */
 function relayedFindings({ leader, members, statuses }: ClusterState): HealthFinding[] {
   if (leader === null) return [];
   const stuck = stuckEntries(statuses).flatMap(({ nodes }) => nodes);
@@ -92,21 +100,25 @@ function relayedFindings({ leader, members, statuses }: ClusterState): HealthFin
   ];
 }
 
-/** A version has the form `PROGRAM`, or `PROGRAM+MACHINE` for a custom state machine. */
+/** Parses a node's version string: `PROGRAM`, or `PROGRAM+MACHINE` for a custom state machine. */
 function machineOf({ version }: NodeStatus): { readonly program: string; readonly name: string } {
   const [program = "", name = "the key-value store"] = version.split("+");
   return { program, name };
 }
 
-/** The servers that run another state machine than the reference node. */
+/**
+ * Returns a finding for each server that runs a different state machine than the reference node.
+ */
 function mismatchFindings({ reference, statuses }: ClusterState): HealthFinding[] {
   if (isOfWitness(reference)) return [];
   const expected = machineOf(reference);
   return statuses.filter((status) => !isOfWitness(status)).flatMap((status) => {
     const { program, name } = machineOf(status);
-    // Programs that use the library choose their own version strings.
+    // Compare only equal program versions, because applications that use the library choose their
+    // own version strings.
     if (program !== expected.program || name === expected.name) return [];
-    // Nodes that report their code compare it themselves. Older nodes use another checksum.
+    // Nodes that report a code checksum compare it themselves. Older nodes use a different
+    // checksum, so compare only the file names in a mixed pair.
     const withCode = [status, reference].filter(({ code }) => code !== undefined).length;
     const fileOf = (machine: string): string => machine.replace(/\.[0-9a-f]{8}$/, "");
     if (withCode === 2 || withCode === 1 && fileOf(name) === fileOf(expected.name)) return [];

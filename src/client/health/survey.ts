@@ -1,8 +1,9 @@
 /**
- * Combines the statuses of several nodes into one state of the cluster.
+ * Combines the statuses of several nodes into one view of the cluster.
  *
- * Two sources of evidence are kept apart: what the observer can reach, and what the members can
- * reach. A client behind a forwarded port reaches one node of a cluster that is healthy.
+ * The view distinguishes the nodes that the observer (the client that checks health) can reach from
+ * those that the members can reach. For example, a client behind a forwarded port may reach only
+ * one node of a healthy cluster.
  *
  * @module
  */
@@ -16,7 +17,7 @@ import type { ProbeFailure } from "../pending/probe_failure.ts";
 export type Probe = Pick<MemberStatus, "address" | "id" | "status" | "failure">;
 
 /**
- * The evidence that a member is running.
+ * The evidence of whether a member is running.
  *
  * - `responding`: it responded to the observer.
  * - `connected`: it did not respond or was not probed, but a responding node is connected to it.
@@ -28,38 +29,44 @@ export type Presence = "responding" | "connected" | "down" | "unreachable";
 /** A member of the configuration, with everything that is known about it. */
 export interface MemberState extends StatusMember {
   readonly presence: Presence;
-  /** The member's own status; null unless it responded. */
+  /** The status that the member itself reported. Null if it did not respond. */
   readonly own: NodeStatus | null;
-  /** Null if the member responded or was not probed. */
+  /** The reason why the probe failed. Null if the member responded or was not probed. */
   readonly failure: ProbeFailure | null;
-  /** False for a voter that runs without any configuration, as after the loss of its disk. */
+  /**
+   * False for a member that is running without any configuration, for example after losing its
+   * disk.
+   */
   readonly isAdmitted: boolean;
 }
 
-/** The cluster, as far as the responding nodes know it. */
+/** The state of the cluster according to the nodes that responded. */
 export interface ClusterState {
   readonly probes: readonly Probe[];
   readonly statuses: readonly NodeStatus[];
-  /** The most current status. It supplies the configuration. */
+  /** The most up-to-date status. The member list is taken from it. */
   readonly reference: NodeStatus;
   /** Equal to `reference` if the leader responded; otherwise null. */
   readonly leader: NodeStatus | null;
-  /** The leader, also if only its followers responded; null if there is none. */
+  /** The id of the leader, even if only its followers responded. Null if there is no leader. */
   readonly leaderId: NodeId | null;
   readonly members: readonly MemberState[];
 }
 
-/** A leader that has had no contact with a node for this long is not believed to be active. */
+/** A leader is not considered active if its last contact with a node is older than this. */
 export const CONTACT_AGE_MS_MAX = 10_000;
 
-/** These failures come from the member's host, so they prove that the member is not running. */
+/**
+ * The probe failures that prove that a member is not running, because they come from the member's
+ * host.
+ */
 const PROOFS_OF_DOWN: readonly ProbeFailure["code"][] = [
   "connection_refused",
   "address_reused",
   "uninitialized",
 ];
 
-/** Returns null if no node responded. */
+/** Builds the cluster state from the probe results. Returns null if no node responded. */
 export function readSurvey(probes: readonly Probe[]): ClusterState | null {
   const statuses = probes.flatMap(({ status }) => status ?? []);
   if (statuses.length === 0) return null;
@@ -90,13 +97,19 @@ export function hasConnection(from: NodeStatus, to: NodeId): boolean {
   return from.members.some(({ id, reachable }) => id === to && reachable);
 }
 
-/** The commit index comes last, because it is low after a restart. */
+/**
+ * Sorts the most up-to-date status first. The commit index is compared last, because it is low
+ * after a restart.
+ */
 function byRecency(a: NodeStatus, b: NodeStatus): number {
   return b.term - a.term || b.configurationIndex - a.configurationIndex ||
     b.commitIndex - a.commitIndex;
 }
 
-/** A higher term at a member deposes a leader. A higher term at a removed node does not. */
+/**
+ * Returns the status of the current leader, or null. A leader is ignored if one of its members has
+ * a higher term. A higher term on a removed node does not count.
+ */
 function activeLeader(statuses: readonly NodeStatus[]): NodeStatus | null {
   const [leader] = statuses.filter(({ role }) => role === "leader").sort(byRecency);
   if (leader === undefined) return null;
@@ -106,11 +119,14 @@ function activeLeader(statuses: readonly NodeStatus[]): NodeStatus | null {
   return isDeposed ? null : leader;
 }
 
-/** The leader that did not respond itself, but is in contact with a node that did. */
+/**
+ * Returns the id of a leader that did not respond itself but is in contact with a node that did.
+ */
 function followedLeader(statuses: readonly NodeStatus[], reference: NodeStatus): NodeId | null {
   const follower = statuses.find((status) => {
     const id = heardLeader(status);
-    // A learner never forgets its leader, and lists no connection to one that was removed.
+    // For a learner, require a listed connection. A learner never clears its leader id, and a
+    // removed leader is missing from its member list.
     const isLost = status.role === "learner"
       ? !hasConnection(status, id)
       : lacksConnection(status, id);

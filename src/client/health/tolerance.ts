@@ -1,9 +1,9 @@
 /**
- * Counts how many more failures a cluster survives.
+ * Computes how many more failures a cluster can tolerate.
  *
  * The count is conservative. A voter counts only if the cluster could depend on it right now: it
- * stores entries, it has caught up, it could serve as the leader, and it is connected to all other
- * voters that count. The simulator checks the result by destroying nodes.
+ * can store entries, has caught up, could serve as the leader, and is connected to all other voters
+ * that count. The simulator checks the result by destroying nodes.
  *
  * @module
  */
@@ -14,10 +14,10 @@ import { notesOf } from "../../core/wire/messages/status_notes.ts";
 import { differenceAlarms, stuckEntries } from "../administration/cluster_alarms.ts";
 import { type ClusterState, lacksConnection, type MemberState } from "./survey.ts";
 
-/** A follower that lacks more entries than this has not caught up. */
+/** A follower that is behind by more than this many entries has not caught up. */
 export const LAG_MAX = 100_000;
 
-/** A node with one of these notes cannot store entries. */
+/** A node that reports one of these notes cannot store entries. */
 const STORAGE_FAULTS: readonly NoteCode[] = [
   "disk_full",
   "disk_stalled",
@@ -30,22 +30,24 @@ function majority(count: number): number {
 }
 
 /**
- * How many of `ids` can be removed while the rest still form a quorum. Negative if `ids` are no
- * quorum. In a joint configuration, a quorum is a majority of the old and of the new voters.
+ * Returns how many of `ids` can fail while the rest still form a quorum. Negative if `ids` do not
+ * form a quorum. In a joint configuration, a quorum is a majority of both the old and the new
+ * voters.
  */
 export function quorumMargin(state: ClusterState, ids: readonly NodeId[]): number {
   return state.reference.joint ? failoverMargin(state, ids) : incomingMargin(state, ids);
 }
 
-/** The same for the voters after the current membership change, or for all if there is none. */
+/** Like `quorumMargin`, but counts only the new voters if a membership change is in progress. */
 function incomingMargin({ reference }: ClusterState, ids: readonly NodeId[]): number {
   const voters = reference.members.filter(({ voter }) => voter).map(({ id }) => id);
   return majorityMargin(reference.incomingVoters ?? voters, ids);
 }
 
 /**
- * The margin that holds under any leader. Until the last entry of a change is committed, the next
- * leader can lack that entry, and then needs a majority of the old voters too.
+ * Returns the quorum margin that still holds after a leader change. Until the last entry of a
+ * membership change is committed, the next leader may lack that entry and so need a majority of the
+ * old voters too.
  */
 function failoverMargin(state: ClusterState, ids: readonly NodeId[]): number {
   const { outgoingVoters } = state.reference;
@@ -58,18 +60,20 @@ function majorityMargin(voters: readonly NodeId[], ids: readonly NodeId[]): numb
   return voters.filter((id) => ids.includes(id)).length - majority(voters.length);
 }
 
-/** The running voters that the reference node is connected to, and the node itself. */
+/**
+ * Returns the running voters that the reference node is connected to, including that node itself.
+ */
 export function connectedVoters({ members }: ClusterState): MemberState[] {
   return members.filter(({ voter, reachable, isAdmitted }) => voter && reachable && isAdmitted);
 }
 
-/** False if the member reports a fault of its disk, to the observer or to the leader. */
+/** False if the member has reported a disk fault, either in its own status or to the leader. */
 export function canStore({ id, own }: MemberState, { leader }: ClusterState): boolean {
   if (own === null) return leader?.withoutSpace?.includes(id) !== true;
   return !notesOf(own).some(({ code }) => STORAGE_FAULTS.includes(code));
 }
 
-/** The members whose state machine is stuck at an entry or has diverged. */
+/** Returns the ids of the members whose state machine is stuck at an entry or has diverged. */
 function failedStateMachines({ statuses }: ClusterState): NodeId[] {
   return [
     ...differenceAlarms(statuses).map(({ nodeId }) => nodeId),
@@ -77,11 +81,15 @@ function failedStateMachines({ statuses }: ClusterState): NodeId[] {
   ];
 }
 
-/** The number for the verdict; null if it depends on members that did not respond. */
+/**
+ * Returns how many more voters can fail without stopping writes. Returns null if the result depends
+ * on members that did not respond.
+ */
 export function failuresTolerated(state: ClusterState): number | null {
   const { reference } = state;
   if (state.leaderId === null) return 0;
-  // An older version does not report the two sets of voters, so any failure may stop writes.
+  // An older version does not report the old and new voters separately, so assume that any failure
+  // stops writes.
   if (reference.joint && reference.outgoingVoters === undefined) return 0;
   const candidates = dependableVoters(state);
   const tolerated = (voters: readonly MemberState[]): number =>
@@ -105,7 +113,7 @@ function dependableVoters(state: ClusterState): MemberState[] {
     ...failedStateMachines(state),
     ...statuses.flatMap(({ applyBehind = [] }) => applyBehind),
     ...witness?.standsInFor ?? [],
-    // A witness that leads or is full cannot cover for a server.
+    // A witness cannot cover for a failed server if it is full or is the leader.
     ...witness !== undefined && (witness.isFull || witness.id === leaderId) ? [witness.id] : [],
   ];
   return connectedVoters(state).filter((voter) =>
@@ -116,8 +124,9 @@ function dependableVoters(state: ClusterState): MemberState[] {
 }
 
 /**
- * Drops the voter with the most missing connections until none is missing. Two followers do not
- * need their connection while the leader runs, but they need it to elect the next leader.
+ * Returns a subset of `voters` that are all connected to each other, by repeatedly dropping the
+ * voter with the most missing connections. Followers need their connections to each other to elect
+ * the next leader.
  */
 function fullyConnected(voters: readonly MemberState[]): NodeId[] {
   const isBroken = (a: MemberState, b: MemberState): boolean =>

@@ -1,6 +1,6 @@
 /**
- * The one decision about the health of a cluster. It is a pure function of the nodes' statuses.
- * The commands, the HTTP pages and the metrics only render its result.
+ * Assesses the health of a cluster, as a pure function of the nodes' statuses. This is the only
+ * place that does so. The CLI, the HTTP pages and the metrics just render the result.
  *
  * @module
  */
@@ -17,7 +17,7 @@ import { type ClusterState, readSurvey } from "./survey.ts";
 import { failuresTolerated } from "./tolerance.ts";
 import { writeFindings } from "./write_findings.ts";
 
-/** With one of these, the status is `no_quorum`: reads fail as well as writes. */
+/** The findings that set the status to `no_quorum`, because both reads and writes fail. */
 const OUTAGES: readonly FindingCode[] = [
   "no_leader",
   "no_quorum",
@@ -28,10 +28,10 @@ const OUTAGES: readonly FindingCode[] = [
 const SEVERITIES: readonly HealthFinding["severity"][] = ["critical", "warning", "info"];
 
 /**
- * The verdict on a cluster.
+ * Returns the health verdict of a cluster.
  *
- * @param state The result of `readSurvey`; null if no node responded.
- * @param readError Why a linearizable read failed, if the observer tried one.
+ * @param state The result of `readSurvey`. Null if no node responded.
+ * @param readError The error message of a failed linearizable read, if the caller tried one.
  */
 export function assessCluster(state: ClusterState | null, readError?: string): HealthVerdict {
   if (state === null) {
@@ -42,7 +42,7 @@ export function assessCluster(state: ClusterState | null, readError?: string): H
   const blockers = writeFindings(state);
   const reported = reportedFindings(state);
   if (readError !== undefined) {
-    // The error of a stuck node would repeat its alarm.
+    // Omit the read error if a node is stuck, because the error would repeat that node's alarm.
     const why = reported.some(({ code }) => code === "stuck") ? "" : `: ${readError}`;
     blockers.unshift(finding("leader_unconfirmed", `a linearizable read failed${why}`));
   }
@@ -60,15 +60,15 @@ export function assessCluster(state: ClusterState | null, readError?: string): H
 }
 
 /**
- * The verdict from the status of one node, which probes no other node. The node knows its own
- * connections, but not the faults that only another node can report.
+ * Assesses the cluster from a single node's status, without probing other nodes. The result covers
+ * that node's connections, but not faults that only another node can report.
  */
 export function assessFromNode(told: Omit<ToldStatus, "type" | "requestId">): HealthVerdict {
   const status = nodeStatusOf(told);
   return assessCluster(readSurvey([{ address: "", id: status.nodeId, status, failure: null }]));
 }
 
-/** The verdict of an observer that has no status of any node. */
+/** Returns the verdict for the case that no node's status is available. */
 export function unknownVerdict(message: string, steps: readonly string[]): HealthVerdict {
   const actions = steps.map((step) => action("check_client_access", step));
   const findings = [finding("no_response", message, { actions })];

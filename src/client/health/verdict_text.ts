@@ -1,32 +1,38 @@
 /**
- * The text and the JSON fields of a verdict, shared by the commands and `/health`.
+ * Formats a health verdict as text and as JSON fields, for the CLI and `/health`.
  *
  * @module
  */
 import type { HealthAction, HealthVerdict } from "../../core/wire/messages/health_verdict.ts";
 
-/** The verdict, with the messages of its findings as `reasons`. */
+/** A verdict with the extra field `reasons`, which lists the messages of its findings. */
 export type VerdictFields = HealthVerdict & { readonly reasons: readonly string[] };
 
-/** `status` and `reasons` come first, because they are the original fields. */
+/**
+ * Returns the JSON fields of a verdict. `status` and `reasons` come first, as in earlier releases.
+ */
 export function verdictFields({ status, ...rest }: HealthVerdict): VerdictFields {
   return { status, reasons: rest.findings.map(({ message }) => message), ...rest };
 }
 
-/** One line that states whether writes work and how many failures the cluster survives. */
+/**
+ * Returns one line that states whether writes are available and how many failures the cluster
+ * tolerates.
+ */
 export function capacityText({ canWrite, failuresTolerated }: HealthVerdict): string {
   const writes = canWrite === null ? "unknown" : canWrite ? "available" : "unavailable";
   return `writes: ${writes}; failures tolerated: ${failuresTolerated ?? "unknown"}`;
 }
 
-/** An action as one line that ends with its command. */
+/** Formats an action as one line, with its command at the end. */
 export function actionText({ text, command }: HealthAction): string {
   return command === null ? text : `${text}: ${command}`;
 }
 
-/** What to do now, with the most urgent step first. */
+/** Returns the suggested actions as lines without duplicates, the most urgent first. */
 export function fixLines({ findings }: HealthVerdict): string[] {
-  // The steps for a lost quorum already cover each missing voter.
+  // Skip the actions for individual missing voters, because the actions for a lost quorum include
+  // them.
   const covered = findings.find(({ code }) => code === "no_quorum")?.nodes ?? [];
   const open = findings.filter(({ code, severity, nodes }) =>
     severity !== "info" &&

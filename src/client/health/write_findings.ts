@@ -1,5 +1,5 @@
 /**
- * The findings that explain why a cluster accepts no writes.
+ * Health findings that explain why a cluster cannot accept writes.
  *
  * @module
  */
@@ -17,12 +17,16 @@ import {
 } from "./survey.ts";
 import { canStore, connectedVoters, quorumMargin } from "./tolerance.ts";
 
-/** Empty if the cluster has a leader and a quorum that can store entries. */
+/**
+ * Returns the findings that block writes. Empty if the cluster has a leader and a quorum that can
+ * store entries.
+ */
 export function writeFindings(state: ClusterState): HealthFinding[] {
   const { leader, leaderId, reference } = state;
   if (leaderId === null) return leaderlessFindings(state);
   const connected = connectedVoters(state);
-  // Only the leader's connections matter for a commit. A follower's do not.
+  // Check this only with the leader's own status, because a commit depends only on the leader's
+  // connections.
   if (leader !== null && quorumMargin(state, idsOf(connected)) < 0) {
     return [
       finding("no_quorum", `leader ${leaderId} is not connected to a majority of the voters`),
@@ -55,7 +59,7 @@ export function writeFindings(state: ClusterState): HealthFinding[] {
   return [];
 }
 
-/** How many voters are running, out of how many. */
+/** Returns a message that states how many voters are available and how many are needed. */
 export function votersText({ members, reference }: ClusterState): string {
   const count = members.filter(({ voter }) => voter).length;
   const running = members.filter(isRunningVoter).length;
@@ -83,7 +87,8 @@ function isAllStuck(state: ClusterState): boolean {
 
 function leaderlessFindings(state: ClusterState): HealthFinding[] {
   const { members, reference, statuses } = state;
-  // The nodes' own notes explain what a cluster that has not formed waits for.
+  // The cluster has not formed yet. Suggest no action, because the nodes' own notes explain what
+  // they are waiting for.
   if (reference.configurationIndex === 0) return [finding("no_leader", "no leader")];
   const running = members.filter(isRunningVoter);
   const canElect = statuses.some((status) =>
@@ -109,8 +114,9 @@ function leaderlessFindings(state: ClusterState): HealthFinding[] {
 }
 
 /**
- * Recovery creates a second cluster if the missing voters are still running. It is therefore
- * offered only if the voters that are known to be down make a quorum impossible.
+ * Suggests how to restore a quorum. Recovery is suggested only if the voters that are known to be
+ * down make a quorum impossible, because it creates a second cluster if the missing voters are
+ * still running.
  */
 function quorumActions(state: ClusterState, missing: readonly MemberState[]): HealthAction[] {
   const running = idsOf(state.members.filter(isRunningVoter));

@@ -1,6 +1,5 @@
 /**
- * An answer of the key-value store: the result that was asked for, or why nothing was done, as an
- * error.
+ * Decodes responses of the key-value store, and converts failure results into errors.
  *
  * @module
  */
@@ -21,20 +20,20 @@ import type { KvItem, KvResult } from "../../core/wire/messages/kv_messages.ts";
 import { isUnknownQuery } from "../../core/wire/messages/legacy_text.ts";
 import type { ProposeOutcome } from "../proposer.ts";
 
-/** The condition of a command does not hold: nothing was changed. */
+/** Thrown if the condition of a write is not met. Nothing was changed. */
 export class ConditionFailedError extends RaftError {
-  /** The class name, stable under minification. */
+  /** The class name, which is unaffected by minification. */
   override readonly name = "ConditionFailedError";
-  /** The word for programs. */
+  /** The machine-readable error code. */
   override readonly code = "condition_failed";
-  /** Nothing was changed. */
+  /** Always "no": the write was not applied. */
   override readonly applied = "no";
-  /** The revision of the key, 0 where it does not exist. */
+  /** The current revision of the key, or 0 if the key does not exist. */
   readonly revision: Index;
-  /** What the key holds, or null where it does not exist. */
+  /** The current item, or null if the key does not exist. */
   readonly current: KvItem | null;
 
-  /** Creates the error with the state that the condition met. */
+  /** Creates the error from the state of the key when the condition was checked. */
   constructor(revision: Index, current: KvItem | null) {
     const state = current === null ? "the key does not exist" : `the revision is ${revision}`;
     super(`The condition does not hold: ${state}`);
@@ -43,25 +42,25 @@ export class ConditionFailedError extends RaftError {
   }
 }
 
-/** There is no such lease, or it has expired: nothing was changed. */
+/** Thrown if a lease does not exist or has expired. Nothing was changed. */
 export class LeaseNotFoundError extends RaftError {
-  /** The class name, stable under minification. */
+  /** The class name, which is unaffected by minification. */
   override readonly name = "LeaseNotFoundError";
-  /** The word for programs. */
+  /** The machine-readable error code. */
   override readonly code = "lease_not_found";
-  /** Nothing was changed. */
+  /** Always "no": the request was not applied. */
   override readonly applied = "no";
-  /** The lease that was asked for. */
+  /** The id of the missing lease. */
   readonly leaseId: Index;
 
-  /** Creates the error for a lease. */
+  /** Creates the error for the given lease id. */
   constructor(leaseId: Index) {
     super(`Lease ${leaseId} does not exist or has expired`);
     this.leaseId = leaseId;
   }
 }
 
-/** The result of a request, of the type that is wanted; "nothing was done" becomes an error. */
+/** Decodes a result of the expected type. Throws the matching error for a failure result. */
 export function resultOf<Type extends KvResult["type"]>(
   outcome: ProposeOutcome<Uint8Array> | QueryOutcome<Uint8Array>,
   type: Type,
@@ -106,7 +105,7 @@ export function resultOf<Type extends KvResult["type"]>(
   throw new InternalError(`Unexpected response of type "${result.type}"`, applied);
 }
 
-/** Nobody answers what an older member does not know. */
+/** Returns the error for a request that a member with an older release does not support. */
 export function olderNodeError(why: string): RefusedError {
   return new RefusedError(`Cannot accept the request until every node is upgraded: ${why}`, [why], {
     fix: ["upgrade the older nodes one at a time, then try again"],
@@ -120,7 +119,9 @@ function isOf<Type extends KvResult["type"]>(
   return result.type === type;
 }
 
-/** What an answer says; one that is of no key-value store is an error. */
+/**
+ * Decodes a result. Throws an InternalError if the bytes are not a result of the key-value store.
+ */
 export function readResult(bytes: Uint8Array, applied: "no" | "yes"): KvResult {
   try {
     return decodeKvResult(bytes);

@@ -1,5 +1,5 @@
 /**
- * The client of the key-value store: a typed method for each of its commands and queries.
+ * The client of the key-value store, with a typed method for each command and query.
  *
  * @module
  */
@@ -76,60 +76,72 @@ import {
   type TransactionStep,
 } from "./transaction.ts";
 
-/** What somebody may do with the keys that start with a prefix. */
+/** Grants a client access to the keys that start with a prefix. */
 export interface AccessRule {
-  /** The common name of a certificate; `*` is anybody who has one. */
+  /**
+   * The common name of the client's certificate. `*` matches every client that has a certificate.
+   */
   readonly name: string;
-  /** Whoever may write may read, too. */
+  /** The permission to grant. `write` includes `read`. */
   readonly may: "read" | "write";
-  /** May be empty: every key. */
+  /** The key prefix. An empty prefix matches every key. */
   readonly prefix: BytesOrText;
 }
 
-/** How a command was applied. */
+/** Details of how a write was applied. */
 export interface AppliedCommand {
-  /** The term of its entry. */
+  /** The term of the command's log entry. */
   readonly term: Term;
-  /** The index of its entry. */
+  /** The index of the command's log entry. */
   readonly index: Index;
-  /** True if it had been applied before and this is its first answer. */
+  /**
+   * True if the command was a retry that had already been applied. The result is then the original
+   * one.
+   */
   readonly duplicate: boolean;
-  /** The 16 bytes that name the command. */
+  /** The 16-byte id of the command, which is used to deduplicate retries. */
   readonly commandId: Bytes;
 }
 
-/** A lease as a command left it. */
+/** The state of a lease after it was granted or renewed. */
 export interface LeaseOutcome extends KvLease, AppliedCommand {
-  /** The index of the command. */
+  /** The log index of the command. */
   readonly revision: Index;
 }
 
-/** How a query was answered. */
+/** Details of how a read was served. */
 export interface AnsweredQuery {
-  /** The node that answered. */
+  /** The id of the node that served the read. */
   readonly servedBy: NodeId;
-  /** For a stale read, milliseconds since the state there held all that was committed; else 0. */
+  /**
+   * For a stale read, the milliseconds since the node last had all committed writes. 0 for other
+   * reads.
+   */
   readonly ageMs: number;
 }
 
-/** What must hold of a key, else a {@linkcode ConditionFailedError}; nothing by default. */
+/**
+ * Options for a conditional write. If the condition is not met, the write rejects with a
+ * {@linkcode ConditionFailedError}. Default: no condition.
+ */
 export interface ConditionOptions extends ProposeOptions {
   /**
-   * What {@linkcode KeyValueClient.getItem} said of the key: it must not have been written since.
-   * With null it must still not exist. Undefined is no condition, and is warned of once.
+   * Writes only if the key has not changed since {@linkcode KeyValueClient.getItem} returned this
+   * item. With null, writes only if the key does not exist. An explicit `undefined` means no
+   * condition, and logs a warning once.
    */
   readonly ifUnchanged?: Pick<KvItem, "revision"> | null;
-  /** Any other condition, in place of `ifUnchanged`. */
+  /** A general condition. It cannot be combined with `ifUnchanged`. */
   readonly condition?: KvCondition;
 }
 
 /** The options of {@linkcode KeyValueClient.put}. */
 export interface PutOptions extends ConditionOptions {
-  /** Whether to answer with what the key held before. */
+  /** If true, the result includes the previous value of the key. Default: false. */
   readonly returnPrevious?: boolean;
   /**
-   * What lets the key go away by itself: a time to live, or a lease. Nothing by default, also where
-   * the key had one before.
+   * Makes the key expire after a time to live, or together with a lease. Default: the key does not
+   * expire, even if it had a lifetime before this write.
    */
   readonly lifetime?: KvLifetime;
 }
@@ -139,46 +151,51 @@ export type DeleteOptions = ConditionOptions;
 
 /** The options of {@linkcode KeyValueClient.deletePrefix}. */
 export interface DeletePrefixOptions extends ProposeOptions {
-  /** True to count and change nothing. */
+  /** If true, only counts the matching keys and deletes nothing. Default: false. */
   readonly dryRun?: boolean;
 }
 
 /** The options of {@linkcode KeyValueClient.increment}. */
 export interface IncrementOptions extends ProposeOptions {
-  /** How much to add, an integer within ±(2^53 − 1); 1 by default. */
+  /** The amount to add, an integer within ±(2^53 − 1). Default: 1. */
   readonly amount?: number;
 }
 
-/** The options of {@linkcode KeyValueClient.getItem} and the like. */
+/** The options of {@linkcode KeyValueClient.getItem} and the other read methods. */
 export interface ReadOptions extends QueryOptions {
-  /** Reads what there was at this revision: any index since which the history is kept. */
+  /**
+   * Reads the data as it was at this revision, which must still be in the retained history.
+   * Default: the current data.
+   */
   readonly revision?: Index;
 }
 
 /** The options of {@linkcode KeyValueClient.transaction}. */
 export interface TransactionOptions extends ProposeOptions {
-  /** For one that writes nothing: how fresh the answer must be; `linearizable` by default. */
+  /** The consistency of a read-only transaction. Default: `linearizable`. */
   readonly consistency?: Consistency;
-  /** For a stale read: how old the state may be, in milliseconds; of any age by default. */
+  /** For a stale read, the maximum age of the data in milliseconds. Default: no limit. */
   readonly maxAgeMs?: number;
 }
 
 /** The options of {@linkcode KeyValueClient.list} and {@linkcode KeyValueClient.items}. */
 export interface ListOptions extends ReadOptions {
-  /** Only keys greater than this one. */
+  /** Returns only the keys that sort after this key. */
   readonly after?: BytesOrText;
-  /** The most items of a page; the state machine's own limit by default. */
+  /** The maximum number of items per page. Default: the limit of the key-value store. */
   readonly limit?: number;
-  /** Whether items carry values; they do by default. */
+  /** If false, the items are returned without their values. Default: true. */
   readonly withValues?: boolean;
 }
 
 /**
- * Reads and writes the keys of a cluster. A key has 1 byte to 64 KiB, a value up to 8 MiB, both of
- * any content; text stands for its UTF-8. Every method rejects with a {@linkcode RaftError}, whose
- * `applied` says what became of a write.
+ * Reads and writes the key-value store of a cluster.
  *
- * @example In the process of a node, whether it leads or not; a `RaftClient` does as well
+ * Keys and values are arbitrary bytes, and strings are encoded as UTF-8. A key is 1 byte to 64 KiB
+ * long, and a value is at most 8 MiB. On failure, every method rejects with a
+ * {@linkcode RaftError}. Its `applied` field shows whether a write took effect.
+ *
+ * @example Use the store through any local node, leader or not (a `RaftClient` also works)
  * ```ts
  * import { KeyValueClient, Raft } from "raft";
  *
@@ -193,7 +210,7 @@ export interface ListOptions extends ReadOptions {
  * const { value } = await store.increment("visits");
  * ```
  *
- * @example Read, change, and write what nobody else has written meanwhile
+ * @example Read-modify-write, with a retry if another client changed the key
  * ```ts
  * import { ConditionFailedError } from "raft";
  *
@@ -213,25 +230,26 @@ export class KeyValueClient {
   readonly #client: TakingProposer;
 
   /**
-   * Speaks to the cluster through a client or a session, which its owner closes, or through a node
-   * in this process.
+   * Creates a client that sends its requests through a `RaftClient`, a `Session` or a node in this
+   * process. The caller remains responsible for closing that object.
    */
   constructor(client: Proposer) {
     this.#client = clusterOf(client);
   }
 
   /**
-   * Reads a key: what it holds, and the revision that {@linkcode PutOptions.ifUnchanged} takes.
+   * Reads the value and revision of a key. Pass the result as {@linkcode PutOptions.ifUnchanged}
+   * for a conditional write.
    *
-   * @returns Null where the key does not exist.
+   * @returns The item, or null if the key does not exist.
    * @example
    * ```ts
    * const item = await store.getItem("owner");
-   * // Only where nobody was faster: else it is a ConditionFailedError.
+   * // Throws a ConditionFailedError if another client creates the key first.
    * if (item === null) await store.put("owner", "me", { ifUnchanged: item });
    * ```
    *
-   * @example What it held before
+   * @example Read an earlier value
    * ```ts
    * const { revision } = await store.put("color", "red");
    * await store.put("color", "blue");
@@ -241,7 +259,7 @@ export class KeyValueClient {
    */
   async getItem(key: BytesOrText, options: ReadOptions = {}): Promise<KvItem | null> {
     checkNames(options, OPTIONS.get);
-    // A copy: the caller may use the memory of a key again before the answer is there.
+    // Copy the key, because the caller may reuse its buffer before the response arrives.
     const name = typeof key === "string" ? toBytes(key) as Bytes : new Uint8Array(toBytes(key));
     if (options.revision !== undefined) {
       const range = { keys: keyRange(name), revision: options.revision };
@@ -254,9 +272,9 @@ export class KeyValueClient {
   }
 
   /**
-   * Reads a key that holds text; what is no UTF-8 becomes U+FFFD.
+   * Reads the value of a key as UTF-8 text. Invalid bytes are replaced with U+FFFD.
    *
-   * @returns Null where the key does not exist.
+   * @returns The text, or null if the key does not exist.
    * @example
    * ```ts
    * await store.put("greeting", "hello");
@@ -269,11 +287,12 @@ export class KeyValueClient {
   }
 
   /**
-   * Reads a key that holds JSON, as `put(key, JSON.stringify(value))` writes it.
+   * Reads the value of a key and parses it as JSON. Write such a value with `put(key,
+   * JSON.stringify(value))`.
    *
-   * @typeParam Value What it is taken for; nothing checks that.
-   * @returns Null where the key does not exist.
-   * @throws {InvalidRequestError} If it holds something else.
+   * @typeParam Value The expected type of the value. It is not validated.
+   * @returns The parsed value, or null if the key does not exist.
+   * @throws {InvalidRequestError} If the value is not valid JSON.
    * @example
    * ```ts
    * await store.put("user/1", JSON.stringify({ name: "Ada" }));
@@ -288,7 +307,7 @@ export class KeyValueClient {
     const text = await this.getText(key, options);
     if (text === null) return null;
     try {
-      // Some editors put a mark in front of a text, which is no JSON.
+      // Strip the byte order mark that some editors add, because it is not valid JSON.
       return JSON.parse(text.replace(/^\ufeff/, ""));
     } catch (cause) {
       const name = typeof key === "string" ? `"${key}"` : "the key";
@@ -300,8 +319,10 @@ export class KeyValueClient {
   /**
    * Reads a key.
    *
-   * @returns `found: false` and an empty value where the key does not exist.
-   * @deprecated Use {@linkcode KeyValueClient.getItem}, whose null cannot be taken for a value.
+   * @returns A result with `found: false` and an empty value if the key does not exist.
+   * @deprecated Use {@linkcode KeyValueClient.getItem}. It returns null for a missing key, which
+   *   cannot be mistaken for an empty value.
+   *
    * @ignore
    */
   async get(
@@ -323,10 +344,10 @@ export class KeyValueClient {
   }
 
   /**
-   * Sets a key.
+   * Sets the value of a key.
    *
-   * @throws {ConditionFailedError} If the condition does not hold.
-   * @throws {LeaseNotFoundError} If it is to belong to a lease that does not exist.
+   * @throws {ConditionFailedError} If the condition is not met.
+   * @throws {LeaseNotFoundError} If `lifetime` refers to a lease that does not exist.
    * @example
    * ```ts
    * const { revision } = await store.put("greeting", "hello");
@@ -358,9 +379,9 @@ export class KeyValueClient {
   }
 
   /**
-   * Removes a key; `count` is 0 where it did not exist.
+   * Deletes a key. `count` in the result is 0 if the key did not exist.
    *
-   * @throws {ConditionFailedError} If the condition does not hold.
+   * @throws {ConditionFailedError} If the condition is not met.
    * @example
    * ```ts
    * const { count } = await store.delete("greeting");
@@ -377,12 +398,12 @@ export class KeyValueClient {
   }
 
   /**
-   * Removes every key that starts with `prefix`; the empty one removes all.
+   * Deletes every key that starts with `prefix`. An empty prefix deletes all keys.
    *
    * @example
    * ```ts
    * const { count } = await store.deletePrefix("tmp/", { dryRun: true });
-   * console.log(`${count} would go`);
+   * console.log(`${count} keys would be deleted`);
    * ```
    */
   async deletePrefix(
@@ -396,9 +417,10 @@ export class KeyValueClient {
   }
 
   /**
-   * Adds to a key that holds a decimal integer; a missing one counts as 0.
+   * Atomically adds to a value that is a decimal integer. A missing key counts as 0.
    *
-   * @throws {InvalidRequestError} If it holds something else, or the sum is beyond 2^53 − 1.
+   * @throws {InvalidRequestError} If the value is not an integer, or the sum is outside ±(2^53 −
+   *   1).
    * @example
    * ```ts
    * const { value } = await store.increment("visits");
@@ -422,14 +444,15 @@ export class KeyValueClient {
   }
 
   /**
-   * Reads and changes several keys at once, or nothing at all: `compare` decides which steps are
-   * taken. All of it is of one moment, and what is written gets one revision. Each key can be
-   * written once.
+   * Reads and writes several keys atomically. Runs the `then` steps if every comparison in
+   * `compare` is true, and the `else` steps otherwise. All writes get the same revision. A
+   * transaction can write each key only once.
    *
-   * @typeParam Then The steps of `then`: `results` has what each of them answers.
-   * @typeParam Else Those of `else`.
-   * @throws {LeaseNotFoundError} If a key is to belong to a lease that does not exist.
-   * @throws {RevisionCompactedError} If a step reads what is no longer kept.
+   * @typeParam Then The steps of `then`. They determine the type of `results`, which has one result
+   *   per step.
+   * @typeParam Else The steps of `else`.
+   * @throws {LeaseNotFoundError} If a step attaches a key to a lease that does not exist.
+   * @throws {RevisionCompactedError} If a step reads a revision that has been compacted.
    * @example
    * ```ts
    * await store.put("balance/ada", "7");
@@ -438,7 +461,7 @@ export class KeyValueClient {
    *   then: [{ put: "balance/ada", value: "3" }, { put: "balance/bob", value: "4" }],
    *   else: [{ list: "balance/" }],
    * });
-   * if (!succeeded) console.log(`somebody was faster: ${results[0].items.length} accounts`);
+   * if (!succeeded) console.log(`the balances have changed: ${results[0].items.length} accounts`);
    * ```
    */
   async transaction<
@@ -459,7 +482,7 @@ export class KeyValueClient {
   }
 
   /**
-   * Reads one page of the keys that start with `prefix`, ascending byte by byte.
+   * Reads one page of the keys that start with `prefix`, in ascending byte order.
    *
    * @example
    * ```ts
@@ -485,16 +508,16 @@ export class KeyValueClient {
       const { entries, more, servedBy, ageMs } = await this.#range(range, options);
       return { type: "list", revision, items: entries, more, servedBy, ageMs };
     }
-    // A range under its older name, which every node knows. For anything more, such as a count,
-    // send the range itself, as above.
+    // `list` is the older form of a range query, and every release supports it. For other features,
+    // such as counting, send a range query as above.
     const outcome = await this.#query(query, options);
     const result = resultOf(outcome, "list");
     return { ...result, servedBy: outcome.servedBy, ageMs: outcome.ageMs };
   }
 
   /**
-   * All keys that start with `prefix`, page by page. Each page is a read of its own: keys that are
-   * written meanwhile may or may not appear.
+   * Iterates over all keys that start with `prefix`. Each page is a separate read, so keys that are
+   * written during the iteration may or may not appear.
    *
    * @example
    * ```ts
@@ -520,16 +543,17 @@ export class KeyValueClient {
   }
 
   /**
-   * Tells what becomes of a key: every change once and in order, until the loop is left. It goes on
-   * by itself where a node is lost, and after a while without any.
+   * Watches a key. Delivers every change exactly once and in order, until you leave the loop. The
+   * watch resumes automatically after a node failure, even if no node is reachable for a while.
    *
-   * @throws {RevisionCompactedError} Where changes that it has not told are no longer kept: when it
-   * begins too far in the past, or its program was much slower than those who write.
+   * @throws {RevisionCompactedError} If undelivered changes have been compacted. This happens if
+   *   the watch starts too far in the past, or if the application reads much more slowly than
+   *   clients write.
    * @example
    * ```ts
    * await store.put("color", "red");
    * const text = new TextDecoder();
-   * // What it holds now, and then what becomes of it.
+   * // Delivers the current value first, and then each change.
    * for await (const { op, value } of store.watch("color", { initial: true })) {
    *   console.log(op, text.decode(value)); // put red, put blue
    *   if (text.decode(value) === "blue") break;
@@ -537,7 +561,7 @@ export class KeyValueClient {
    * }
    * ```
    *
-   * @example Miss nothing that follows a write
+   * @example Receive every change after a write
    * ```ts
    * const { revision } = await store.put("job/1", "begun");
    * const watch = store.watch("job/1", { from: revision + 1, withPrevious: true });
@@ -552,13 +576,13 @@ export class KeyValueClient {
   }
 
   /**
-   * Tells what becomes of the keys that start with `prefix`, as {@linkcode KeyValueClient.watch}
-   * does for one; the empty one stands for all.
+   * Watches the keys that start with `prefix`. An empty prefix watches all keys. See
+   * {@linkcode KeyValueClient.watch} for the guarantees.
    *
    * @example
    * ```ts
    * const watch = store.watchPrefix("user/");
-   * await watch.ready(); // From here on it misses nothing.
+   * await watch.ready(); // Every change after this point is delivered.
    * await store.put("user/1", "Ada");
    * for await (const { op, key } of watch) {
    *   console.log(op, new TextDecoder().decode(key)); // put user/1
@@ -566,7 +590,7 @@ export class KeyValueClient {
    * }
    * ```
    *
-   * @example Go on behind another watch: by its revision, not by that of its last change
+   * @example Resume a closed watch from its `revision`, not from the revision of its last change
    * ```ts
    * const first = store.watchPrefix("job/");
    * await first.ready();
@@ -583,8 +607,8 @@ export class KeyValueClient {
   }
 
   /**
-   * Tells what becomes of the keys from `key` on that are less than `end`, byte by byte, as
-   * {@linkcode KeyValueClient.watch} does for one.
+   * Watches the keys from `key` (inclusive) to `end` (exclusive), in byte order. See
+   * {@linkcode KeyValueClient.watch} for the guarantees.
    *
    * @example
    * ```ts
@@ -605,7 +629,7 @@ export class KeyValueClient {
     return this.#watch(keys, options);
   }
 
-  /** Reads a page of keys, or counts them: all that is not given is as in `PLAIN_RANGE`. */
+  /** Runs a range query, which reads or counts keys. Omitted fields default to `PLAIN_RANGE`. */
   async #range(
     range: Pick<KvRange, "keys" | "revision"> & Partial<KvRange>,
     options: QueryOptions,
@@ -617,7 +641,8 @@ export class KeyValueClient {
   }
 
   /**
-   * Reads keys with all that it takes to put them back: for `raft del` and `raft undelete`.
+   * Reads keys with all the data that is needed to restore them. Used by `raft del` and `raft
+   * undelete`.
    *
    * @ignore
    */
@@ -632,12 +657,12 @@ export class KeyValueClient {
   }
 
   /**
-   * Says what is kept of the last changes of keys, for watches and for reads of what was.
+   * Returns the state of the change history, which serves watches and reads at earlier revisions.
    *
    * @example
    * ```ts
    * const { keptFrom } = await store.history();
-   * console.log(`what the keys held can be read back to revision ${keptFrom}`);
+   * console.log(`the oldest readable revision is ${keptFrom}`);
    * ```
    */
   async history(options: QueryOptions = {}): Promise<KvHistoryResult> {
@@ -646,8 +671,8 @@ export class KeyValueClient {
   }
 
   /**
-   * Says how many changes are kept: the last ones that are within both bounds, and the last
-   * revision whatever its size.
+   * Sets the retention limits of the change history. The store keeps the most recent changes that
+   * fit both limits. It always keeps the latest revision, regardless of its size.
    *
    * @example
    * ```ts
@@ -665,12 +690,12 @@ export class KeyValueClient {
   }
 
   /**
-   * Forgets the changes before a revision. Where they are gone already it changes nothing.
+   * Discards the change history before `revision`. Has no effect if that part is already compacted.
    *
    * @example
    * ```ts
    * const { revision } = await store.put("greeting", "hello");
-   * await store.compactHistory(revision); // what was before cannot be read any more
+   * await store.compactHistory(revision); // Earlier revisions can no longer be read.
    * ```
    */
   async compactHistory(revision: Index, options: ProposeOptions = {}): Promise<KvHistoryResult> {
@@ -685,12 +710,12 @@ export class KeyValueClient {
   }
 
   /**
-   * Says how large the store is, and may get.
+   * Returns the current size of the key-value store and its quota.
    *
    * @example
    * ```ts
    * const { usedBytes, quotaBytes, isFull } = await store.quota();
-   * console.log(usedBytes, quotaBytes === 0 ? "without a bound" : quotaBytes, isFull);
+   * console.log(usedBytes, quotaBytes === 0 ? "unlimited" : quotaBytes, isFull);
    * ```
    */
   async quota(options: QueryOptions = {}): Promise<KvQuotaResult> {
@@ -699,11 +724,11 @@ export class KeyValueClient {
   }
 
   /**
-   * Sets how large the store may get: from then on a write that finds it full is refused, until a
-   * twentieth is free again. Reads, deletes and the ends of leases go on. What counts is what the
-   * keys hold now; what is kept of the past has bounds of its own.
+   * Sets the maximum size of the key-value store. A full store rejects writes until 5% of the quota
+   * is free again. Reads, deletes and lease expiry keep working. Only the current data counts,
+   * because the change history has its own limits.
    *
-   * @param quotaBytes The most bytes; 0 for no bound.
+   * @param quotaBytes The maximum size in bytes, or 0 for no limit.
    * @example
    * ```ts
    * await store.setQuota(512 * 1024 * 1024);
@@ -715,8 +740,8 @@ export class KeyValueClient {
   }
 
   /**
-   * Says who may do what with the keys. Where there are no rules, everybody may do what the role in
-   * their certificate allows.
+   * Returns the access rules. If there are no rules, only the role in a client's certificate limits
+   * its access.
    *
    * @example
    * ```ts
@@ -730,11 +755,12 @@ export class KeyValueClient {
   }
 
   /**
-   * Replaces the rules that say who may do what. From the first one on nobody may do what none of
-   * them allows, but for operators and for the programs of the nodes; so only those may set them.
+   * Replaces the access rules. As soon as there is a rule, clients may do only what a rule allows.
+   * Operators and applications that run inside a node are exempt, and only they may change the
+   * rules.
    *
-   * @param access `revision` is that of the rules which you have read: where somebody else has
-   * changed them since, this is refused.
+   * @param access The new rules, and the `revision` of the rules that you read. The call is
+   *   rejected if another client has changed the rules since that revision.
    * @example
    * ```ts
    * const { rules, revision } = await store.access();
@@ -769,14 +795,16 @@ export class KeyValueClient {
   }
 
   /**
-   * Creates a lease: keys that belong to it go away with it. Its id is the index of the command.
+   * Creates a lease. The keys that are attached to a lease are deleted when it expires or is
+   * revoked. The lease id is the log index of this command.
    *
-   * @param ttlMs How long it lives after each keep-alive, in milliseconds of log time.
+   * @param ttlMs The time to live after the grant and after each keep-alive, in milliseconds of log
+   *   time.
    * @example
    * ```ts
    * const { id: leaseId } = await store.grantLease(10_000);
    * await store.put("worker/1", "busy", { lifetime: { type: "lease", leaseId } });
-   * // The key goes away 10 seconds after the last of these.
+   * // The key is deleted 10 seconds after the last keep-alive.
    * await store.keepLeaseAlive(leaseId);
    * ```
    */
@@ -790,9 +818,9 @@ export class KeyValueClient {
   }
 
   /**
-   * Lets a lease live for its full time from now on.
+   * Renews a lease, which restarts its full time to live.
    *
-   * @throws {LeaseNotFoundError} If it does not exist.
+   * @throws {LeaseNotFoundError} If the lease does not exist or has expired.
    * @example
    * ```ts
    * const { id } = await store.grantLease(10_000);
@@ -805,9 +833,9 @@ export class KeyValueClient {
   }
 
   /**
-   * Ends a lease and removes its keys.
+   * Revokes a lease and deletes the keys that are attached to it.
    *
-   * @throws {LeaseNotFoundError} If it does not exist.
+   * @throws {LeaseNotFoundError} If the lease does not exist or has expired.
    * @example
    * ```ts
    * const { id } = await store.grantLease(10_000);
@@ -823,9 +851,9 @@ export class KeyValueClient {
   }
 
   /**
-   * Reads a lease and a page of its keys, ascending.
+   * Reads a lease and one page of its keys, in ascending order.
    *
-   * @throws {LeaseNotFoundError} If it does not exist.
+   * @throws {LeaseNotFoundError} If the lease does not exist or has expired.
    * @example
    * ```ts
    * const { id } = await store.grantLease(10_000);
@@ -848,7 +876,7 @@ export class KeyValueClient {
   }
 
   /**
-   * All leases, ascending by id, page by page.
+   * Iterates over all leases in ascending order of id. They are fetched page by page.
    *
    * @example
    * ```ts
@@ -873,15 +901,22 @@ export class KeyValueClient {
     return this.#client.query(bytes, options);
   }
 
-  /** (Results are put together field by field: spreading costs microseconds on Node 20.) */
+  /**
+   * Proposes a command that every release supports. Callers build their results field by field,
+   * because an object spread costs microseconds on Node 20.
+   */
   #propose(command: FirstCommand, options: ProposeOptions): Promise<ProposeOutcome> {
     const bytes = encodeKvCommand(command);
     this.#client[handOver]?.handOver(bytes);
-    // Whoever implements a Proposer may say Uint8Array, and has no shared memory either.
+    // The cast is safe. A Proposer may declare its result as Uint8Array, but never returns shared
+    // memory.
     return this.#client.propose(bytes, options) as Promise<ProposeOutcome>;
   }
 
-  /** The same for a command that an older leader does not know. */
+  /**
+   * Proposes a command that an older leader may not support, and explains the rejection in that
+   * case.
+   */
   #proposeLater(command: LaterCommand, options: ProposeOptions): Promise<ProposeOutcome> {
     const bytes = encodeKvCommand(command);
     this.#client[handOver]?.handOver(bytes);
@@ -895,7 +930,8 @@ export class KeyValueClient {
     triesLeft = LEASE_GRANT_TRIES,
   ): Promise<LeaseOutcome> {
     const outcome = await this.#propose(command, options);
-    // The index of the command was taken by a client of etcd's API: the next one will be another.
+    // The lease id is the command's log index, and an etcd client may already use that id. A retry
+    // gets a different index.
     const isTaken = readResult(outcome.result, "no").type === "leaseIdTaken";
     if (isTaken && options.commandId === undefined && triesLeft > 1) {
       return await this.#changeLease(command, options, triesLeft - 1);
@@ -916,12 +952,15 @@ export class KeyValueClient {
   }
 }
 
-/** What there is of a key that does not exist. */
+/** The field values for a key that does not exist. */
 const NOTHING = { revision: 0, createRevision: 0, version: 0, value: new Uint8Array(0) };
 
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 
-/** An older node does not know the command. */
+/**
+ * Rethrows `error`. If an older leader did not recognize the command, throws an error that advises
+ * an upgrade instead.
+ */
 export function explainNewerCommand(error: unknown): never {
   if (!(error instanceof InvalidRequestError) || !isNewerCommand(error)) throw error;
   throw olderNodeError("the leader runs an older raft");
@@ -931,7 +970,7 @@ const UNDEFINED_CONDITION = "The option ifUnchanged is undefined, so the key is 
   "deleted unconditionally. Pass the result of getItem, or null if the key must not exist. " +
   "Omit the option if you need no condition";
 
-/** The one condition that the options name. */
+/** Returns the condition from `ifUnchanged` or `condition`. Throws if both are set. */
 function conditionOf(options: ConditionOptions): KvCondition {
   const { ifUnchanged, condition } = options;
   if (ifUnchanged === undefined) {
@@ -939,7 +978,8 @@ function conditionOf(options: ConditionOptions): KvCondition {
       checkCondition(condition);
       return condition;
     }
-    // A wrapper may hand on what it was not given; or a Map had nothing for a key never read.
+    // Only warn about an explicit `undefined`. It may be a harmless pass-through from a wrapper, or
+    // a bug such as a Map lookup for a key that was never read.
     if ("ifUnchanged" in options) warnOnce("ifUnchanged undefined", () => UNDEFINED_CONDITION);
     return NO_CONDITION;
   }

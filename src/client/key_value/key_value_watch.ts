@@ -1,9 +1,11 @@
 /**
- * A watch of keys, as a program reads it: every change once and in order, whichever nodes tell it.
+ * The client side of a key watch. It delivers every change exactly once and in order, even if the
+ * serving node changes.
  *
- * What counts is how far the watch has been told. Wherever it breaks off, the next node is asked
- * for what follows, from the history that every node keeps. So it also does without a node while
- * its program is busy: what waits here is bounded, the rest is fetched when there is room again.
+ * The watch tracks the last revision that it has received. If the stream breaks, the watch resumes
+ * after that revision on another node, which replays the changes from its history. The same
+ * mechanism provides backpressure: if the application is slow and the buffer is full, the watch
+ * closes its stream, and resumes after the application has drained the buffer.
  *
  * @module
  */
@@ -33,46 +35,49 @@ import type { OpenWatch, WatchOpener, WatchReader } from "../watch_opener.ts";
 /** The options of {@linkcode KeyValueClient.watch} and {@linkcode KeyValueClient.watchPrefix}. */
 export interface WatchOptions extends Omit<QueryOptions, "spread"> {
   /**
-   * Begins with the changes of this revision, which may be past; after now unless given. To go on
-   * behind another watch take its {@linkcode KeyValueWatch.revision} + 1, never that of a change:
-   * several changes share a revision, and those of `initial` come in the order of their keys.
+   * The first revision to deliver, which may be in the past. Default: only future changes.
+   *
+   * To resume another watch, pass its {@linkcode KeyValueWatch.revision} + 1. Do not use the
+   * revision of a received change, because several changes can share a revision, and the changes
+   * from `initial` are sorted by key instead of by revision.
    */
   readonly from?: Index;
   /**
-   * Begins with what is there, as changes of the kind `put` in the order of their keys; what
-   * changes afterwards follows without a gap.
+   * If true, the watch first delivers the existing keys as `put` changes, sorted by key. Later
+   * changes follow without a gap.
    */
   readonly initial?: boolean;
-  /** Whether changes say what the key held before. */
+  /** If true, each change includes the previous entry of its key. */
   readonly withPrevious?: boolean;
   /**
-   * The time until a node serves the watch, in milliseconds; that of the client unless given,
-   * which does not run while others of its watches begin ahead of this one. Once a node has served
-   * it, the watch goes on until it is closed, however long none can be reached.
+   * How long to wait for a node to start the watch, in milliseconds. Default: the client's timeout,
+   * which is extended while the client is still starting earlier watches.
+   *
+   * After the watch has started, it never times out. It keeps reconnecting until you close it.
    */
   readonly timeoutMs?: number;
   /**
-   * Whether the process goes on while the program waits for a change, as it does unless this is
-   * false: for what is watched beside the work.
+   * If true, waiting for a change keeps the process alive. Set it to false for a background watch
+   * that should not prevent the process from exiting. Default: true.
    */
   readonly keepsProcess?: boolean;
 }
 
-/** Where a watch gets what it tells. */
+/** The client functions from which a watch gets its data. */
 export interface WatchSource {
-  /** Asks nodes to tell what changes. */
+  /** Opens a stream of changes from the cluster. */
   readonly open: WatchOpener;
-  /** Reads a page of keys as they were at a revision, 0 for now. */
+  /** Reads one page of keys at the given revision. Revision 0 reads the current state. */
   readonly read: (keys: KvKeys, revision: Index) => Promise<KvRangeResult>;
 }
 
-/** What a change is taken to need in memory, besides its key and its values. */
+/** The estimated memory use of one buffered change, excluding its key and values. */
 const CHANGE_BYTES = 128;
 
 /**
- * The changes of some keys: {@linkcode KeyValueClient.watch} begins one. It goes on, on other nodes
- * if need be, until its program leaves the loop or closes it. While the program waits for a change
- * its process lives.
+ * A stream of changes to a key or a range of keys, created by {@linkcode KeyValueClient.watch}. If
+ * its node fails, the watch resumes on another node. It runs until you leave the loop or close the
+ * watch. Waiting for a change keeps the process alive.
  */
 export class KeyValueWatch implements AsyncIterableIterator<KvChange> {
   readonly #source: WatchSource;
@@ -85,17 +90,19 @@ export class KeyValueWatch implements AsyncIterableIterator<KvChange> {
     lost: () => void (this.#isCutOff = true),
     failed: (error) => this.#failed(error),
   };
-  /** What nodes have told and nobody has taken, from `#taken` on. */
+  /**
+   * Buffer of received changes. The application has already consumed those before index `#taken`.
+   */
   #queue: KvChange[] = [];
   #taken = 0;
   #queuedBytes = 0;
-  /** Every change up to here has been told; null before the beginning is known. */
+  /** All changes up to this revision have been received. Null until the start revision is known. */
   #toldTo: Index | null;
-  /** How many changes behind it were told, of a revision that may have more. */
+  /** The number of changes received after `#toldTo`, from a revision that may be incomplete. */
   #aheadCount = 0;
-  /** How many of those are still to be told again, by another node. */
+  /** The number of changes to skip after a reconnect, because the new node sends them again. */
   #repeatedCount = 0;
-  /** Nothing behind this one is wanted. */
+  /** The watch ends after it has delivered this revision. */
   #lastRevision = Infinity;
   #isServed = false;
   #isCutOff = false;
@@ -107,7 +114,7 @@ export class KeyValueWatch implements AsyncIterableIterator<KvChange> {
   #tellNews = (): void => {};
 
   /**
-   * Creates the watch, which asks for nothing before somebody waits for it.
+   * Creates the watch. No request is sent until the application waits for the watch.
    *
    * @ignore
    */
@@ -125,9 +132,11 @@ export class KeyValueWatch implements AsyncIterableIterator<KvChange> {
   }
 
   /**
-   * Every change up to this revision has been taken from here, so that another watch may go on with
-   * the next one; 0 before the first one is known, and until all that was there has been taken.
-   * With 0 begin as this one did. A revision that was taken in part is told again as a whole.
+   * The last revision whose changes you have all consumed. To resume, start a new watch from the
+   * next revision. The new watch repeats a partly consumed revision in full.
+   *
+   * The value is 0 until the start revision is known and you have consumed all `initial` keys. If
+   * it is 0, start the new watch with the same options as this watch.
    */
   get revision(): Index {
     this.#open?.catchUp();
@@ -135,25 +144,31 @@ export class KeyValueWatch implements AsyncIterableIterator<KvChange> {
     return Math.min(this.#toldTo ?? 0, next === undefined ? Infinity : next.revision - 1);
   }
 
-  /** Whether it has lost its node and found no other yet: changes will come later. */
+  /**
+   * True while the watch has lost its node and is looking for another node. Changes are delayed,
+   * but not lost.
+   */
   get isCutOff(): boolean {
     return this.#isCutOff;
   }
 
-  /** Resolves once it has begun: it tells every change that is made from then on. */
+  /**
+   * Resolves after the watch has started. The watch delivers every change made after that point.
+   */
   async ready(): Promise<void> {
     if (this.#options.initial === true) return void await this.#readFirst();
     while (!this.#isServed && !this.#isClosed && this.#failure === null) await this.#awaitNews();
     if (this.#failure !== null) throw this.#failure;
   }
 
-  /** The next change; done where the watch was closed. */
+  /** Waits for the next change. The result has `done: true` if the watch was closed. */
   next(): Promise<IteratorResult<KvChange, void>> {
     return this.#changes.next();
   }
 
   /**
-   * Tells the changes up to a revision that was there before it began, and then closes.
+   * Makes the watch close after it has delivered the changes up to `revision`. That revision must
+   * exist before the watch starts.
    *
    * @ignore
    */
@@ -162,29 +177,29 @@ export class KeyValueWatch implements AsyncIterableIterator<KvChange> {
     return this;
   }
 
-  /** Closes the watch, as leaving a `for await` does. */
+  /** Closes the watch. Leaving a `for await` loop calls this method. */
   return(): Promise<IteratorResult<KvChange, void>> {
     this.close();
     return this.#changes.return();
   }
 
-  /** Ends it: who waits for a change gets none. */
+  /** Closes the watch. Pending calls of `next` resolve with `done: true`. */
   close(): void {
     this.#open?.catchUp();
     this.#isClosed = true;
     this.#pause();
-    // What nobody has taken is told by the watch that goes on from here.
+    // Rewind `revision`, so that a watch that resumes from it delivers the unconsumed changes.
     if (this.#taken < this.#queue.length) this.#toldTo = this.revision;
     this.#queue = [];
     this.#tellNews();
   }
 
-  /** The watch itself: all that iterate it share the changes. */
+  /** Returns the watch itself. If several loops iterate it, each change goes to only one loop. */
   [Symbol.asyncIterator](): this {
     return this;
   }
 
-  /** Closes it at the end of the block that it was declared in by `await using`. */
+  /** Closes the watch at the end of an `await using` block. */
   async [Symbol.asyncDispose](): Promise<void> {
     await this.return();
   }
@@ -204,7 +219,10 @@ export class KeyValueWatch implements AsyncIterableIterator<KvChange> {
     }
   }
 
-  /** What is there, as of one revision, after which the changes begin. */
+  /**
+   * Yields the existing keys, all read at one revision. The change stream starts after that
+   * revision.
+   */
   async *#readPresent(): AsyncGenerator<KvChange, void> {
     let page = await this.#readFirst();
     const { revision } = page;
@@ -236,7 +254,9 @@ export class KeyValueWatch implements AsyncIterableIterator<KvChange> {
     return change;
   }
 
-  /** Waits until something was told, or the watch has ended; has a node tell it if none does. */
+  /**
+   * Waits until changes arrive, or the watch starts or ends. Opens the stream if it is not open.
+   */
   async #awaitNews(): Promise<void> {
     const news = this.#news ??= new Promise((resolve) => {
       this.#tellNews = () => {
@@ -255,7 +275,7 @@ export class KeyValueWatch implements AsyncIterableIterator<KvChange> {
     if (this.#open !== null || this.#failure !== null || this.#isClosed) return;
     const timeoutMs = this.#isServed ? { timeoutMs: Infinity } : {};
     const open = this.#source.open(this.#reader, { ...this.#options, ...timeoutMs });
-    // It may have failed at once.
+    // `open` may have reported a failure synchronously.
     if (this.#failure === null) this.#open = open;
   }
 
@@ -265,7 +285,7 @@ export class KeyValueWatch implements AsyncIterableIterator<KvChange> {
     this.#open = null;
   }
 
-  /** What the next node is to tell. */
+  /** Encodes the request that starts or resumes the watch on a node. */
   #request(): Uint8Array {
     this.#repeatedCount = this.#aheadCount;
     return encodeKvWatch({
@@ -277,7 +297,6 @@ export class KeyValueWatch implements AsyncIterableIterator<KvChange> {
     });
   }
 
-  /** A node told something. */
   #told(bytes: Bytes): void {
     try {
       const result = decodeKvResult(bytes);
@@ -294,7 +313,6 @@ export class KeyValueWatch implements AsyncIterableIterator<KvChange> {
     }
   }
 
-  /** No node will tell anything more. */
   #failed(error: RaftError): void {
     this.#failure = error;
     this.#open = null;
@@ -307,7 +325,8 @@ export class KeyValueWatch implements AsyncIterableIterator<KvChange> {
   }
 
   #add({ changes, revision }: KvChanges): void {
-    // How far it is wakes nobody who waits for a change: all watches are told that at once.
+    // A progress notification without changes does not wake the application, because the node sends
+    // such notifications to all watches at once.
     const isNews = changes.length > 0 || !this.#isServed || revision >= this.#lastRevision;
     this.#isServed = true;
     this.#isCutOff = false;
@@ -331,7 +350,7 @@ export class KeyValueWatch implements AsyncIterableIterator<KvChange> {
   }
 }
 
-/** The keys behind an entry among those that were read. */
+/** Returns the remainder of a key range after the given entry, for reading the next page. */
 function keysBehind({ key }: KvEntry, { end }: KvKeys): KvKeys {
   const next = new Uint8Array(key.length + 1);
   next.set(key);

@@ -1,5 +1,6 @@
 /**
- * Transactions as programs write them, and what they answer.
+ * The public types for transactions and their results, and the conversion to and from the wire
+ * messages.
  *
  * @module
  */
@@ -38,88 +39,93 @@ import {
 import { OPTIONS } from "../known_options.ts";
 
 /**
- * What must hold of a key, or of each key with a prefix: one thing, such as `value`. A key that
- * does not exist has revisions, version and lease 0; no comparison of its value holds, `!=`
- * neither.
+ * A condition on one key, or on every key with a prefix. Specify exactly one property to compare,
+ * such as `value`.
+ *
+ * For a key that does not exist, the revisions, the version and the lease id are 0. Every
+ * comparison of its value is false, including `!=`.
  */
 export interface Compare {
-  /** The key. */
+  /** The key to check. */
   readonly key?: BytesOrText;
-  /** Every key that starts with this, in place of `key`. */
+  /** Checks every key that starts with this prefix. Use it instead of `key`. */
   readonly prefix?: BytesOrText;
-  /** How what is found stands to what is given here; `=` by default. */
+  /** The comparison operator, with the stored value on the left. Default: `=`. */
   readonly is?: "=" | "!=" | "<" | ">";
-  /** Whether the key exists. */
+  /** True requires that the key exists. False requires that it does not exist. */
   readonly exists?: boolean;
-  /** What the key holds. */
+  /** Compares the value of the key. */
   readonly value?: BytesOrText;
-  /** The index that last wrote it. */
+  /** Compares the revision at which the key was last written. */
   readonly revision?: Index;
-  /** The index that created it. */
+  /** Compares the revision at which the key was created. */
   readonly createRevision?: Index;
-  /** How often it was written since then. */
+  /** Compares the version of the key, which counts the writes since its creation. */
   readonly version?: number;
-  /** The lease that it belongs to. */
+  /** Compares the id of the lease to which the key is attached. */
   readonly leaseId?: Index;
 }
 
 /** Sets a key. */
 export interface PutStep {
-  /** The key. */
+  /** The key to write. */
   readonly put: BytesOrText;
-  /** What it is to hold. */
+  /** The new value. */
   readonly value?: BytesOrText;
-  /** In place of `value`: leaves what it holds as it is. The key must exist. */
+  /** Keeps the current value. Use it instead of `value`. The key must exist. */
   readonly keepValue?: boolean;
-  /** What lets the key go away by itself; nothing by default, also where it had something. */
+  /**
+   * A TTL or a lease after which the key expires. Default: the key never expires, even if it had a
+   * lifetime before.
+   */
   readonly lifetime?: KvLifetime;
-  /** In place of `lifetime`: leaves it as it is. The key must exist. */
+  /** Keeps the current TTL or lease. Use it instead of `lifetime`. The key must exist. */
   readonly keepLifetime?: boolean;
-  /** Whether to answer with what the key held before. */
+  /** If true, the result includes the previous entry of the key. */
   readonly returnPrevious?: boolean;
 }
 
 /** Reads a key. */
 export interface GetStep {
-  /** The key. */
+  /** The key to read. */
   readonly get: BytesOrText;
-  /** Reads it as it was at this revision. */
+  /** Reads the key as it was at this revision. */
   readonly revision?: Index;
 }
 
 /** Reads keys that start with a prefix. */
 export interface ListStep {
-  /** The prefix; the empty one stands for all keys. */
+  /** The prefix. An empty prefix matches all keys. */
   readonly list: BytesOrText;
-  /** The most items; the state machine's own limit by default. */
+  /** The maximum number of items. Default: the limit of the key-value store. */
   readonly limit?: number;
-  /** Whether items carry values; they do by default. */
+  /** If true, the items include their values. Default: true. */
   readonly withValues?: boolean;
-  /** By what they are sorted; ascending by key by default. */
+  /** The sort order. Default: ascending by key. */
   readonly order?: KvOrder;
-  /** Only keys that were created at this revision or before. */
+  /** Returns only keys that were created at or before this revision. */
   readonly createRevisionMax?: Index;
-  /** Reads them as they were at this revision. */
+  /** Reads the keys as they were at this revision. */
   readonly revision?: Index;
 }
 
-/** Removes a key. */
+/** Deletes a key. */
 export interface DeleteStep {
-  /** The key. */
+  /** The key to delete. */
   readonly delete: BytesOrText;
-  /** Whether to answer with what it held before. */
+  /** If true, the result includes the deleted entry. */
   readonly returnPrevious?: boolean;
 }
 
-/** Removes keys that start with a prefix. */
+/** Deletes all keys that start with a prefix. */
 export interface DeletePrefixStep {
-  /** The prefix; the empty one stands for all keys. */
+  /** The prefix. An empty prefix matches all keys. */
   readonly deletePrefix: BytesOrText;
-  /** Whether to answer with what they held before. */
+  /** If true, the result includes the deleted entries. */
   readonly returnPrevious?: boolean;
 }
 
-/** One step of a transaction, which may be another transaction. */
+/** One step of a transaction. A step can be a nested transaction. */
 export type TransactionStep =
   | PutStep
   | GetStep
@@ -128,44 +134,47 @@ export type TransactionStep =
   | DeletePrefixStep
   | Transaction;
 
-/** Steps that are taken where something holds, and others where it does not. */
+/**
+ * An atomic if-then-else: runs the `then` steps if all comparisons are true, and the `else` steps
+ * otherwise.
+ */
 export interface Transaction<
   Then extends readonly TransactionStep[] = readonly TransactionStep[],
   Else extends readonly TransactionStep[] = readonly TransactionStep[],
 > {
-  /** What must hold, all of it; without any the steps of `then` are taken. */
+  /** The conditions, which must all be true. If there are no conditions, the `then` steps run. */
   readonly compare?: readonly Compare[];
-  /** The steps for when it does, in their order. */
+  /** The steps to run, in order, if all conditions are true. */
   readonly then?: Then;
-  /** The steps for when it does not. */
+  /** The steps to run, in order, if any condition is false. */
   readonly else?: Else;
 }
 
-/** What became of a {@linkcode PutStep}. */
+/** The result of a {@linkcode PutStep}. */
 export interface PutStepResult {
   /** True if the key did not exist before. */
   readonly created: boolean;
-  /** What it held before, where that was asked for and it existed; else null. */
+  /** The previous entry. Null if the key did not exist or `returnPrevious` was not set. */
   readonly previous: KvEntry | null;
 }
 
-/** What became of a {@linkcode DeleteStep} or a {@linkcode DeletePrefixStep}. */
+/** The result of a {@linkcode DeleteStep} or a {@linkcode DeletePrefixStep}. */
 export interface DeleteStepResult {
-  /** How many keys were removed. */
+  /** The number of deleted keys. */
   readonly count: number;
-  /** What they held before, ascending by key, where that was asked for. */
+  /** The deleted entries, sorted by key. Empty unless `returnPrevious` was set. */
   readonly previous: readonly KvEntry[];
 }
 
-/** What a {@linkcode ListStep} found. */
+/** The result of a {@linkcode ListStep}. */
 export interface ListStepResult {
-  /** The keys. */
+  /** The matching entries. */
   readonly items: readonly KvEntry[];
-  /** True if there are more. */
+  /** True if more keys match than were returned. */
   readonly more: boolean;
 }
 
-/** What a step answers. */
+/** The result type for a given step type. */
 export type StepResult<Step> = Step extends PutStep ? PutStepResult
   : Step extends GetStep ? KvEntry | null
   : Step extends ListStep ? ListStepResult
@@ -173,36 +182,41 @@ export type StepResult<Step> = Step extends PutStep ? PutStepResult
   : Step extends Transaction<infer Then, infer Else> ? TransactionResult<Then, Else>
   : never;
 
-/** What the steps answer, each in its place. */
+/** The results of a list of steps, in the order of the steps. */
 export type StepResults<Steps extends readonly TransactionStep[]> = {
   readonly [Place in keyof Steps]: StepResult<Steps[Place]>;
 };
 
-/** What became of a transaction. */
+/** The result of a transaction. */
 export type TransactionResult<
   Then extends readonly TransactionStep[] = readonly TransactionStep[],
   Else extends readonly TransactionStep[] = readonly TransactionStep[],
 > =
   & {
-    /** The revision that it made; where it changed nothing, that of the last change of any key. */
+    /**
+     * The revision that the transaction created. If the transaction changed nothing, this is the
+     * revision of the last change to any key.
+     */
     readonly revision: Index;
   }
   & (
     | {
-      /** All that was compared held. */
+      /** All conditions were true. */
       readonly succeeded: true;
-      /** What the steps of `then` answered. */
+      /** The results of the `then` steps. */
       readonly results: StepResults<Then>;
     }
     | {
-      /** Something did not hold. */
+      /** At least one condition was false. */
       readonly succeeded: false;
-      /** What the steps of `else` answered. */
+      /** The results of the `else` steps. */
       readonly results: StepResults<Else>;
     }
   );
 
-/** What may stand in a {@linkcode Compare} beside the key, and what each compares. */
+/**
+ * Maps each comparable property of a {@linkcode Compare} to its target name in the wire message.
+ */
 const TARGETS = {
   value: "value",
   revision: "revision",
@@ -214,9 +228,9 @@ const RELATIONS = ["=", "!=", "<", ">"];
 const ORDERS = ["key", "version", "createRevision", "revision", "value"];
 
 /**
- * A transaction as the state machine takes it.
+ * Validates a transaction and converts it to the state machine's message type.
  *
- * @throws {InvalidRequestError} If it cannot be meant.
+ * @throws {InvalidRequestError} If the transaction is malformed.
  */
 export function encodeTransaction(transaction: Transaction): KvTransaction {
   checkObject("the transaction", transaction, "an object with compare, then and else");
@@ -264,7 +278,9 @@ function encodeCompare(compare: Compare): KvCompare {
   return { keys, target: TARGETS[name], relation, operand: checkedIndex(name, compare[name]) };
 }
 
-/** What a step does is told by the field that names its keys. */
+/**
+ * Encodes a step. The field that holds the key (`put`, `get`, …) determines the type of the step.
+ */
 function encodeStep(step: TransactionStep): KvOperation {
   checkObject("a step", step, "an object such as { put: key, value }");
   if ("put" in step) return encodePut(step);
@@ -282,7 +298,8 @@ function encodeStep(step: TransactionStep): KvOperation {
 function encodePut(step: PutStep): KvOperation {
   checkNames(step, OPTIONS.putStep);
   const { value, keepValue = false, lifetime, keepLifetime = false, returnPrevious } = step;
-  // Else a variable that is not set would quietly keep what is there.
+  // Require an explicit `keepValue`. Otherwise a value that is undefined by mistake would silently
+  // keep the old value.
   if ((value === undefined) !== keepValue) {
     throw new InvalidRequestError("Invalid put: expected exactly one of value and keepValue");
   }
@@ -327,16 +344,16 @@ function asOf({ revision }: { readonly revision?: Index }): { readonly revision:
   return { revision: checkedIndex("revision", revision) };
 }
 
-/** An index or a count that can be meant; 0 where there is none. */
+/** Validates and returns an index or a count. Returns 0 if the value is undefined. */
 function checkedIndex(name: string, value: Index = 0): Index {
   checkIndex(name, value);
   return value;
 }
 
 /**
- * Refuses what lets no key go away.
+ * Validates the `lifetime` option.
  *
- * @throws {InvalidRequestError} If it is nothing of the kind.
+ * @throws {InvalidRequestError} If it is neither a valid TTL nor a valid lease.
  */
 export function checkLifetime(lifetime: KvLifetime): void {
   checkWord("lifetime.type", lifetime?.type, ["ttl", "lease"]);
@@ -345,11 +362,12 @@ export function checkLifetime(lifetime: KvLifetime): void {
 }
 
 /**
- * What a transaction answered, as its program asked for it.
+ * Converts the state machine's response to the public result type.
  *
- * @param isApplied Whether it was a command, which may have changed something.
- * @throws {TooLargeError | AnswerForgottenError} If the answer had no room for a key that was read.
- * @throws {InternalError} If it is the answer to something else.
+ * @param isApplied True if the transaction was sent as a command, so it may have changed keys.
+ * @throws {TooLargeError | AnswerForgottenError} If a key that a step read did not fit in the
+ *   response.
+ * @throws {InternalError} If the response does not match the steps of the transaction.
  */
 export function describeResult(
   transaction: Transaction,
@@ -369,7 +387,6 @@ export function describeResult(
   return { revision, succeeded, results: described } as TransactionResult;
 }
 
-/** What a step is answered with. */
 function answerTypeOf(step: TransactionStep): KvOperationResult["type"] {
   if ("put" in step) return "put";
   if ("get" in step || "list" in step) return "range";

@@ -1,13 +1,15 @@
 /**
- * The leave of a node that is about to stop, and whose disk may never come back. Other members may
- * be stopping at the same time, so each step is planned from the leader's current member list.
+ * Removes a node from the cluster before it stops, for deployments in which its disk may be lost.
+ * Other members may be stopping at the same time, so each step is planned from the leader's current
+ * member list.
  *
  * 1. A voter transfers its vote to a spare that has caught up and is not stopping. The leader
  *    checks again that the spare has the data.
- * 2. While a spare is catching up, the voter waits. It keeps its vote, so the copy can continue.
+ * 2. While a spare is catching up, the voter waits. It keeps its vote, so the spare can continue to
+ *    copy the data.
  * 3. A voter leaves without a replacement only if another voting server keeps running. Otherwise it
- *    remains a member: a removed node quarantines its data at its next start, so leaving would
- *    only reduce the number of disks from which the cluster can resume.
+ *    remains a member. A removed node quarantines its data at its next start, so leaving would only
+ *    reduce the number of disks from which the cluster can resume.
  *
  * @module
  */
@@ -29,19 +31,31 @@ import type { ClusterMember, Membership } from "../administration/membership.ts"
 /** The pause between two rounds, in milliseconds. */
 const ROUND_PAUSE_MS = 50;
 
-/** The timeout for asking a member whether it is stopping, in milliseconds. */
+/** The timeout for checking whether a member is stopping, in milliseconds. */
 const PROBE_TIMEOUT_MS = 500;
 
-/** The timeout of one change or leadership transfer, in milliseconds. The next round retries. */
+/**
+ * The timeout of one membership change or leadership transfer, in milliseconds. The next round
+ * retries.
+ */
 const STEP_TIMEOUT_MS = 2_000;
 
-/** A spare that has the data and is rejected this often is unfit: it is drained, for example. */
+/**
+ * Stop waiting for a caught-up spare after the leader has refused to promote it this many times.
+ * The spare may be drained, for example.
+ */
 const REJECTIONS_MAX = 3;
 
-/** For how many rounds a leader lets stopping followers go first. */
+/**
+ * The maximum number of rounds for which a stopping leader waits so that stopping followers can
+ * leave first.
+ */
 const DEFERRALS_MAX = 10;
 
-/** The end of the time is reserved for leaving without a replacement: this fraction, capped. */
+/**
+ * The last part of the timeout is reserved for leaving without a replacement. The reserve is this
+ * fraction of the timeout, and at most `RESERVE_MS_MAX`.
+ */
 const RESERVE_FRACTION = 1 / 3;
 const RESERVE_MS_MAX = 3_000;
 
@@ -56,10 +70,9 @@ const RETRIED_ERRORS = [
 
 type Cluster = Pick<RaftClient, "changeMembership" | "events" | "members" | "transferLeadership">;
 
-/** The member that leaves, and its deadline. */
 export interface LeaveBeforeStopOptions {
   readonly id: NodeId;
-  /** The member gives up its vote in the same way, but becomes a spare and is not removed. */
+  /** If true, the member gives up its vote but stays in the cluster as a spare. */
   readonly staysSpare?: boolean;
   readonly clock: Clock;
   readonly timeoutMs: number;
@@ -84,7 +97,9 @@ class Leave {
   readonly #endMs: number;
   /** The members that are known to be stopping. */
   readonly #stopping = new Set<NodeId>();
-  /** How often the leader rejected each spare under the configuration `#rejectionsIndex`. */
+  /**
+   * The number of refused promotions per spare, in the configuration with index `#rejectionsIndex`.
+   */
   readonly #rejections = new Map<NodeId, number>();
   #rejectionsIndex: Index = 0;
   #deferralCount = 0;
@@ -119,7 +134,8 @@ class Leave {
     const { id, timeoutMs } = this.#options;
     const { members, commitIndex, leaderId, witness } = membership;
     const candidates = this.#candidates(membership);
-    // Under load a spare is usually one batch behind the commit index, so the leader decides.
+    // Do not require the commit index here, because under load a spare is usually one batch behind
+    // it. The leader decides whether the spare has caught up.
     const heirs = heirsOf(membership, id).filter((spare) =>
       candidates.includes(spare) && spare.matchIndex >= membership.configurationIndex
     );
@@ -134,7 +150,8 @@ class Leave {
     if (leaderId === id && servers.length > 0) {
       const [target] = furthestFirst(membership, staying);
       if (target !== undefined && !this.#hasTriedTransfer) return await this.#transfer(target.id);
-      // After a follower's spare has a vote, leadership can move there without an election.
+      // All other servers are stopping too, so let a follower leave first. The spare that replaces
+      // the follower can then receive the leadership without an election timeout.
       const defers = staying.length === 0 && heirs.length > 0 && mayWait;
       if (defers && (this.#deferralCount += 1) <= DEFERRALS_MAX) return "again";
     }
@@ -157,7 +174,10 @@ class Leave {
     );
   }
 
-  /** The learners that are worth waiting for: they may get a vote after they catch up. */
+  /**
+   * Returns the learners that are worth waiting for, because they can become voters after they
+   * catch up.
+   */
   #candidates({ members, spares = [], configurationIndex }: Membership): ClusterMember[] {
     if (configurationIndex !== this.#rejectionsIndex) this.#rejections.clear();
     this.#rejectionsIndex = configurationIndex;
@@ -167,7 +187,10 @@ class Leave {
     );
   }
 
-  /** Checks whether a member is stopping. Without a response, the leader's view of it counts. */
+  /**
+   * Adds the member to `#stopping` if its events show that it is stopping. A member that does not
+   * respond is assumed to keep running.
+   */
   async #probe({ id, address }: ClusterMember): Promise<void> {
     if (this.#stopping.has(id)) return;
     const within = this.#within(Math.min(PROBE_TIMEOUT_MS, this.#remainingMs / 2));
@@ -176,7 +199,10 @@ class Leave {
     if (answer.events.some(({ name }) => name === "stopping")) this.#stopping.add(id);
   }
 
-  /** A leader that is removed hands over too, but only if a follower has every entry just then. */
+  /**
+   * Transfers leadership before the removal. A removed leader also transfers leadership, but only
+   * if a follower has every entry at that moment.
+   */
   async #transfer(target: NodeId): Promise<RoundResult> {
     this.#hasTriedTransfer = true;
     const within = this.#within(Math.min(STEP_TIMEOUT_MS, this.#remainingMs / 2));
@@ -184,12 +210,16 @@ class Leave {
     return "again";
   }
 
-  /** Removes the member, and promotes `heir` in the same change, unless `membership` is stale. */
+  /**
+   * Removes the member and promotes the spare `heir` in one membership change. Returns "again" if
+   * `membership` was stale or the change must be retried.
+   */
   async #remove({ members }: Membership, heir?: NodeId): Promise<RoundResult> {
     const { id } = this.#options;
-    // Setting a voter's current address changes nothing, but fails if that voter has left. Without
-    // this precondition, voters that stop together would all promote the same spare and shrink the
-    // cluster to that one node. Leaders of older versions enforce it too.
+    // A `setAddress` with a voter's current address changes nothing, but fails if that voter has
+    // left. Without this precondition, voters that stop together would all promote the same spare
+    // and shrink the cluster to that one node. Leaders of older versions enforce this precondition
+    // too.
     const preconditions = members.filter((member) => member.voter && member.id !== id)
       .map(({ id, address }): MemberChangeRequest => ({ action: "setAddress", id, address }));
     const leaves: MemberChangeRequest[] = this.#options.staysSpare

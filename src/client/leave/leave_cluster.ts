@@ -1,8 +1,10 @@
 /**
- * The leave of a member: it hands leadership over, and gives its place up. Where a spare has caught
- * up, that gets the vote in the same change, so the cluster never has a voter less.
+ * Removes a member gracefully. If the member is the leader, it first transfers leadership. If a
+ * spare has caught up, the spare is promoted in the same membership change, so the number of voters
+ * never drops.
  *
- * The leader judges who has caught up and is sound, and refuses what would lose the quorum.
+ * The leader decides whether a spare is caught up and healthy, and rejects a change that would lose
+ * the quorum.
  *
  * @module
  */
@@ -13,38 +15,39 @@ import type { Index, NodeId } from "../../base/types.ts";
 import type { RaftClient } from "../raft_client.ts";
 import type { ClusterMember, Membership } from "../administration/membership.ts";
 
-/** A leader that is new has to hear from the spares first: so often each is offered to it. */
+/**
+ * The number of attempts to promote each spare. A new leader refuses the promotion until the spare
+ * has responded to it.
+ */
 const OFFERS_MAX = 3;
 
-/** The pause between two offers, in milliseconds. */
+/** The pause between two rounds of promotion attempts, in milliseconds. */
 const OFFER_PAUSE_MS = 100;
 
 type Cluster = Pick<RaftClient, "changeMembership" | "transferLeadership">;
 
-/** Who leaves, and by when. */
 export interface LeaveOptions {
   readonly id: NodeId;
-  /** The members, as the leader has said them just now. */
+  /** The current member list, freshly read from the leader. */
   readonly membership: Membership;
   readonly clock: Clock;
-  /** The time for all of it, in milliseconds. */
+  /** The timeout for the whole operation, in milliseconds. */
   readonly timeoutMs: number;
   readonly signal?: AbortSignal;
 }
 
-/** A member has left. */
 export interface LeaveOutcome {
-  /** The spare that has its vote now; null where none has. */
+  /** The spare that was promoted to replace the member, or null if no spare was promoted. */
   readonly heir: NodeId | null;
-  /** The index of the configuration without it. */
+  /** The log index of the configuration that no longer contains the member. */
   readonly configurationIndex: Index;
 }
 
 /**
- * Has a member leave.
+ * Removes a member from the cluster, and replaces it with a spare if possible.
  *
- * @throws {RefusedError} If it is the last voter, or too few others would be up.
- * @throws {RaftError} It has not left, or nobody knows: see `applied`.
+ * @throws {RefusedError} If the member is the last voter, or too few other voters are reachable.
+ * @throws {RaftError} If the removal failed or its outcome is unknown. See `applied`.
  */
 export async function leaveCluster(cluster: Cluster, options: LeaveOptions): Promise<LeaveOutcome> {
   const { id, membership, clock, timeoutMs, signal } = options;
@@ -55,7 +58,8 @@ export async function leaveCluster(cluster: Cluster, options: LeaveOptions): Pro
   });
   const heirs = heirsOf(membership, id);
   if (membership.leaderId === id && hasSuccessor(membership, heirs)) {
-    // A leader that is removed hands over as well, but only to one that has every entry just then.
+    // A removed leader also transfers leadership, but only if a follower has every entry at that
+    // moment.
     await cluster.transferLeadership(within(1 / 2)).catch(() => {});
   }
   const remove = { action: "remove", id } as const;
@@ -64,7 +68,7 @@ export async function leaveCluster(cluster: Cluster, options: LeaveOptions): Pro
     for (const { id: heir } of heirs) {
       const changes = [{ action: "promote", id: heir }, remove] as const;
       const outcome = await cluster.changeMembership(changes, within()).catch((error) => {
-        // It is behind or unfit, or has left itself.
+        // The spare is behind, is unhealthy, or has left the cluster.
         if (error instanceof RefusedError || error instanceof NotFoundError) return null;
         throw error;
       });
@@ -75,7 +79,10 @@ export async function leaveCluster(cluster: Cluster, options: LeaveOptions): Pro
   return { heir: null, configurationIndex };
 }
 
-/** The spares that may get the vote of `id`, the furthest first. Nobody gets a witness's. */
+/**
+ * Returns the reachable spares that could replace voter `id`, the most up-to-date first. A spare
+ * never replaces a witness.
+ */
 export function heirsOf(membership: Membership, id: NodeId): ClusterMember[] {
   const { members, spares = [], witness } = membership;
   if (id === witness?.id || !members.some((one) => one.id === id && one.voter)) return [];
@@ -85,7 +92,10 @@ export function heirsOf(membership: Membership, id: NodeId): ClusterMember[] {
   );
 }
 
-/** Sorts members: those with a current state machine first, then those with the longer log. */
+/**
+ * Sorts members so that those whose state machine is not lagging come first. Ties go to the longer
+ * log.
+ */
 export function furthestFirst(
   { applyBehind = [] }: Membership,
   members: readonly ClusterMember[],
@@ -94,7 +104,10 @@ export function furthestFirst(
   return [...members].sort((a, b) => rank(a) - rank(b) || b.matchIndex - a.matchIndex);
 }
 
-/** Whether another voter can lead, and will have a quorum: a refusal is to change nothing. */
+/**
+ * True if another voter can become leader and will have a quorum after the removal. Otherwise the
+ * removal will be refused, and a refused removal should not change the leader.
+ */
 function hasSuccessor({ members, leaderId }: Membership, heirs: readonly ClusterMember[]): boolean {
   const others = members.filter(({ id, voter }) => voter && id !== leaderId);
   const voters = [...others, ...heirs.slice(0, 1)];

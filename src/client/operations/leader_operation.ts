@@ -1,10 +1,11 @@
 /**
- * Operations that only the leader carries out: commands (propose_operation.ts), the question who
- * leads, and what operators ask for.
+ * Client operations that must be sent to the leader: commands (see propose_operation.ts), the
+ * leader lookup, and admin requests.
  *
- * A change of the members or a transfer has no id by which it would be done once. So where its
- * answer was lost it is not sent again, for meanwhile somebody else may have asked for something
- * that it would undo. Its outcome is unknown then; membership.ts looks at the cluster for it.
+ * Membership changes and leadership transfers have no request id, so the cluster cannot deduplicate
+ * them. If the response is lost, the request is not retried, because a retry could undo a change
+ * that another client made in between. The operation fails with an unknown outcome, and
+ * membership.ts then polls the cluster to find out what happened.
  *
  * @module
  */
@@ -27,14 +28,17 @@ import type { SendFailure, Unnumbered } from "../connections/client_connection.t
 import { answerError } from "../connections/answer_error.ts";
 import { Operation, type OperationOptions } from "./operation.ts";
 
-/** Hints to other nodes that one request follows before it waits for a round of the finder. */
+/**
+ * The number of leader redirects that a request follows before it waits for the next probing round
+ * of the `LeaderFinder`.
+ */
 const HINTS_FOLLOWED_MAX = 3;
 
-/** An operation for the leader. */
+/** Base class for operations that are sent to the leader. */
 export abstract class LeaderOperation<Outcome> extends Operation<Outcome> {
   #hintsFollowed = 0;
 
-  /** Sends to the leader, if one is known. */
+  /** Sends the request to the leader. Returns false if no usable leader is known. */
   place(_nowMs: number): boolean {
     const { finder } = this.host;
     const { leader } = finder;
@@ -44,7 +48,7 @@ export abstract class LeaderOperation<Outcome> extends Operation<Outcome> {
     return false;
   }
 
-  /** The node that was asked refuses for a reason that may pass: there, or at another node. */
+  /** Retries after a temporary error response, at the same node or at another node. */
   protected goOn(answer: ErrorAnswer): void {
     this.refusal = answer;
     switch (answer.code) {
@@ -58,13 +62,13 @@ export abstract class LeaderOperation<Outcome> extends Operation<Outcome> {
     }
   }
 
-  /** The leader cannot serve now, or is none any more: looks for another. */
+  /** Discards the current node as the presumed leader, and retries. */
   protected lookElsewhere(): void {
     if (this.endpoint !== null) this.host.finder.dismiss(this.endpoint);
     this.retry();
   }
 
-  /** The node that was asked does not lead. */
+  /** Follows the leader hint of a `notLeader` response. */
   #redirect(hint: { leaderId: NodeId; leaderAddress: Address | "" }): void {
     if (this.endpoint !== null) this.host.finder.follow(this.endpoint, hint);
     this.#hintsFollowed++;
@@ -74,29 +78,30 @@ export abstract class LeaderOperation<Outcome> extends Operation<Outcome> {
   }
 }
 
-/** Who leads. */
+/** The leader of a cluster. */
 export interface Leader {
-  /** The id of the leader. */
+  /** The node id of the leader. */
   readonly id: NodeId;
-  /** Where its peers and clients reach it. */
+  /** The address at which peers and clients reach the leader. */
   readonly address: Address;
-  /** The term that it leads. */
+  /** The term in which the node is the leader. */
   readonly term: Term;
 }
 
-/** What the leader says of itself and the cluster. */
+/** The leader together with its status response. */
 export interface LeaderStatus extends Leader {
-  /** Its status; where it cannot be reached from here, that of a node which follows it. */
+  /**
+   * The leader's status. If this client cannot reach the leader directly, the status of a follower.
+   */
   readonly status: StatusAnswer;
-  /** Where this client reaches the node with that status. */
+  /** The address at which this client reaches the node that sent `status`. */
   readonly reachedAt: Address;
 }
 
-/** The question who leads, answered by the leader itself. */
+/** Finds the leader, and confirms the result with a status request. */
 export class FindLeaderOperation extends LeaderOperation<LeaderStatus> {
   readonly message = { type: "status" as const, requestId: 0 };
 
-  /** The status of the node that is taken for the leader. */
   answered(status: ClientAnswer): void {
     const { endpoint } = this;
     if (status.type !== "statusAnswer" || endpoint === null) return this.lookElsewhere();
@@ -106,7 +111,7 @@ export class FindLeaderOperation extends LeaderOperation<LeaderStatus> {
     const { nodeId, leaderId, term } = status;
     const id = leads ? nodeId : leaderId;
     const member = status.members.find((other) => other.id === id);
-    // One that was restored from a backup says its own a moment later.
+    // A node that was just restored from a backup has no address in the member list yet.
     const address = member?.address || endpoint.address;
     const reachedAt = leads ? address : endpoint.address;
     this.succeed({ id, address, term, status, reachedAt });
@@ -119,19 +124,17 @@ export class FindLeaderOperation extends LeaderOperation<LeaderStatus> {
   }
 }
 
-/** What only the leader takes. */
+/** The admin requests that only the leader accepts. */
 export type LeaderRequest = Exclude<AdminRequest, { readonly type: "triggerSnapshot" }>;
 
-/** What it answers. */
 export type LeaderRequestAnswer = Exclude<AdminAnswer, SnapshotAnswer>;
 
-/** A request of an operator for the leader. */
+/** Sends an admin request (a membership change or a leadership transfer) to the leader. */
 export class LeaderRequestOperation extends LeaderOperation<LeaderRequestAnswer> {
   readonly message: Unnumbered<LeaderRequest>;
-  /** For messages: `the change`. */
+  /** The name of the request in error messages, such as `the change`. */
   readonly #subject: string;
 
-  /** Creates the operation. */
   constructor(
     options: OperationOptions<LeaderRequestAnswer> & {
       readonly request: Unnumbered<LeaderRequest>;
@@ -143,7 +146,6 @@ export class LeaderRequestOperation extends LeaderOperation<LeaderRequestAnswer>
     this.#subject = options.subject;
   }
 
-  /** The answer of the leader. */
   answered(answer: ClientAnswer, atMs: number): void {
     switch (answer.type) {
       case "membershipAnswer":
@@ -157,7 +159,6 @@ export class LeaderRequestOperation extends LeaderOperation<LeaderRequestAnswer>
     }
   }
 
-  /** The attempt has no answer. */
   override failed(failure: SendFailure): void {
     if (failure.sent) this.#lost(failure.reason);
     else super.failed(failure);

@@ -1,5 +1,6 @@
 /**
- * Operations that address one node: for its status, for its events, and to have it take a snapshot.
+ * Client operations that address a single node: reading its status, reading its events, and
+ * triggering a snapshot.
  *
  * @module
  */
@@ -16,12 +17,11 @@ import type { SendFailure, Unnumbered } from "../connections/client_connection.t
 import type { OperationOptions } from "./operation.ts";
 import { ReadOperation, type ReadRoute } from "./read_operation.ts";
 
-/** A question for the status of one node, maybe with what it is doing. */
+/** Requests the status of one node, optionally with its recent Raft activity. */
 export class StatusOperation extends ReadOperation<StatusAnswer> {
   readonly message: { type: "status" | "activity"; requestId: number };
   readonly #type: "status" | "activity";
 
-  /** Creates the operation. */
   constructor(
     options: OperationOptions<StatusAnswer> & {
       readonly route: ReadRoute;
@@ -40,12 +40,14 @@ export class StatusOperation extends ReadOperation<StatusAnswer> {
     return isPlaced;
   }
 
-  /** A node of an older version would end the connection: it is asked for the status alone. */
+  /**
+   * Falls back to a plain status request if the node is too old for `activity`. Such a node would
+   * close the connection.
+   */
   greeted(): void {
     if (this.endpoint!.protocol < ACTIVITY_PROTOCOL) this.message.type = "status";
   }
 
-  /** The answer of a node. */
   answered(answer: ClientAnswer): void {
     const { endpoint } = this;
     if (answer.type !== "statusAnswer" || endpoint === null) return this.tryAnother();
@@ -62,11 +64,10 @@ export class StatusOperation extends ReadOperation<StatusAnswer> {
   }
 }
 
-/** A question for what has happened to one node. */
+/** Requests the recent events of one node. */
 export class EventsOperation extends ReadOperation<EventsAnswer> {
   readonly message: Unnumbered<EventsRequest>;
 
-  /** Creates the operation. */
   constructor(
     options: OperationOptions<EventsAnswer> & Pick<EventsRequest, "after" | "waitMs"> & {
       readonly route: ReadRoute;
@@ -77,7 +78,6 @@ export class EventsOperation extends ReadOperation<EventsAnswer> {
     this.message = { type: "events", requestId: 0, after, waitMs };
   }
 
-  /** The answer of the node. */
   answered(answer: ClientAnswer): void {
     if (answer.type === "eventsAnswer") this.succeed(answer);
     else if (answer.type === "errorAnswer") this.refused(answer);
@@ -89,19 +89,17 @@ export class EventsOperation extends ReadOperation<EventsAnswer> {
   }
 }
 
-/** The request for a snapshot at one node; to ask twice does no harm. */
+/** Triggers a snapshot on one node. The request is safe to retry. */
 export class TriggerSnapshotOperation extends ReadOperation<SnapshotAnswer> {
   readonly message = { type: "triggerSnapshot" as const, requestId: 0 };
   #isSent = false;
 
-  /** The answer of the node. */
   answered(answer: ClientAnswer): void {
     if (answer.type === "snapshotAnswer") this.succeed(answer);
     else if (answer.type === "errorAnswer") this.refused(answer);
     else this.failForeign(answer);
   }
 
-  /** The attempt has no answer. */
   override failed(failure: SendFailure): void {
     this.#isSent ||= failure.sent;
     super.failed(failure);

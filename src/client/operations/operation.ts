@@ -1,7 +1,7 @@
 /**
- * A request of a caller, from its start to its one outcome, over as many attempts as that takes.
- * This is what all have in common; where an attempt goes, and whether there is another one, each
- * kind of operation knows.
+ * The base class for client requests. An operation covers one call from its start to its single
+ * outcome, including all retries. Each subclass decides which node receives an attempt, and whether
+ * to retry.
  *
  * @module
  */
@@ -32,58 +32,65 @@ import type { ByteSlab } from "../pending/byte_slab.ts";
 import type { ProcessHold } from "../pending/process_hold.ts";
 import { formatSpan, RequestReport, unreachedLeader } from "../pending/request_report.ts";
 
-/** What an operation needs of the client it belongs to. */
+/** The services that the client provides to its operations. `RequestScheduler` implements them. */
 export interface OperationHost {
   readonly clock: Clock;
   readonly finder: LeaderFinder;
   readonly directory: EndpointDirectory;
-  /** The caller closed the client. */
+  /** True if the client was closed. */
   readonly isClosed: boolean;
-  /** That it did, and why, for people. */
+  /** The error message for requests that fail because the client was closed. */
   readonly endNote: string;
-  /** Which cluster the endpoints lead to is known: requests may go out. */
+  /**
+   * True if the client has determined which cluster its endpoints belong to. Requests to the
+   * cluster wait until then.
+   */
   readonly isClusterKnown: boolean;
-  /** Where copies for the caller come from. */
+  /** The allocator for copies of request and result bytes. */
   readonly slab: ByteSlab;
-  /** Who is ended by a signal. */
+  /** Dispatches abort signals to operations. */
   readonly aborts: AbortWatch;
-  /** Who is waited for by the process. */
+  /** Keeps the process alive while operations are pending. */
   readonly processHold: ProcessHold;
-  /** The operation cannot be sent now; `place` is called again when that may have changed. */
+  /**
+   * Parks an operation that cannot be sent yet. The host calls `Operation.place` again after a
+   * connection or the leader has changed.
+   */
   wait(operation: Operation): void;
-  /** The operation has its outcome. */
+  /** Releases the resources of an operation that has succeeded or failed. */
   finished(operation: Operation): void;
-  /** A new id for a command, from the cluster's log time as far as it is known. */
+  /** Returns a new command id, which contains the client's estimate of the cluster's log time. */
   newCommandId(nowMs: number): Uint8Array;
-  /** What a node says that the log time is. */
+  /** Records the log time that a node reported. */
   setLogTime(logTimeMs: LogTimeMs): void;
-  /** Takes an operation, and carries it to its outcome. */
+  /** Schedules a new operation. */
   start(operation: Operation): void;
 }
 
-/** Who takes the outcome of an operation. */
+/** The callbacks that receive the outcome of an operation. */
 export interface Settle<Outcome> {
   readonly resolve: (outcome: Outcome) => void;
   readonly reject: (error: Error) => void;
 }
 
-/** What every operation starts with. */
 export interface OperationOptions<Outcome> {
   readonly host: OperationHost;
   readonly timeoutMs: number;
   readonly settle: Settle<Outcome>;
-  /** Ends the operation where it is aborted. */
   readonly signal?: AbortSignal | undefined;
-  /** Whether the process lives until the outcome; it does by default. */
+  /** If true, the pending operation keeps the process alive. Default: true. */
   readonly isAwaited?: boolean;
-  /** Bytes that the caller asks to keep until the outcome, for the limit on them; 0 by default. */
+  /** The payload size, which counts towards the client's limits on pending bytes. Default: 0. */
   readonly bytes?: number;
 }
 
-/** Where an operation is carried out, and until when. */
+/** The client that runs an operation, with the timeout and the abort signal. */
 export type Place = Pick<OperationOptions<never>, "host" | "timeoutMs" | "signal">;
 
-/** Starts an operation, and waits for its outcome; for those that are rare. */
+/**
+ * Starts an operation and returns a promise for its outcome. Intended for infrequent requests, not
+ * for the hot path.
+ */
 export function perform<Outcome>(
   { host, timeoutMs, signal }: Place,
   create: (options: OperationOptions<Outcome>) => Operation,
@@ -93,36 +100,31 @@ export function perform<Outcome>(
   });
 }
 
-/** The common part of commands and reads. */
 export abstract class Operation<Outcome = never> implements ConnectionRequest, Abortable {
-  /** What is sent. */
   abstract readonly message: OutgoingRequest;
-  /** When the operation is given up, in the clock's milliseconds. */
+  /** The time at which the operation times out, on the host's clock. */
   deadlineMs: number;
-  /** When it started. */
   readonly startedMs: number;
-  /** The bytes it keeps. */
+  /** The payload size, which counts towards the client's limits on pending bytes. */
   readonly bytes: number;
-  /** What may end it, or null. */
   readonly signal: AbortSignal | null;
-  /** Whether the process lives until the outcome. */
+  /** True if the pending operation keeps the process alive. */
   readonly isAwaited: boolean;
-  /** Not to be sent before the finder's round has this number. */
+  /** The operation must not be sent before the `LeaderFinder` has reached this probing round. */
   heldUntilRound = 0;
-  /** How many started before it. */
+  /** The sequence number of the operation within its client. Infinity for watches. */
   order = Infinity;
-  /** Whether it had its turn. */
+  /** True after the scheduler has admitted the operation. False while it is queued. */
   isUnderWay = false;
   protected readonly host: OperationHost;
-  /** Where the current or last attempt went. */
+  /** The endpoint of the current or most recent attempt. */
   protected endpoint: Endpoint | null = null;
-  /** The last refusal that waiting may mend. */
+  /** The most recent error response that was temporary and so allowed a retry. */
   protected refusal: Pick<ErrorAnswer, "code" | "message"> | null = null;
   readonly #settle: Settle<Outcome>;
   #attempts = 0;
   #isFinished = false;
 
-  /** Creates the operation; `start` sends it. */
   constructor(options: OperationOptions<Outcome>) {
     this.host = options.host;
     this.bytes = options.bytes ?? 0;
@@ -133,74 +135,76 @@ export abstract class Operation<Outcome = never> implements ConnectionRequest, A
     this.deadlineMs = this.startedMs + options.timeoutMs;
   }
 
-  /** Whether it goes on until somebody ends it. */
+  /** True for an operation that runs until it is closed, such as a watch. */
   get isLasting(): boolean {
     return false;
   }
 
-  /** Sends the request if somebody is there to take it now; false if it has to wait. */
+  /**
+   * Sends the request if a suitable node is available. Returns false if the operation must wait.
+   */
   abstract place(nowMs: number): boolean;
 
-  /** The normal answer, or another one. */
+  /** Called with the node's response, which may be an error response. */
   abstract answered(answer: ClientAnswer, atMs: number): void;
 
-  /** The attempt has no answer. */
+  /** Called if an attempt ended without a response. */
   failed(failure: SendFailure): void {
     if (failure.kind === "deadline") this.giveUp();
     else this.retry();
   }
 
-  /** The id of the command, null for anything else. */
+  /** The command id, or null if the operation is not a command. */
   protected get commandId(): Uint8Array | null {
     return null;
   }
 
-  /** The error for the caller of an operation whose time ran out. */
+  /** Returns the error to report after a timeout. */
   protected abstract giveUpError(): RaftError;
 
-  /** Tries for the first time, or again. */
+  /** Makes the next attempt, or the first one. Parks the operation if it cannot be sent yet. */
   retry(nowMs: number = this.host.clock.nowMs()): void {
     if (this.#isOver(nowMs)) this.giveUp();
     else if (!this.place(nowMs)) this.host.wait(this);
   }
 
-  /** Tries again in the finder's next round, not earlier. */
+  /** Delays the next attempt until the next probing round of the `LeaderFinder`. */
   protected waitForNextRound(): void {
     this.heldUntilRound = this.host.finder.round + 1;
     if (this.#isOver(this.host.clock.nowMs())) this.giveUp();
     else this.host.wait(this);
   }
 
-  /** The time ran out, or the client was closed. */
+  /** Fails the operation because it timed out or the client was closed. */
   giveUp(): void {
     this.fail(this.host.isClosed ? new ShutdownError(this.host.endNote) : this.giveUpError());
   }
 
-  /** The caller wants no outcome any more. */
+  /** Withdraws the request and fails the operation with an `AbortedError`. */
   aborted(signal: AbortSignal): void {
     const isSent = this.endpoint?.withdraw(this) === true;
     const applied = this.isInDoubt(isSent) ? "unknown" : "no";
     this.fail(new AbortedError(signal, applied, this.causedBy()));
   }
 
-  /** Whether this may have changed something; `isSent` says that the last attempt was sent. */
+  /**
+   * True if the operation may have taken effect. `isSent` is true if the current attempt was sent.
+   */
   protected isInDoubt(_isSent: boolean): boolean {
     return false;
   }
 
-  /** The operation has its outcome. */
   protected succeed(outcome: Outcome): void {
     this.#finish();
     this.#settle.resolve(outcome);
   }
 
-  /** The outcome is an error. */
   fail(error: RaftError): void {
     this.#finish();
     this.#settle.reject(error);
   }
 
-  /** The answer is of a type that is none for this request. */
+  /** Fails the operation because the response has an unexpected message type. */
   protected failForeign({ type }: ClientAnswer, applied: "no" | "unknown" = "no"): void {
     this.fail(new InternalError(`Unexpected response of type "${type}"`, applied, this.causedBy()));
   }
@@ -211,7 +215,9 @@ export abstract class Operation<Outcome = never> implements ConnectionRequest, A
     this.host.finished(this);
   }
 
-  /** Hands the request to the connection of `endpoint`. */
+  /**
+   * Passes the request to the connection of `endpoint`. Returns false if the operation must wait.
+   */
   protected sendTo(endpoint: Endpoint): boolean {
     if (this.isForCluster && !this.host.isClusterKnown) return false;
     if (!endpoint.connect().send(this)) {
@@ -223,22 +229,27 @@ export abstract class Operation<Outcome = never> implements ConnectionRequest, A
     return true;
   }
 
-  /** An operation for one endpoint alone waits for a connection to it as long as it may. */
+  /**
+   * The time until which a dial should continue for this operation. An operation that is pinned to
+   * one endpoint waits until its deadline. Other operations return 0.
+   */
   get connectByMs(): number {
     return this.onlyEndpoint === null ? 0 : this.deadlineMs;
   }
 
-  /** Whether the cluster is to answer, be it by one node, and not a node for itself. */
+  /**
+   * True if the request addresses the cluster as a whole. False if it addresses an individual node.
+   */
   get isForCluster(): boolean {
     return this.onlyEndpoint === null;
   }
 
-  /** The only endpoint that may serve the operation, or null for any. */
+  /** The endpoint to which the operation is pinned, or null if any endpoint may serve it. */
   protected get onlyEndpoint(): Endpoint | null {
     return null;
   }
 
-  /** Whether any endpoint answered anything since the operation started. */
+  /** True if any eligible endpoint is connected, or has responded since the operation started. */
   protected get wasAnybodyThere(): boolean {
     for (const endpoint of this.#candidates) {
       if (endpoint.isOpen || endpoint.answeredMs >= this.startedMs) return true;
@@ -246,12 +257,12 @@ export abstract class Operation<Outcome = never> implements ConnectionRequest, A
     return false;
   }
 
-  /** How long the operation has taken, for people. */
+  /** The time since the start of the operation, formatted for error messages. */
   protected get elapsed(): string {
     return formatSpan(this.host.clock.nowMs() - this.startedMs);
   }
 
-  /** The cause of this operation's error: what was seen. */
+  /** Returns error options whose `cause` reports the last known state of each endpoint. */
   causedBy(): { cause: RequestReport } {
     return {
       cause: new RequestReport({
@@ -265,11 +276,11 @@ export abstract class Operation<Outcome = never> implements ConnectionRequest, A
     };
   }
 
-  /** The error where nothing was applied: overloaded, no quorum, denied or out of reach. */
+  /** Returns the most specific error for a request that timed out and was certainly not applied. */
   protected notAppliedError(subject: string): RaftError {
     const cause = this.causedBy();
     if (this.refusal?.code === "overloaded") {
-      // The node has said which of its limits was met.
+      // Quote the node's message, because it names the limit that was reached.
       const message = `The cluster is busy, so ${subject}. ` +
         `The node responded: "${this.refusal.message}"`;
       return new OverloadedError(message, cause);
@@ -287,7 +298,8 @@ export abstract class Operation<Outcome = never> implements ConnectionRequest, A
     for (const { denial } of this.#candidates) {
       if (denial !== null) return new DeniedError(`Refused: ${denial}`, cause);
     }
-    // Whoever sees the message alone has typed an address that is wrong, or forgotten to start it.
+    // List the addresses in the message itself, because the usual cause is a wrong address or a
+    // node that was not started.
     const seen = cause.cause.observations.map(({ address, text }) => `${address} ${text}`);
     const message = `No endpoint responded within ${this.elapsed}: ${subject}; ${seen.join(", ")}`;
     return new UnreachableError(message, cause);

@@ -1,10 +1,11 @@
 /**
- * A command on its way. It is sent again under its id, which has it applied once. Once an attempt
- * may have been applied, only an answer of success settles it.
+ * Proposes one command. Retries reuse the command id, so the cluster applies the command at most
+ * once. After an attempt may have been applied, a later rejection does not prove that the command
+ * failed.
  *
- * An id that the cluster calls expired is replaced by a new one where no attempt is in doubt; one
- * that the caller gave never is. A retry by the caller starts with an unknown outcome: see
- * retry_error.ts.
+ * If the cluster rejects the id as expired, the operation generates a new id, but only if no
+ * earlier attempt may have been applied. An id that the caller supplied is never replaced. A retry
+ * by the caller starts with an unknown outcome (see retry_error.ts).
  *
  * @module
  */
@@ -32,10 +33,9 @@ import { answerError } from "../connections/answer_error.ts";
 import { LeaderOperation } from "./leader_operation.ts";
 import type { OperationOptions } from "./operation.ts";
 
-/** New ids for one command that the cluster called expired, before that is an error. */
+/** How many times an expired command id is replaced before the command fails. */
 const RENEWALS_MAX = 3;
 
-/** A command on its way. */
 export class ProposeOperation extends LeaderOperation<ProposeOutcome> {
   readonly message: {
     readonly type: "propose";
@@ -43,16 +43,16 @@ export class ProposeOperation extends LeaderOperation<ProposeOutcome> {
     commandId: Uint8Array;
     readonly command: Uint8Array;
   };
-  /** The id came from the caller, so nothing may replace it. */
+  /** True if the caller supplied the command id, which must then never be replaced. */
   readonly #isIdGiven: boolean;
   /** True if an earlier call may have sent the same id. */
   readonly #isRetry: boolean;
   #hasId: boolean;
   #renewals = 0;
-  /** An attempt was sent and not answered for certain: only an answer of success settles it. */
+  /** True if an attempt was sent and may have been applied. */
   #isUnknown = false;
 
-  /** Creates the operation; without `commandId` an id is made when it is first sent. */
+  /** If `commandId` is null, an id is generated just before the first attempt. */
   constructor(
     options: OperationOptions<ProposeOutcome> & {
       readonly command: Uint8Array;
@@ -73,22 +73,21 @@ export class ProposeOperation extends LeaderOperation<ProposeOutcome> {
     };
   }
 
-  /** Sends to the leader, with an id that has not changed since the first attempt. */
+  /** Sends the command to the leader. Generates the command id first if there is none yet. */
   override place(nowMs: number): boolean {
     if (!this.#hasId && this.host.finder.leader !== null) this.#renewId(nowMs);
     return super.place(nowMs);
   }
 
   /**
-   * The node has said what the log time is. The id may have been made by what another one knew,
-   * which can be old by any time: it would be refused as expired, and where an answer is lost
-   * meanwhile nobody could tell what became of the command.
+   * Regenerates the command id after a handshake, which reports the node's log time. The previous
+   * id may be based on a very old log time from another node. The leader would reject that id as
+   * expired, and if that response were lost, the outcome would be unknown.
    */
   greeted(): void {
     if (!this.#isIdGiven && !this.#isUnknown) this.#renewId(this.host.clock.nowMs());
   }
 
-  /** The answer of the leader. */
   answered(answer: ClientAnswer, atMs: number): void {
     switch (answer.type) {
       case "proposeAnswer":
@@ -110,13 +109,15 @@ export class ProposeOperation extends LeaderOperation<ProposeOutcome> {
     }
   }
 
-  /** The attempt has no answer. */
   override failed(failure: SendFailure): void {
     if (failure.sent) this.#isUnknown = true;
     super.failed(failure);
   }
 
-  /** Rejects; where an attempt may have been applied, a later refusal proves nothing. */
+  /**
+   * Fails the command. Reports an unknown outcome if an earlier attempt may have been applied,
+   * because a later rejection says nothing about that attempt.
+   */
   override fail(error: RaftError): void {
     const isSettled = !this.#isUnknown || error.applied === "yes" ||
       error instanceof UnknownOutcomeError || error instanceof SessionExpiredError ||
@@ -155,20 +156,26 @@ export class ProposeOperation extends LeaderOperation<ProposeOutcome> {
     else this.goOn(answer);
   }
 
-  /** Whether the id is refused for the time in it: too old, or from a clock that ran ahead. */
+  /**
+   * True if the command id was rejected because its timestamp is too old or too far in the future.
+   */
   #isIdOff(answer: ErrorAnswer): boolean {
     if (answer.code === "requestExpired") return true;
-    // The id of a session has no time in it.
+    // The command ids of a session contain no timestamp.
     if (isSessionCommand(this.message.commandId)) return false;
     const issuedMs = requestIssueTimeMs(this.message.commandId);
     return answer.code === "invalidRequest" && answer.logTimeMs + REQUEST_WINDOW_MS < issuedMs;
   }
 
-  /** The cluster will never apply this id, and may have applied it before. */
+  /**
+   * Handles a command id whose timestamp was rejected. The cluster may have applied this id
+   * earlier, so the id is replaced only if that is impossible.
+   */
   #expired(answer: ErrorAnswer): void {
     this.host.setLogTime(answer.logTimeMs);
     if (this.#isIdGiven && !this.#isUnknown && answer.code === "invalidRequest") {
-      // What is of the future now was so whenever it was sent before: it was never applied.
+      // An id that is in the future now was also in the future for every earlier attempt, so the
+      // command was never applied.
       return super.fail(new InvalidRequestError(answer.message, this.causedBy()));
     }
     if (this.#isUnknown || this.#isIdGiven || this.#renewals >= RENEWALS_MAX) {
@@ -192,5 +199,5 @@ export class ProposeOperation extends LeaderOperation<ProposeOutcome> {
   }
 }
 
-/** Stands for an id that is not made yet. */
+/** Placeholder until the command id is generated. */
 const NO_ID = new Uint8Array(16);

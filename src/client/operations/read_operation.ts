@@ -1,7 +1,7 @@
 /**
- * Operations that any node can carry out. They change nothing, so they are sent again whatever
- * happened to an attempt. The connection does not fail a query that may be blocking its node, so
- * such a query is not sent again.
+ * Client operations that any node can serve. They change no data, so every failed attempt can be
+ * retried. The exception is a query that may be blocking its node's state machine. The connection
+ * keeps such a query pending, so it is not sent to another node.
  *
  * @module
  */
@@ -18,21 +18,24 @@ import type { Endpoint } from "../connections/endpoint.ts";
 import { answerError } from "../connections/answer_error.ts";
 import { Operation, type OperationOptions } from "./operation.ts";
 
-/** Which node a read goes to. */
+/** Determines which node receives a read. */
 export interface ReadRoute {
-  /** The only endpoint to ask, or null for any. */
+  /** The only endpoint to use, or null for any endpoint. */
   readonly pinned: Endpoint | null;
-  /** Where among the endpoints to start, to spread reads over all; null to prefer the leader. */
+  /** A round-robin counter that spreads reads over all endpoints, or null to prefer the leader. */
   readonly turn: number | null;
 }
 
-/** What nearly every read has tried; nothing is allocated for that. */
+/** A shared empty list, which avoids an allocation for each read. */
 const NONE: readonly Endpoint[] = [];
 
-/** An operation for any node. */
+/** Base class for operations that any node can serve. */
 export abstract class ReadOperation<Outcome> extends Operation<Outcome> {
   readonly #route: ReadRoute;
-  /** The endpoints that failed this read in the round `#triedRound` of the finder. */
+  /**
+   * The endpoints that have failed this read during probing round `#triedRound` of the
+   * `LeaderFinder`.
+   */
   #tried: readonly Endpoint[] = NONE;
   #triedRound = 0;
 
@@ -41,7 +44,6 @@ export abstract class ReadOperation<Outcome> extends Operation<Outcome> {
     this.#route = options.route;
   }
 
-  /** Sends to the pinned endpoint, to the next in turn, or to one that is at hand. */
   place(): boolean {
     if (this.#triedRound !== this.host.finder.round) {
       this.#tried = NONE;
@@ -51,13 +53,12 @@ export abstract class ReadOperation<Outcome> extends Operation<Outcome> {
     return endpoint !== null && this.sendTo(endpoint);
   }
 
-  /** The attempt has no answer. */
   override failed(failure: SendFailure): void {
     if (failure.kind === "deadline") this.giveUp();
     else this.tryAnother();
   }
 
-  /** The node that was asked cannot serve: another can, or the same one later. */
+  /** Retries at another endpoint. The failed endpoint is skipped until the next probing round. */
   protected tryAnother(): void {
     if (this.endpoint !== null) this.#tried = [...this.#tried, this.endpoint];
     this.retry();
@@ -84,7 +85,10 @@ export abstract class ReadOperation<Outcome> extends Operation<Outcome> {
     return this.#route.pinned;
   }
 
-  /** Whom to ask next; null where nobody is left to ask in this round. */
+  /**
+   * Returns the endpoint for the next attempt, or null if no endpoint is left in this probing
+   * round.
+   */
   protected choose(): Endpoint | null {
     const { pinned, turn } = this.#route;
     if (pinned !== null) return this.#isChoice(pinned) ? pinned : null;
@@ -94,7 +98,7 @@ export abstract class ReadOperation<Outcome> extends Operation<Outcome> {
     return this.chooseOpen();
   }
 
-  /** One that is connected, the leader first. */
+  /** Returns a connected endpoint, preferably the leader. */
   protected chooseOpen(): Endpoint | null {
     const { leader } = this.host.finder;
     if (leader !== null && leader.isOpen && this.#isChoice(leader)) return leader;
@@ -114,17 +118,15 @@ export abstract class ReadOperation<Outcome> extends Operation<Outcome> {
       (this.#canServe(endpoint) || endpoint === this.#route.pinned);
   }
 
-  /** A witness tells of itself, and nothing else. */
+  /** A witness has no data, so it serves only status, activity and event requests. */
   #canServe({ isWitness }: Endpoint): boolean {
     return !isWitness || ["status", "activity", "events"].includes(this.message.type);
   }
 }
 
-/** A query on its way. */
 export class QueryOperation extends ReadOperation<QueryOutcome> {
   readonly message: Unnumbered<QueryRequest>;
 
-  /** Creates the operation. */
   constructor(
     options: OperationOptions<QueryOutcome> & QueryFreshness & {
       readonly route: ReadRoute;
@@ -137,7 +139,6 @@ export class QueryOperation extends ReadOperation<QueryOutcome> {
     this.message = { type: "query", requestId: 0, consistency, maxAgeMs, query };
   }
 
-  /** The answer of a node. */
   answered(answer: ClientAnswer, atMs: number): void {
     switch (answer.type) {
       case "queryAnswer": {

@@ -1,7 +1,6 @@
 /**
- * The queue of requests that wait in the client for their turn: a cluster answers no sooner for
- * being sent more, so beyond {@linkcode CLIENT_REQUESTS_MAX} requests under way the next ones stay
- * here, in their order.
+ * The client's FIFO queue for requests beyond the limit of {@linkcode CLIENT_REQUESTS_MAX} requests
+ * in flight. Sending more requests at once would not make the cluster respond sooner.
  *
  * @module
  */
@@ -14,35 +13,35 @@ import { Fifo } from "../../base/collections/fifo.ts";
 import type { Operation } from "./operation.ts";
 
 /**
- * What times out here may hear of it so late, in milliseconds: each look goes through the whole
- * queue.
+ * The minimum interval between two scans for expired requests, in milliseconds. Each scan walks the
+ * whole queue, so a timeout is allowed to be this late.
  */
 const LATE_MS_MAX = 25;
 
-/** Operations in the order in which they came. */
 export class RequestQueue {
   readonly #clock: Clock;
   readonly #timer: EarliestTimer;
   readonly #operations = new Fifo<Operation>();
   #bytes = 0;
 
-  /** Creates an empty queue; `expired` ends an operation whose time is over. */
+  /** `expired` is called for each queued operation whose deadline has passed. */
   constructor(clock: Clock, expired: (operation: Operation) => void) {
     this.#clock = clock;
     this.#timer = new EarliestTimer(clock, () => this.#expire(expired));
   }
 
-  /** How many wait. */
   get size(): number {
     return this.#operations.size;
   }
 
-  /** Whether nobody waits. */
   get isEmpty(): boolean {
     return this.size === 0;
   }
 
-  /** Takes an operation in; one too many is refused, but no watch: that may have run for long. */
+  /**
+   * Enqueues an operation, or fails it if the queue is full. A watch is always accepted, because it
+   * may be a long-running watch that is only reconnecting.
+   */
   add(operation: Operation): void {
     const count = this.#operations.size;
     const isFull = count >= REQUESTS_QUEUED_MAX ||
@@ -57,12 +56,11 @@ export class RequestQueue {
     this.#timer.arm(operation.deadlineMs);
   }
 
-  /** Who is next, or null. */
   get first(): Operation | null {
     return this.#operations.first;
   }
 
-  /** Takes an operation out; false where it is not here. */
+  /** Returns false if the operation was not in the queue. */
   remove(operation: Operation): boolean {
     if (!this.#operations.delete(operation)) return false;
     this.#bytes -= operation.bytes;

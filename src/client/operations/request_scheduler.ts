@@ -1,6 +1,6 @@
 /**
- * The scheduler of a client's operations that have no outcome yet: it sends them where they can go,
- * lets them wait where they cannot, and ends them at their deadline.
+ * Schedules the pending operations of a client. The scheduler limits the number of operations in
+ * flight, parks operations until a suitable node is available, and fails them at their deadline.
  *
  * @module
  */
@@ -25,7 +25,6 @@ import { formatSpan } from "../pending/request_report.ts";
 import type { Operation, OperationHost } from "./operation.ts";
 import { RequestQueue } from "./request_queue.ts";
 
-/** What a scheduler is made of. */
 export interface RequestSchedulerOptions {
   readonly endpoints: readonly Address[];
   readonly nearest: Address | null;
@@ -34,54 +33,52 @@ export interface RequestSchedulerOptions {
   readonly isNameRequired: boolean;
 }
 
-/** How far a client is with what it was asked, for who looks whether it waits. */
+/** Request counters from which the CLI detects that it is waiting for the cluster. */
 export interface RequestCounts {
-  /** Requests without an outcome. */
+  /** The number of pending requests. */
   readonly open: number;
-  /** Requests that had theirs, since the client was created. */
+  /** The number of requests that have succeeded or failed since the client was created. */
   readonly settled: number;
 }
 
-/** Carries operations to their outcome. */
 export class RequestScheduler implements OperationHost, LeaderFinderOwner {
-  /** What its endpoints share. */
+  /** The settings and callbacks that all endpoints of this client share. */
   readonly context: EndpointContext;
-  /** Time. */
   readonly clock: Clock;
-  /** The search for the leader. */
   readonly finder: LeaderFinder;
-  /** What is known of the cluster. */
   readonly directory: EndpointDirectory;
-  /** Where copies for callers come from. */
   readonly slab = new ByteSlab();
-  /** Who is ended by a signal. */
   readonly aborts = new AbortWatch();
-  /** Who is waited for by the process. */
   readonly processHold: ProcessHold;
   readonly #choice: ClusterChoice;
-  /** Endpoint names that may still lead to several clusters. */
+  /**
+   * Endpoint host names that have not been checked yet. One name could resolve to nodes of several
+   * clusters.
+   */
   #uncheckedNames: readonly Address[];
   #isCheckingNames = false;
-  /** Operations that are on no connection. */
+  /** Admitted operations that are waiting for a node to which they can be sent. */
   readonly #waiting = new Set<Operation>();
   readonly #timer: EarliestTimer;
-  /** Operations that are not under way yet; null until one had to wait for its turn. */
+  /** Operations that have not been admitted yet. Created lazily. */
   #queue: RequestQueue | null = null;
   #isAdmitting = false;
-  /** How many operations are under way, and their bytes. */
+  /** The number and the total payload size of the admitted operations. */
   #count = 0;
   #bytes = 0;
-  /** How many operations there were so far. */
   #startedCount = 0;
-  /** Who waits for all that started before, and for how many yet. */
+  /**
+   * The pending call of `settled`. It waits for the operations whose `order` is less than `before`,
+   * and `left` of them are still pending.
+   */
   #settling: { readonly before: number; left: number; readonly resolve: () => void } | null = null;
   #endNote = "";
   #logTimeMs: LogTimeMs = 0;
-  /** When `#logTimeMs` was heard, in the clock's milliseconds. */
+  /** The local time at which `#logTimeMs` was received. */
   #logTimeHeardMs = -Infinity;
   readonly #commandIds: RequestIds;
 
-  /** Creates the scheduler; nothing is dialed before the first operation. */
+  /** No connection is opened until the first operation starts. */
   constructor(runtime: DialingRuntime, options: RequestSchedulerOptions) {
     this.#commandIds = new RequestIds(runtime.random);
     this.clock = runtime.clock;
@@ -106,12 +103,15 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
     this.#timer = new EarliestTimer(runtime.clock, () => this.#onTimer());
   }
 
-  /** The cluster, empty until a node said hello. */
+  /** The cluster id. Unless it was configured, it is empty until the first handshake. */
   get clusterId(): ClusterId | "" {
     return this.context.clusterId;
   }
 
-  /** Whether requests may go out; looks whether it is so by now. */
+  /**
+   * True if the client has determined which cluster its endpoints belong to. Otherwise this getter
+   * starts or continues that check as a side effect.
+   */
   get isClusterKnown(): boolean {
     if (this.#uncheckedNames.length > 0) {
       if (!this.#isCheckingNames) void this.#checkNames();
@@ -124,22 +124,23 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
     return this.#choice.isMade;
   }
 
-  /** Whether an operation waits for the finder. */
+  /** True if any operation is waiting for a node, so the `LeaderFinder` must keep probing. */
   get isWaiting(): boolean {
     return this.#waiting.size > 0;
   }
 
-  /** Whether `close` was called. */
   get isClosed(): boolean {
     return this.#endNote !== "";
   }
 
-  /** That `close` was called, and why, for people; empty before. */
+  /**
+   * The error message for requests that fail because of `close`. Empty while the client is open.
+   */
   get endNote(): string {
     return this.#endNote;
   }
 
-  /** Takes an operation; it waits for its turn where many, or many bytes, are under way. */
+  /** Starts an operation, or queues it if too many requests or bytes are in flight. */
   start(operation: Operation): void {
     if (this.isClosed) return operation.giveUp();
     const { signal } = operation;
@@ -147,7 +148,7 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
       if (signal.aborted) return operation.aborted(signal);
       this.aborts.add(signal, operation);
     }
-    // It takes no turn from others, and nobody waits for its end.
+    // A watch does not count towards the in-flight limits, and `settled` does not wait for it.
     if (operation.isLasting) return operation.retry();
     operation.order = this.#startedCount++;
     if (this.#queuedCount === 0 && this.#hasRoomFor(operation)) {
@@ -174,7 +175,10 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
     operation.retry(nowMs);
   }
 
-  /** Lets go what has room now. One that fails at once makes room for the next. */
+  /**
+   * Admits queued operations while there is capacity. An operation that fails immediately re-enters
+   * this method, so `#isAdmitting` prevents recursion.
+   */
   #admitQueued(queue: RequestQueue): void {
     if (this.#isAdmitting) return;
     this.#isAdmitting = true;
@@ -188,9 +192,9 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
     this.#isAdmitting = false;
   }
 
-  /** The time of an operation ended in the queue. */
+  /** Fails an operation that timed out in the queue. */
   #expired(operation: Operation): void {
-    // Where nothing is answered, that is the reason.
+    // Without a connection to the leader, report that problem instead of an overload.
     if (this.finder.leader?.isOpen !== true) return operation.giveUp();
     const span = formatSpan(this.clock.nowMs() - operation.startedMs);
     const message = `The request was not sent within ${span} because ` +
@@ -199,20 +203,20 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
     operation.fail(new OverloadedError(message, operation.causedBy()));
   }
 
-  /** Called by an operation that cannot be sent now. */
   wait(operation: Operation): void {
     this.#waiting.add(operation);
     this.#timer.arm(operation.deadlineMs);
     this.finder.wake();
   }
 
-  /** How many requests have no outcome yet, and how many had theirs. */
   get counts(): RequestCounts {
     const open = this.#count + this.#queuedCount;
     return { open, settled: this.#startedCount - open };
   }
 
-  /** Resolves when everything that was asked so far has its outcome; for one who waits. */
+  /**
+   * Resolves after all operations started so far have finished. Supports only one caller at a time.
+   */
   settled(): Promise<void> {
     const left = this.#count + this.#queuedCount;
     if (left === 0) return Promise.resolve();
@@ -221,7 +225,6 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
     });
   }
 
-  /** Called by an operation that has its outcome. */
   finished(operation: Operation): void {
     const settling = this.#settling;
     if (settling !== null && operation.order < settling.before) {
@@ -237,7 +240,10 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
     if (operation.isAwaited) this.processHold.leave();
   }
 
-  /** Called by the finder: tries to send what waits. */
+  /**
+   * Tries again to send the waiting operations. Called after the leader or a connection has
+   * changed.
+   */
   progressed(): void {
     const nowMs = this.clock.nowMs();
     for (const operation of this.#waiting) {
@@ -246,7 +252,10 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
     }
   }
 
-  /** Called by the finder: waiting cannot help. */
+  /**
+   * Fails all waiting operations. The `LeaderFinder` calls this if the cluster denies access,
+   * because retrying cannot help.
+   */
   denied(reason: string): void {
     const message = `The cluster refuses this client: ${reason}`;
     for (const operation of [...this.#waiting]) {
@@ -254,48 +263,56 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
     }
   }
 
-  /** Called by the finder: a leader's log time is the cluster's. */
+  /**
+   * Called by the `LeaderFinder` with a node's status. Only the leader's log time is authoritative.
+   */
   learned(status: StatusAnswer): void {
     this.#choice.learned(status.members);
     if (status.role === "leader") this.setLogTime(status.logTimeMs);
   }
 
-  /** A new id for a command. */
   newCommandId(nowMs: number): Uint8Array {
     return this.#commandIds.next(Math.floor(this.#logTimeNow(nowMs)));
   }
 
-  /** What was heard last, and the time since: log time runs while there is a leader. */
+  /**
+   * Estimates the current log time as the last reported value plus the time since then. Log time
+   * advances while the cluster has a leader.
+   */
   #logTimeNow(nowMs: number): LogTimeMs {
     const sinceMs = Math.max(0, nowMs - this.#logTimeHeardMs);
     return this.#logTimeMs + (sinceMs < Infinity ? sinceMs : 0);
   }
 
-  /** The log time as a node says it. */
   setLogTime(logTimeMs: LogTimeMs): void {
     this.#logTimeMs = logTimeMs;
     this.#logTimeHeardMs = this.clock.nowMs();
   }
 
-  /** Ends every operation and every connection. */
+  /** Fails all pending operations and closes all connections. */
   close(reason: string): void {
     if (this.isClosed) return;
     this.#endNote = reason === "" ? "The client was closed" : `The client was closed: ${reason}`;
     this.finder.close();
     this.#timer.clear();
     for (const operation of [...this.#waiting]) operation.giveUp();
-    // With each request that ends, one that was queued gets its turn, and ends as well.
+    // Closing the connections fails the requests in flight. Each failure admits a queued request,
+    // which then fails too.
     this.directory.close();
     this.processHold.close();
   }
 
-  /** Somebody, or nobody, was reached at an endpoint: refuses what waits if clusters differ. */
+  /**
+   * Records which cluster was found at an endpoint (null if no cluster was found). Fails the
+   * waiting operations if the endpoints belong to different clusters.
+   */
   #saw(endpoint: Endpoint, cluster: ClusterSeen | null): void {
     const wasMade = this.#choice.isMade;
     this.#choice.saw(endpoint, cluster);
     const endpoints = [...this.directory.values()];
     const refusal = this.#choice.judge(endpoints);
-    // Nobody was promised to the cluster that was met first, if it is gone before the choice.
+    // If all connections close before a cluster is chosen, forget the id of the first cluster that
+    // responded.
     if (!this.#choice.isMade && !endpoints.some(({ isOpen }) => isOpen)) {
       this.context.clusterId = "";
     }
@@ -319,7 +336,8 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
   }
 
   #refuseWaiting(refusal: DeniedError): void {
-    // Who asks a node for itself is told by each.
+    // Requests to an individual node, such as status requests, are valid whichever cluster the node
+    // belongs to.
     for (const operation of [...this.#waiting]) {
       if (!operation.isForCluster) continue;
       const { message, fix } = saidOf(refusal);
@@ -330,12 +348,13 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
   #onOpened(endpoint: Endpoint, reply: HelloReply): void {
     if (this.context.clusterId === "") this.context.clusterId = reply.clusterId;
     this.#saw(endpoint, reply);
-    // The log time of a follower is that of its last entry, however long ago that was.
+    // A follower reports the log time of its last entry, which can be very old. Use that value only
+    // if it is ahead of the client's estimate.
     const isLeader = endpoint === this.finder.leader && endpoint.direct === null;
     if (isLeader || reply.logTimeMs > this.#logTimeNow(this.clock.nowMs())) {
       this.setLogTime(reply.logTimeMs);
     }
-    // The hello is taken in before anything is sent on the new connection.
+    // Defer sending until the connection has finished processing the handshake.
     if (this.#waiting.size > 0) this.clock.defer(() => this.progressed());
   }
 

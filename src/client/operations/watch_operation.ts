@@ -1,6 +1,6 @@
 /**
- * A watch as the cluster sees it: a read that goes on, at one node after another. What is watched,
- * and how far somebody has got with it, is the business of its reader.
+ * The transport side of a watch: a long-lived read that fails over from one node to the next. The
+ * `WatchReader` defines what is watched and tracks the position from which to resume.
  *
  * @module
  */
@@ -22,10 +22,13 @@ import type { OperationOptions } from "./operation.ts";
 import { ReadOperation, type ReadRoute } from "./read_operation.ts";
 import type { WatchTurns } from "./watch_turns.ts";
 
-/** A node that was chosen and cannot be reached gets so many rounds of the finder to be there. */
+/**
+ * The number of `LeaderFinder` probing rounds to wait for a connection to the chosen node, before
+ * the watch uses another node.
+ */
 const PATIENCE_ROUNDS = 2;
 
-/** A watch on its way; it has its outcome, which is nothing, when it is closed. */
+/** A running watch. The operation succeeds, without a value, when the watch is closed. */
 export class WatchOperation extends ReadOperation<void> implements OpenWatch {
   readonly message: Unnumbered<WatchRequest> & { watch: Uint8Array };
   readonly #reader: WatchReader;
@@ -33,21 +36,30 @@ export class WatchOperation extends ReadOperation<void> implements OpenWatch {
   readonly #patienceMs: number;
   readonly #timeoutMs: number;
   #isServed = false;
-  /** What the node that serves it says to all watches; null while none does. */
+  /**
+   * The latest progress notification that the serving node sent to all watches on the connection.
+   * Null while no node serves this watch.
+   */
   #common: CommonNews | null = null;
-  /** The last of that which is no news to the reader. */
+  /** The last shared progress notification that the reader has received or does not need. */
   #known: Uint8Array | null = null;
   #hasWaitedForTurn = false;
-  /** The round in which a node was chosen that is not connected yet; null while there is none. */
+  /** The probing round in which the watch chose a node that is not connected yet, or null. */
   #chosenRound: number | null = null;
 
-  /** Creates the operation. Once a node has served it, it is tried for ever. */
+  /**
+   * The timeout applies only until a node first serves the watch. After that, the watch retries
+   * forever.
+   */
   constructor(
     options: Omit<OperationOptions<void>, "settle"> & QueryFreshness & {
       readonly route: ReadRoute;
       readonly reader: WatchReader;
       readonly turns: WatchTurns;
-      /** How long it waits on after one that was ahead of it has begun, in milliseconds. */
+      /**
+       * While this watch is queued, its deadline is extended to this many milliseconds after the
+       * most recent start of another watch.
+       */
       readonly patienceMs: number;
     },
   ) {
@@ -61,17 +73,15 @@ export class WatchOperation extends ReadOperation<void> implements OpenWatch {
     this.message = { type: "watch", requestId: 0, consistency, maxAgeMs, watch: NOTHING };
   }
 
-  /** It goes on until it is closed. */
   override get isLasting(): boolean {
     return true;
   }
 
-  /** Whom to tell that somebody waits for news. */
   get processHold(): ProcessHold {
     return this.host.processHold;
   }
 
-  /** Looks for a node, when it is its turn. */
+  /** Makes the next attempt, or queues the watch if too many watches are starting. */
   override retry(nowMs: number = this.host.clock.nowMs()): void {
     this.#isServed = false;
     if (this.#hasWaitedForTurn) {
@@ -81,26 +91,27 @@ export class WatchOperation extends ReadOperation<void> implements OpenWatch {
     else this.#hasWaitedForTurn = true;
   }
 
-  /** It ends with an error. */
   override fail(error: RaftError): void {
     this.#leaveNode();
     super.fail(error);
     this.#turns.leave(this);
   }
 
-  /** The node that was asked cannot tell it: looks for another one. */
   protected override tryAnother(): void {
     this.#leaveNode();
     this.#reader.lost();
     super.tryAnother();
   }
 
-  /** A node has begun it. */
+  /** Called after a node has started to serve the watch. */
   served(common: CommonNews): void {
     this.#common = common;
   }
 
-  /** Tells the reader what was said to all watches since it has heard anything. */
+  /**
+   * Passes the latest shared progress notification to the reader, unless the reader has already
+   * received it or a newer response.
+   */
   catchUp(): void {
     const result = this.#common?.result ?? null;
     if (result === null || result === this.#known) return;
@@ -108,13 +119,15 @@ export class WatchOperation extends ReadOperation<void> implements OpenWatch {
     this.#reader.told(result as Bytes);
   }
 
-  /** What the node says to all from now on is not meant for this one. */
+  /**
+   * Stops following the current node's shared progress notifications, because later ones do not
+   * apply to this watch.
+   */
   #leaveNode(): void {
     this.catchUp();
     this.#common = null;
   }
 
-  /** Ends it. */
   close(): void {
     this.#common = null;
     this.endpoint?.withdraw(this);
@@ -122,7 +135,7 @@ export class WatchOperation extends ReadOperation<void> implements OpenWatch {
     this.#turns.leave(this);
   }
 
-  /** Asks a node to go on where the last one was left. */
+  /** Sends a watch request that resumes from the reader's current position. */
   protected override sendTo(endpoint: Endpoint): boolean {
     if (endpoint.isOpen && !knowsWatches(endpoint)) {
       this.#refuse(endpoint);
@@ -134,14 +147,19 @@ export class WatchOperation extends ReadOperation<void> implements OpenWatch {
     return isSent;
   }
 
-  /** A node that had to be dialed has said which protocol it speaks. */
+  /**
+   * Called after the handshake, which reveals whether the node's protocol version supports watches.
+   */
   greeted(): void {
     if (this.endpoint === null || knowsWatches(this.endpoint)) return;
     this.endpoint.withdraw(this);
     this.#refuse(this.endpoint);
   }
 
-  /** One node that knows no watches is enough: no other serves them before it is upgraded. */
+  /**
+   * Fails the watch without trying another node, because no node serves watches until all nodes are
+   * upgraded.
+   */
   #refuse({ nodeId, address }: Endpoint): void {
     const why = `node ${nodeId} at ${address} runs a version that does not support watches`;
     const message = `Cannot watch until every node is upgraded: ${why}`;
@@ -153,7 +171,6 @@ export class WatchOperation extends ReadOperation<void> implements OpenWatch {
     );
   }
 
-  /** A node tells something, or does so no more. */
   answered(answer: ClientAnswer, atMs: number): void {
     switch (answer.type) {
       case "watchAnswer":
@@ -178,8 +195,9 @@ export class WatchOperation extends ReadOperation<void> implements OpenWatch {
   }
 
   /**
-   * One that hangs is noticed after seconds, so nothing is sent before a node is there; after a
-   * moment another one that is gets the watch.
+   * Chooses only connected nodes, because it takes seconds to detect a node that hangs. If the
+   * preferred node does not connect within `PATIENCE_ROUNDS` rounds, another connected node is
+   * used.
    */
   protected override choose(): Endpoint | null {
     const choice = super.choose();
@@ -194,7 +212,8 @@ export class WatchOperation extends ReadOperation<void> implements OpenWatch {
   protected giveUpError(): RaftError {
     const busyMs = this.#turns.busyMs(this);
     const wasBusy = busyMs > this.#timeoutMs / 2;
-    // Where nothing is answered although there was time for it, that is the reason.
+    // Blame the queue only if a node has responded to other watches in the meantime. Otherwise the
+    // cause is an unavailable cluster.
     const isLate = this.#hasWaitedForTurn && this.#turns.answeredMs >= this.startedMs;
     if (!(isLate || wasBusy) || this.refusal !== null) {
       return this.notAppliedError("the watch did not start");
@@ -210,7 +229,7 @@ export class WatchOperation extends ReadOperation<void> implements OpenWatch {
   }
 }
 
-/** Who does not would hang up. */
+/** An older node closes the connection if it receives a watch request. */
 function knowsWatches({ protocol }: Endpoint): boolean {
   return protocol >= WATCH_PROTOCOL;
 }

@@ -1,7 +1,8 @@
 /**
- * The turns in which the watches of a client begin, and go on after their node was lost. Only
- * {@linkcode CLIENT_WATCHES_BEGINNING_MAX} look for a node at a time, so that no request of the
- * client stands behind all of them, here or at the node. One that is served needs no turn.
+ * Limits how many watches of a client start or reconnect concurrently. At most
+ * {@linkcode CLIENT_WATCHES_BEGINNING_MAX} watches do so at a time, so that other requests are not
+ * stuck behind a burst of watches in the client or in the node. A watch releases its slot after a
+ * node starts to serve it.
  *
  * @module
  */
@@ -11,24 +12,29 @@ import type { Operation } from "./operation.ts";
 import { RequestQueue } from "./request_queue.ts";
 
 export class WatchTurns {
-  /** When a node last began one of them. */
+  /** The time at which a node last started one of these watches. */
   begunMs = -Infinity;
-  /** When one last did, or said that it has too many. */
+  /** The time at which a node last started one of these watches or rejected one as overloaded. */
   answeredMs = -Infinity;
   readonly #beginning = new Set<Operation>();
   readonly #queue: RequestQueue;
   readonly #clock: Clock;
   #isAdmitting = false;
-  /** The last stretch in which a program had watches wait; it has no end while that goes on. */
+  /**
+   * The most recent period in which the application blocked the event loop while watches were
+   * queued. `endMs` is null until that period ends.
+   */
   #opening: { readonly sinceMs: number; endMs: number | null } | null = null;
 
-  /** Nobody has a turn yet. */
   constructor(clock: Clock) {
     this.#clock = clock;
     this.#queue = new RequestQueue(clock, (late) => late.retry());
   }
 
-  /** Whether it is the turn of a watch; if not, it is tried again when it is. */
+  /**
+   * Acquires a slot for the watch. If no slot is free, returns false and queues the watch, which is
+   * retried later.
+   */
   enter(watch: Operation): boolean {
     if (this.#beginning.size < CLIENT_WATCHES_BEGINNING_MAX) this.#beginning.add(watch);
     if (this.#beginning.has(watch)) return true;
@@ -37,20 +43,29 @@ export class WatchTurns {
     return false;
   }
 
-  /** For how long the program went on after one had to wait, if that ended in a watch's time. */
+  /**
+   * Returns how long the application blocked the event loop after it queued a watch. Returns 0 if
+   * that period ended before the given watch was created.
+   */
   busyMs({ startedMs }: Operation): number {
     if (this.#opening === null) return 0;
     const endMs = this.#opening.endMs ?? this.#clock.nowMs();
     return endMs < startedMs ? 0 : endMs - this.#opening.sinceMs;
   }
 
-  /** Nothing is sent or heard before timers run again. */
+  /**
+   * Measures the time until the event loop next runs timers. The client cannot send or receive
+   * during that time.
+   */
   #timeOpening(): void {
     const opening = this.#opening = { sinceMs: this.#clock.nowMs(), endMs: null as number | null };
     this.#clock.setTimer(() => opening.endMs = this.#clock.nowMs(), 0);
   }
 
-  /** A watch is served, or has ended. One that ends at once in its turn makes room for the next. */
+  /**
+   * Releases the slot of a watch that has started or ended, and admits queued watches. A watch that
+   * fails immediately re-enters this method, so `#isAdmitting` prevents recursion.
+   */
   leave(watch: Operation): void {
     if (!this.#beginning.delete(watch)) return void this.#queue.remove(watch);
     if (this.#isAdmitting) return;

@@ -1,23 +1,21 @@
 /**
- * The requests that an `AbortSignal` may end.
+ * Dispatches `AbortSignal` events to pending requests.
  *
  * @module
  */
 
-/** What ends when its signal is aborted. */
 export interface Abortable {
-  /** The signal was aborted. */
   aborted(signal: AbortSignal): void;
 }
 
 /**
- * Listens to each signal once, however many requests share it: a signal gets slower with every
- * listener, and Node warns of a leak from the eleventh on.
+ * Registers one listener per signal, even if many requests share the signal. Each listener makes a
+ * signal slower, and Node.js warns about a leak if a signal has more than ten listeners.
  */
 export class AbortWatch {
   readonly #requests = new Map<AbortSignal, Set<Abortable>>();
 
-  /** Tells a request when its signal is aborted, until it is removed. */
+  /** Calls `request.aborted` if the signal is aborted before the request is removed. */
   add(signal: AbortSignal, request: Abortable): void {
     const requests = this.#requests.get(signal);
     if (requests !== undefined) return void requests.add(request);
@@ -25,7 +23,7 @@ export class AbortWatch {
     signal.addEventListener("abort", this.#onAbort);
   }
 
-  /** Nobody listens to a signal without requests. */
+  /** Unregisters a request. Removes the signal's listener together with its last request. */
   remove(signal: AbortSignal, request: Abortable): void {
     const requests = this.#requests.get(signal);
     if (requests?.delete(request) !== true || requests.size > 0) return;
@@ -35,7 +33,8 @@ export class AbortWatch {
 
   readonly #onAbort = ({ target }: Event): void => {
     const signal = target as AbortSignal;
-    // One that ends may make room for another one, whose time is over: that is not here any more.
+    // Iterate the live set, not a copy. Aborting one request can admit a queued request that then
+    // times out, and that request must not be aborted as well.
     for (const request of this.#requests.get(signal) ?? []) request.aborted(signal);
   };
 }

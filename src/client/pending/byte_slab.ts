@@ -1,5 +1,6 @@
 /**
- * A slab for copies of small byte strings that may be kept for long.
+ * A slab allocator for copies of small byte arrays, which the application may retain for a long
+ * time.
  *
  * @module
  */
@@ -7,17 +8,21 @@
 import type { Bytes } from "../../base/types.ts";
 import { RESULT_COPIED_BYTES_MAX } from "../../core/wire/messages/client_codec.ts";
 
-/** Small copies share allocations of this size; one that is kept holds no more in memory. */
+/**
+ * The size of the buffers that small copies share. A retained small copy keeps at most this much
+ * memory alive.
+ */
 const SLAB_BYTES = 8 * 1024;
 
-/** A copy is small up to this size. */
+/** Copies up to this size are allocated from the slab. */
 const SMALL_BYTES = 1024;
 
 const EMPTY = new Uint8Array(0);
 
 /**
- * A chunk that has arrived, with about so many answers, in the pieces that it is read in. Where
- * they are many and small, it is copied a slab at a time, so that none needs a copy of its own.
+ * Splits a received chunk that contains about `answerCount` responses. If the responses are many
+ * and small, the chunk is copied into slab-sized buffers, so that no response needs its own copy.
+ * Otherwise the chunk is returned unsplit.
  */
 export function piecesOf(chunk: Uint8Array, answerCount: number): Uint8Array[] {
   if (chunk.length <= SLAB_BYTES || chunk.length > answerCount * SMALL_BYTES) return [chunk];
@@ -29,8 +34,9 @@ export function piecesOf(chunk: Uint8Array, answerCount: number): Uint8Array[] {
 }
 
 /**
- * Detaches what a caller may keep from the chunk that it arrived in, which would stay in memory as
- * long. An allocation for each copy costs half a microsecond on some runtimes, so they share some.
+ * Copies results out of the network buffer in which they arrived, because a retained result would
+ * keep that whole buffer alive. Small copies share a slab, because an allocation costs half a
+ * microsecond on some runtimes.
  */
 export class ByteSlab {
   #slab = EMPTY;
@@ -38,11 +44,11 @@ export class ByteSlab {
   #handedOver: Uint8Array = EMPTY;
 
   /**
-   * The bytes of an answer's result in other memory, unless they are most of the memory that they
-   * lie in, that is no larger than a slab, or the codec has copied them already.
+   * Returns result bytes that are safe to retain. Copies them, unless the codec has already done
+   * so, they fill at least half of their buffer, or their buffer is no larger than a slab.
    */
   detach(view: Uint8Array): Bytes {
-    // No runtime receives into shared memory.
+    // The cast is safe, because no runtime receives data into a `SharedArrayBuffer`.
     const bytes = view as Bytes;
     const { length } = bytes;
     if (length <= RESULT_COPIED_BYTES_MAX) return bytes;
@@ -50,22 +56,27 @@ export class ByteSlab {
     return keptBytes <= Math.max(SLAB_BYTES, 2 * length) ? bytes : this.copy(bytes);
   }
 
-  /** Nobody changes these bytes while their request, which is made next, has no outcome. */
+  /**
+   * Lets the next `keep` call use these bytes without a copy. The caller must not modify them until
+   * the request has finished.
+   */
   handOver(bytes: Uint8Array): void {
     this.#handedOver = bytes;
   }
 
-  /** The bytes of a request, to be sent later and again: a copy, unless they were handed over. */
+  /**
+   * Returns request bytes that stay unchanged for retries. Copies them unless they were passed to
+   * `handOver`.
+   */
   keep(bytes: Uint8Array): Uint8Array {
     if (bytes !== this.#handedOver) return this.copy(bytes);
     this.#handedOver = EMPTY;
     return bytes;
   }
 
-  /** A copy of bytes that somebody else may change. */
   copy(bytes: Uint8Array): Bytes {
     const { length } = bytes;
-    // Not by `slice`: that of a Buffer shares its memory.
+    // Do not use `slice`, because `Buffer.slice` shares memory instead of copying.
     if (length > SMALL_BYTES) return new Uint8Array(bytes);
     if (this.#used + length > this.#slab.length) {
       this.#slab = new Uint8Array(SLAB_BYTES);

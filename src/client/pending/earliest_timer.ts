@@ -1,13 +1,13 @@
 /**
- * One timer for many moments: it fires at the earliest of those it was asked for.
+ * A single timer for many deadlines. It fires at the earliest deadline.
  *
  * @module
  */
 import type { Clock, TimerHandle } from "../../base/runtime/runtime.ts";
 
 /**
- * A timer that can only be moved forward until it fires. It keeps no process from ending: whoever
- * waits for something does that.
+ * A timer whose deadline can only be moved earlier. It does not keep the process alive
+ * (`ProcessHold` does that).
  */
 export class EarliestTimer {
   readonly #clock: Clock;
@@ -15,13 +15,18 @@ export class EarliestTimer {
   #timer: TimerHandle | null = null;
   #atMs = Infinity;
 
-  /** Creates the timer; `fire` looks at what is due and arms it again. */
+  /**
+   * The `fire` callback must process the expired deadlines and arm the timer for the next deadline.
+   */
   constructor(clock: Clock, fire: () => void) {
     this.#clock = clock;
     this.#fire = fire;
   }
 
-  /** Makes sure that the timer fires at `atMs` of the clock or before. Cheap if it will anyway. */
+  /**
+   * Ensures that the timer fires no later than `atMs`. Does nothing if it is already armed for an
+   * earlier time.
+   */
   arm(atMs: number): void {
     if (atMs >= this.#atMs) return;
     if (this.#timer !== null) this.#clock.clearTimer(this.#timer);
@@ -34,7 +39,6 @@ export class EarliestTimer {
     this.#clock.unref?.(this.#timer);
   }
 
-  /** Forgets what it was armed for. */
   clear(): void {
     if (this.#timer !== null) this.#clock.clearTimer(this.#timer);
     this.#timer = null;

@@ -1,19 +1,21 @@
 /**
- * Why a node did not respond to a client, as a code and a message.
+ * The reasons why a node did not respond to a client, each with a code and a message.
  *
  * @module
  */
 import type { ReasonCode } from "../../base/reason_codes.ts";
 
-/** Why a node did not respond. Later versions may add codes. */
+/** The reason why a node did not respond. Later versions may add codes. */
 export type ProbeFailureCode =
-  /** The host responded, and no process listens on the port. */
+  /** The host responded, but no process listens on the port. */
   | "connection_refused"
-  /** The dial, the handshake or the request timed out. The node may be running. */
+  /**
+   * The connection attempt, the handshake or the request timed out. The node may still be running.
+   */
   | "no_response"
   /** The host name could not be resolved. */
   | "name_not_resolved"
-  /** A node without an id runs at the address. */
+  /** The node at the address is uninitialized: it has no node id yet. */
   | "uninitialized"
   /** Several clusters share the port, and the requested cluster is not among them. */
   | "cluster_not_on_port"
@@ -27,17 +29,23 @@ export type ProbeFailureCode =
   | "denied"
   | "other";
 
-/** Why a node did not respond. */
+/** The reason why a node did not respond, as a code and a message. */
 export interface ProbeFailure {
-  /** The reason, for programs. */
+  /** The machine-readable reason. */
   readonly code: ProbeFailureCode;
-  /** The reason, for people. With `uninitialized`, it states what the node waits for. */
+  /**
+   * The human-readable reason. If `code` is `uninitialized`, it states what the node is waiting
+   * for.
+   */
   readonly detail: string;
-  /** With `denied`: the specific reason, if it has a code. */
+  /** The specific reason for a `denied` failure, if that reason has a code. */
   readonly reasonCode?: ReasonCode;
 }
 
-/** The code of a failed connection that was not denied. */
+/**
+ * Maps the reason code of a failed connection to a `ProbeFailureCode`. Not used for denied
+ * connections.
+ */
 export function probeFailureCodeOf(reasonCode: ReasonCode | undefined): ProbeFailureCode {
   switch (reasonCode) {
     case "connection_refused":

@@ -1,47 +1,53 @@
 /**
- * A hold that keeps the process from ending while somebody waits for an answer. Nothing else of a
- * client does: its timers and its open connections are unreferenced, so that a program whose work
- * is done ends without closing it.
+ * Keeps the process alive while the application waits for a response. All other timers and open
+ * connections of a client are unreferenced (`unref`), so an application can exit without closing
+ * its client.
  *
- * A dial cannot be unreferenced on every runtime. What is still being dialed when nobody waits any
- * more is given up after a moment.
+ * Some runtimes cannot unreference a connection attempt. After the last waiter has left, pending
+ * connection attempts are therefore cancelled after a short grace period.
  *
  * @module
  */
 import type { Clock, TimerHandle } from "../../base/runtime/runtime.ts";
 import { EarliestTimer } from "./earliest_timer.ts";
 
-/** How long a dial goes on that nobody waits for, in milliseconds: most succeed by then. */
+/**
+ * How long a connection attempt may continue after the last waiter has left, in milliseconds. Most
+ * attempts succeed within this time.
+ */
 const DIAL_GRACE_MS = 250;
 
-/** A time that never comes, in milliseconds. */
+/** A timer delay that is effectively infinite, in milliseconds. */
 const NEVER_MS = 1e12;
 
-/** Who dials. */
+/** The owner of the client's connection attempts. */
 export interface Dialer {
-  /** Whether a dial is under way. */
+  /** True if a connection attempt is in progress. */
   readonly isDialing: boolean;
-  /** Gives up every dial. */
+  /** Cancels all connection attempts. */
   abandonDials(): void;
 }
 
-/** It does nothing on a clock that keeps no process alive. */
+/**
+ * Counts waiters, and keeps the process alive while there are any. Has no effect if the clock does
+ * not support `ref`.
+ */
 export class ProcessHold {
   readonly #clock: Clock;
   readonly #dialer: Dialer | null;
   readonly #grace: EarliestTimer;
-  /** It never fires, and is referenced while somebody waits. */
+  /** A timer that never fires. It is referenced while there are waiters. */
   #timer: TimerHandle | null = null;
   #waiterCount = 0;
 
-  /** Nobody waits yet; without a dialer no dial outlives those who wait. */
+  /** Omit `dialer` if there are no connection attempts that could outlive the waiters. */
   constructor(clock: Clock, dialer: Dialer | null = null) {
     this.#clock = clock;
     this.#dialer = dialer;
     this.#grace = new EarliestTimer(clock, () => dialer?.abandonDials());
   }
 
-  /** Somebody waits. */
+  /** Registers a waiter. Each call must be paired with a call of `leave`. */
   enter(): void {
     this.#waiterCount += 1;
     if (this.#waiterCount > 1 || this.#clock.ref === undefined) return;
@@ -50,7 +56,6 @@ export class ProcessHold {
     else this.#clock.ref(this.#timer);
   }
 
-  /** Somebody waits no more. */
   leave(): void {
     this.#waiterCount -= 1;
     if (this.#waiterCount > 0 || this.#timer === null) return;
@@ -58,7 +63,7 @@ export class ProcessHold {
     if (this.#dialer?.isDialing === true) this.#grace.arm(this.#clock.nowMs() + DIAL_GRACE_MS);
   }
 
-  /** Leaves no timer behind; nobody waits any more, and nobody will. */
+  /** Clears all timers. Call this only after the last waiter has left. */
   close(): void {
     if (this.#timer !== null) this.#clock.clearTimer(this.#timer);
     this.#timer = null;

@@ -1,6 +1,6 @@
 /**
- * The report of a client's failed request: what was seen at each endpoint. Every error that
- * RaftClient rejects with carries one as its `cause`.
+ * The diagnostic report for a failed request, with the last known state of each endpoint.
+ * `RaftClient` attaches a report to its errors as their `cause`.
  *
  * @module
  */
@@ -8,63 +8,76 @@ import { counted, isOrAre } from "../../base/counted.ts";
 import type { Address, NodeId } from "../../base/types.ts";
 import type { ProbeFailure } from "./probe_failure.ts";
 
-/** What was last seen at one endpoint. */
+/** The last known state of one endpoint. */
 export interface EndpointObservation {
-  /** The endpoint. */
+  /** The address of the endpoint. */
   readonly address: Address;
-  /** The id of the node behind it; null where it never answered. */
+  /** The id of the node at this address, or null if the node has never responded. */
   readonly id: NodeId | null;
-  /** Whether it is a voter; null where nobody said. */
+  /** True if the node is a voter. Null if this is unknown. */
   readonly voter: boolean | null;
-  /** Whether it answered when it was last asked. */
+  /** True if the node responded to the most recent request. */
   readonly reached: boolean;
-  /** Whether it knows of no configuration: it waits to be taken in, and has no vote before. */
+  /**
+   * True if the node has no cluster configuration yet. It is waiting to join and cannot vote until
+   * then.
+   */
   readonly waits?: boolean;
-  /** The leader that it named when it last said how it is, or null. */
+  /** The leader that the node reported in its last status, or null. */
   readonly leaderId?: NodeId | null;
-  /** What the node wants people to know, such as for whom it waits; nothing unless given. */
+  /** Human-readable notes from the node's status, such as which peers it is waiting for. */
   readonly notes?: readonly string[];
-  /** True if the node reported that it is the leader; otherwise absent. */
+  /** True if the node reported that it is the leader. Otherwise absent. */
   readonly isLeader?: boolean;
-  /** Why the last connection failed; absent if it did not fail. */
+  /** The reason why the last connection failed. Absent if it did not fail. */
   readonly failure?: ProbeFailure;
-  /** What happened, such as `connection refused` or `follower, term 42, no leader for 38s`. */
+  /**
+   * A human-readable summary, such as `connection refused` or `follower, term 42, no leader for
+   * 38s`.
+   */
   readonly text: string;
   /**
-   * The id, 0 where it never answered.
+   * The node id, or 0 if the node has never responded.
    *
    * @deprecated Use `id`.
+   *
    * @ignore
    */
   readonly nodeId: NodeId;
 }
 
-/** What a report is made of. */
+/** The constructor arguments of a {@linkcode RequestReport}. */
 export interface RequestReportFields {
-  /** What was seen at each known endpoint, in the order of discovery. */
+  /** The last known state of each endpoint, in the order of discovery. */
   readonly observations: readonly EndpointObservation[];
-  /** The id of the command, null for a query. */
+  /** The command id, or null for a query. */
   readonly commandId: Uint8Array | null;
-  /** How often the request was handed to a connection. */
+  /** The number of times that the request was passed to a connection. */
   readonly attempts: number;
-  /** How long was tried, in milliseconds. */
+  /** The total time spent on the request, in milliseconds. */
   readonly elapsedMs: number;
 }
 
-/** The history of a failed request, as the `cause` of its error. */
+/** Diagnostic details of a failed request. The report is the `cause` of the request's error. */
 export class RequestReport extends Error {
-  /** The class name, stable under minification. */
+  /** The class name, which stays the same in minified code. */
   override readonly name = "RequestReport";
-  /** What was seen at each known endpoint, in the order of discovery. */
+  /** The last known state of each endpoint, in the order of discovery. */
   readonly observations: readonly EndpointObservation[];
-  /** The id of the command, null for a query: repeat it to retry without applying twice. */
+  /**
+   * The command id, or null for a query. Pass it to a retry so that the command is not applied
+   * twice.
+   */
   readonly commandId: Uint8Array | null;
-  /** How often the request was handed to a connection; 0 if never. */
+  /**
+   * The number of times that the request was passed to a connection. 0 means that it was never
+   * sent.
+   */
   readonly attempts: number;
-  /** How long was tried, in milliseconds. */
+  /** The total time spent on the request, in milliseconds. */
   readonly elapsedMs: number;
 
-  /** Creates the report; the message has a line for each endpoint. */
+  /** Creates the report. Its message has a summary line, followed by one line per endpoint. */
   constructor(fields: RequestReportFields) {
     super([countVoters(fields), ...fields.observations.map(formatObservation)].join("\n"));
     this.observations = fields.observations;
@@ -73,17 +86,20 @@ export class RequestReport extends Error {
     this.elapsedMs = fields.elapsedMs;
   }
 
-  /** The lines that explain the failure to a person: the count of voters, then each endpoint. */
+  /**
+   * The lines of the message: a summary of how many voters responded, followed by one line per
+   * endpoint.
+   */
   get why(): readonly string[] {
     return this.message.split("\n");
   }
 }
 
 /**
- * The report that an error of RaftClient carries.
+ * Returns the {@linkcode RequestReport} of an error from `RaftClient`.
  *
- * @param error Anything that was caught.
- * @returns The report, or null where there is none.
+ * @param error Any caught value.
+ * @returns The report, or null if the error has no report.
  * @example
  * ```ts
  * import { requestReportOf } from "raft";
@@ -99,10 +115,9 @@ export function requestReportOf(error: unknown): RequestReport | null {
 }
 
 /**
- * The leader that those who answered follow, where this client cannot reach it: the cluster may be
- * well, and the way to it is not.
- *
- * @returns What was seen at its address, or null where that is not so.
+ * Returns the observation of the leader if other nodes report that leader but this client cannot
+ * reach it. In that case the cluster may be healthy, and only the client's network path is broken.
+ * Otherwise returns null.
  */
 export function unreachedLeader(
   observations: readonly EndpointObservation[],
@@ -114,8 +129,8 @@ export function unreachedLeader(
 }
 
 /**
- * The voters that answered, where they are enough for a leader and none of them leads: they may not
- * reach each other. Empty where that is not so.
+ * Returns the voters that responded, if they form a majority but none of them is the leader. Those
+ * voters may be unable to reach each other. Otherwise returns an empty array.
  */
 export function leaderlessMajority(
   observations: readonly EndpointObservation[],
@@ -126,11 +141,7 @@ export function leaderlessMajority(
   return isLed || there.length <= voters.length / 2 ? [] : there;
 }
 
-/**
- * A span of time for people, such as `350ms` or `38s`.
- *
- * @param spanMs The span in milliseconds.
- */
+/** Formats a duration for messages, for example as `350ms` or `38s`. */
 export function formatSpan(spanMs: number): string {
   if (spanMs < 1000) return `${Math.round(spanMs)}ms`;
   const tenths = Math.round(spanMs / 100);
@@ -138,8 +149,9 @@ export function formatSpan(spanMs: number): string {
 }
 
 /**
- * How many voters answered and how many are needed; endpoints where nobody named the voters. Where
- * all that answered wait for others to form the cluster with, or to be taken in, it is that.
+ * Returns the summary line of a report: how many voters responded, and how many are needed. Counts
+ * endpoints instead if the voters are unknown. If all responding nodes are still waiting to
+ * bootstrap or join a cluster, returns the first node's status note.
  */
 function countVoters({ observations, elapsedMs }: RequestReportFields): string {
   const there = observations.filter(({ reached }) => reached);
@@ -157,7 +169,8 @@ function countVoters({ observations, elapsedMs }: RequestReportFields): string {
     return `${answered} of ${counted(voters.length, "voter")} responded ${within}, but this ` +
       `client cannot reach their leader, node ${leader.id}`;
   }
-  // Where all of them wait, the cluster has yet to form, and they are its voters.
+  // If all voters are waiting, the cluster is not bootstrapped yet, and the waiting nodes count as
+  // its voters.
   const isFormed = voters.some(({ waits }) => waits !== true);
   const reached = voters.filter((observation) => observation.reached);
   const waiting = isFormed ? reached.filter(({ waits }) => waits === true).length : 0;

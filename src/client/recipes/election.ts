@@ -1,5 +1,6 @@
 /**
- * Elections: who holds the lock of that name leads, and says something that others can read.
+ * Leader election for applications, built on locks. The holder of the lock with the election's name
+ * is the leader, and publishes a value that observers can read.
  *
  * @module
  */
@@ -18,31 +19,35 @@ import {
 
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 
-/** That this process leads; {@linkcode campaign} gives it. */
+/** This process's leadership in an election. Returned by {@linkcode campaign}. */
 export class Leadership extends HeldLock {
-  /** Says something else to those who observe the election. */
+  /** Publishes a new value to the observers of the election. */
   async proclaim(value: BytesOrText): Promise<void> {
     const lifetime = { type: "lease", leaseId: this.leaseId } as const;
     await this.store.put(this.key, value, { condition: { type: "present" }, lifetime });
   }
 
-  /** Leads no more: who waits next does. See {@linkcode KeptLease.release}. */
+  /**
+   * Gives up leadership, so that the next candidate becomes the leader. See
+   * {@linkcode KeptLease.release}.
+   */
   async resign(): Promise<void> {
     await this.release();
   }
 }
 
 /**
- * Waits until this process leads, behind all who came before.
+ * Joins an election and waits until this process is the leader. Candidates become the leader in the
+ * order in which they joined.
  *
- * @param value What others read of the leader, such as its address.
- * @throws {AbortedError} If its signal gave up waiting.
+ * @param value The value that observers see while this process is the leader, such as its address.
+ * @throws {AbortedError} If the signal is aborted while the call is waiting.
  * @example
  * ```ts
  * import { campaign } from "raft";
  *
  * const leadership = await campaign(store, "primary", "10.0.0.1:80");
- * leadership.lost.addEventListener("abort", () => console.log("stop to lead at once"));
+ * leadership.lost.addEventListener("abort", () => console.log("lost leadership, stopping work"));
  * await leadership.proclaim("10.0.0.1:8080");
  * await leadership.resign();
  * ```
@@ -58,8 +63,9 @@ export async function campaign(
 }
 
 /**
- * Tells who leads, now and whenever that or what the leader says has changed; null where nobody
- * does. Who is slow to take it is told the last state, and not all that came between.
+ * Yields the current leader of an election, and yields again whenever the leader or its value
+ * changes. Yields null if there is no leader. A slow consumer receives the latest state and may
+ * skip intermediate states.
  *
  * @example
  * ```ts
@@ -68,7 +74,7 @@ export async function campaign(
  * await campaign(store, "primary", "10.0.0.1:80");
  * for await (const leader of observeElection(store, "primary")) {
  *   if (leader === null) continue;
- *   console.log(new TextDecoder().decode(leader.value), "leads");
+ *   console.log(new TextDecoder().decode(leader.value), "is the leader");
  *   break;
  * }
  * ```
@@ -85,14 +91,14 @@ export async function* observeElection(
     try {
       await using watch = store.watchPrefix(`${name}/`, { ...options, ...patience });
       await watch.ready();
-      // From now on a cluster that is away comes back.
+      // After the first successful connection, wait through outages instead of timing out.
       patience = { timeoutMs: Infinity };
       for (;;) {
         const [leader = null] = await lockPlaces(store, name, { ...options, ...patience });
         const state = leader && `${leader.key} ${leader.value.join()}`;
         if (state !== told) yield leader;
         told = state;
-        // Others come and go behind it, and nothing changes by that.
+        // Ignore changes to the keys of waiting candidates, because they do not affect the leader.
         for (;;) {
           const { value: change, done } = await watch.next();
           if (done === true) return;
@@ -100,7 +106,7 @@ export async function* observeElection(
         }
       }
     } catch (error) {
-      // So much has changed at once that the history does not hold it: look again.
+      // If the watch fell behind the retained history, start again from the current state.
       if (!(error instanceof RevisionCompactedError)) throw error;
     }
   }

@@ -1,9 +1,10 @@
 /**
- * A lease that is kept alive, and says in time when it can be no longer.
+ * Keeps a lease alive in the background, and signals the application before the lease can expire.
  *
- * Its time runs on the clock of the cluster, which stands still while nobody leads and never goes
- * faster than others do. So it lives for its full time at least, counted from the moment when its
- * last renewal was *sent*: until then nothing that hangs on it is gone, whatever happens there.
+ * A lease expires by the cluster's clock, which stops while there is no leader and never runs
+ * faster than real time. The lease therefore lives for at least its full TTL, counted from the
+ * moment at which its last successful renewal was *sent*. Until then its keys cannot expire,
+ * whatever happens in the cluster.
  *
  * @module
  */
@@ -24,19 +25,23 @@ import type { KeyValueClient } from "../key_value/key_value_client.ts";
 import { OPTIONS, tellOfOptions } from "../known_options.ts";
 import type { ProposeOptions } from "../proposer.ts";
 
-/** How long a lease lives without a renewal unless the user says otherwise, in milliseconds. */
+/** The default TTL of a lease, in milliseconds. */
 const TTL_MS = 10_000;
 
-/** The shares of its time after which it is renewed, tried again after a failure, and given up. */
+/**
+ * Fractions of the TTL: the renewal interval, the retry interval after a failed renewal, and the
+ * time without a renewal after which the lease counts as lost.
+ */
 const RENEWAL_SHARE = 1 / 4;
 const RETRY_SHARE = 1 / 40;
 const LOST_SHARE = 2 / 3;
-/** With less than this share left it is too old to begin work with. */
+/** A lease needs at least this fraction of its TTL left before new work may start under it. */
 const FRESH_SHARE = 1 / 2;
 
 /**
- * The leases that were released while no node answered, by their store. The cluster's clock stood
- * still meanwhile, so their keys would stand in the way of this very process for their full time.
+ * Leases that were released but could not be revoked because the cluster was unavailable, per
+ * store. They are revoked later. The cluster's clock stops during an outage, so their keys would
+ * otherwise block this same process for a full TTL.
  */
 const unrevoked = new WeakMap<LeaseStore, Set<Index>>();
 
@@ -52,30 +57,32 @@ export function isPermanentRefusal(error: unknown): boolean {
     error instanceof ShutdownError;
 }
 
-/** What keeps leases: a {@linkcode KeyValueClient}, or something like it. */
+/** The lease methods of a {@linkcode KeyValueClient}, or of a compatible object. */
 export type LeaseStore = Pick<KeyValueClient, "grantLease" | "keepLeaseAlive" | "revokeLease">;
 
 /** The options of {@linkcode keepLease}. */
 export interface KeepLeaseOptions {
-  /** A lease that exists, and lives on when it is released; a new one unless given. */
+  /**
+   * The id of an existing lease to keep alive. Releasing does not revoke such a lease. Default: a
+   * new lease is granted.
+   */
   readonly leaseId?: Index;
   /**
-   * How long a new one lives without a renewal, in milliseconds; 10,000 unless given. So long its
-   * keys stay behind where this process is killed.
+   * The TTL of a new lease, in milliseconds. If this process is killed, the lease's keys remain for
+   * up to this long. Default: 10,000.
    */
   readonly ttlMs?: number;
-  /** Gives up while there is no lease yet. */
+  /** Cancels the call. It has no effect after the lease has been returned. */
   readonly signal?: AbortSignal;
-  /** The time until there is one, in milliseconds; that of the client unless given. */
+  /** The timeout for obtaining the lease, in milliseconds. Default: the client's timeout. */
   readonly timeoutMs?: number;
-  /** Whose clock counts; that of the runtime at hand unless given. */
+  /** The provider of the clock. Default: the detected JavaScript runtime. */
   readonly runtime?: Pick<Runtime, "clock">;
 }
 
-/** How a request about a lease is sent. */
 type Sending = Pick<ProposeOptions, "signal" | "timeoutMs">;
 
-/** A lease whose last renewal was sent at `sentAtMs`. */
+/** A lease whose last successful grant or renewal was sent at `sentAtMs`. */
 interface Renewed {
   readonly id: Index;
   readonly ttlMs: number;
@@ -83,28 +90,28 @@ interface Renewed {
 }
 
 /**
- * A lease that is renewed until it is released or lost: {@linkcode keepLease} makes one. It does
- * not keep its process from ending.
+ * A lease that is renewed in the background until it is released or lost. Created by
+ * {@linkcode keepLease}. The renewals do not keep the process alive.
  */
 export class KeptLease {
-  /** Its id, for the keys that are to go away with it. */
+  /** The lease id. Attach keys to this id so that they expire with the lease. */
   readonly id: Index;
-  /** How long it lives after each renewal, in milliseconds. */
+  /** The time for which the lease lives after each renewal, in milliseconds. */
   readonly ttlMs: number;
   readonly #store: LeaseStore;
   readonly #options: KeepLeaseOptions;
   readonly #clock: Clock;
   readonly #lost = new AbortController();
-  /** Ends what is under way once it is released or lost. */
+  /** Cancels pending requests after the lease is released or lost. */
   readonly #ended = new AbortController();
   #renewedAtMs: number;
-  /** For the next renewal, and for when it is lost without one. */
+  /** The timers for the next renewal and for declaring the lease lost. */
   #timers: TimerHandle[] = [];
   #failure: RaftError = new NoQuorumError("The lease keep-alive got no response in time");
   readonly #listeners = new Set<(lease: KeptLease) => void>();
 
   /**
-   * Keeps a lease whose last renewal was sent at `sentAtMs`.
+   * Starts to renew a lease whose last renewal was sent at `sentAtMs`.
    *
    * @ignore
    */
@@ -123,21 +130,24 @@ export class KeptLease {
   }
 
   /**
-   * Aborted after two thirds of its time without a renewal: the last third is there to end what
-   * must not go on without it. Aborted at once if the lease is revoked, or if a renewal is refused
-   * permanently, as after a restore. The reason of the signal is the error that says why.
+   * A signal that is aborted if the lease was not renewed for two thirds of its TTL. Use the
+   * remaining third to stop any work that depends on the lease.
+   *
+   * The signal is aborted immediately if the lease is found to be revoked, or if a renewal is
+   * refused permanently, for example after a restore. Its `reason` is the error that caused the
+   * loss.
    */
   get lost(): AbortSignal {
     return this.#lost.signal;
   }
 
-  /** How long it lives at least, in milliseconds. */
+  /** The minimum time that the lease has left, in milliseconds. */
   get remainingMs(): number {
     return Math.max(0, this.#renewedAtMs + this.ttlMs - this.#clock.nowMs());
   }
 
   /**
-   * Whether it was renewed so lately that work may begin with it.
+   * True if the lease was renewed recently enough to start new work under it.
    *
    * @ignore
    */
@@ -146,7 +156,8 @@ export class KeptLease {
   }
 
   /**
-   * Keeps the same lease anew in place of this, once a node answers; null where it has ended.
+   * Stops this object, renews the lease, and returns a new `KeptLease` for the same lease id.
+   * Returns null if the lease no longer exists.
    *
    * @ignore
    */
@@ -162,15 +173,18 @@ export class KeptLease {
     }
   }
 
-  /** Calls back after each renewal, until the returned function is called. */
+  /** Calls `callback` after each successful renewal. Returns a function that unsubscribes it. */
   onRenewal(callback: (lease: KeptLease) => void): () => void {
     this.#listeners.add(callback);
     return () => void this.#listeners.delete(callback);
   }
 
   /**
-   * Renews it no more. One that was made for this is revoked: its keys are gone when this resolves,
-   * or, where no node answers, when its time is over or this store keeps its next lease.
+   * Stops renewing the lease. If {@linkcode keepLease} created the lease, this also revokes it and
+   * so deletes its keys.
+   *
+   * If the cluster is unavailable, the call still resolves. The keys then remain until the lease
+   * expires, or until the next lease is obtained through the same store.
    */
   async release(): Promise<void> {
     this.#end();
@@ -179,14 +193,15 @@ export class KeptLease {
     await revoke(this.#store, this.id, { timeoutMs: this.remainingMs });
   }
 
-  /** Releases it at the end of the block that it was declared in by `await using`. */
+  /** Releases the lease at the end of an `await using` block. */
   async [Symbol.asyncDispose](): Promise<void> {
     await this.release();
   }
 
   /**
-   * Loses it where `gone` resolves: what hung on it was taken away. An error does not lose it: the
-   * next renewal decides. The signal ends it with the lease.
+   * Marks the lease as lost after `gone` resolves, for example because the lock's key was deleted.
+   * If `gone` rejects, the next renewal decides whether the lease is lost. The signal passed to
+   * `gone` is aborted when the lease is released or lost.
    *
    * @ignore
    */
@@ -224,7 +239,7 @@ export class KeptLease {
     const sentAtMs = this.#clock.nowMs();
     const { signal } = this.#ended;
     try {
-      // Another leader may answer what this one does not.
+      // Use a short timeout, so that there is time to retry at a new leader.
       await this.#store.keepLeaseAlive(this.id, { timeoutMs: this.ttlMs * RENEWAL_SHARE, signal });
       if (!signal.aborted) this.#renewed(sentAtMs);
     } catch (error) {
@@ -233,14 +248,18 @@ export class KeptLease {
       if (error instanceof LeaseNotFoundError || isPermanentRefusal(error)) {
         return this.#lose(error);
       }
-      // That it may have arrived all the same says nothing about why.
+      // Do not report an unknown outcome as the cause of the loss, because it does not explain the
+      // failure.
       if (!(error instanceof UnknownOutcomeError)) this.#failure = error;
       const share = (sentAtMs - this.#renewedAtMs) / this.ttlMs;
       this.#after(share + RETRY_SHARE, () => void this.#renew());
     }
   }
 
-  /** Calls back after a share of the time since the last renewal; a process may end before. */
+  /**
+   * Calls `callback` at `share` × TTL after the last renewal. The timer does not keep the process
+   * alive.
+   */
   #after(share: number, callback: () => void): void {
     const atMs = this.#renewedAtMs + this.ttlMs * share;
     const timer = this.#clock.setTimer(callback, Math.max(0, atMs - this.#clock.nowMs()));
@@ -254,7 +273,7 @@ export class KeptLease {
   }
 }
 
-/** Revokes a lease that was released, or leaves it for the next time. */
+/** Revokes a released lease. If that fails, remembers the lease for `revokeReleased`. */
 async function revoke(store: LeaseStore, id: Index, send: Sending): Promise<void> {
   try {
     await store.revokeLease(id, send);
@@ -269,7 +288,7 @@ function revokeLater(store: LeaseStore, id: Index): void {
 }
 
 /**
- * Revokes the leases that were released while no node answered.
+ * Revokes the leases that were released while the cluster was unavailable.
  *
  * @ignore
  */
@@ -280,8 +299,9 @@ export async function revokeReleased(store: LeaseStore, send: Sending): Promise<
 }
 
 /**
- * Asks for a lease or its renewal, and once more where the answer is late: its time counts from the
- * question, so one that has waited for a leader would be lost at once.
+ * Grants or renews a lease with `ask`, and renews it again if the response was slow. The TTL is
+ * counted from the time of sending, so a lease whose request had to wait for a leader could be lost
+ * immediately.
  */
 async function freshly(clock: Clock, ask: (late?: Index) => Promise<KvLease>): Promise<Renewed> {
   let sentAtMs = clock.nowMs();
@@ -292,16 +312,17 @@ async function freshly(clock: Clock, ask: (late?: Index) => Promise<KvLease>): P
 }
 
 /**
- * Keeps a lease alive, so that keys live as long as this process does its work.
+ * Grants a lease, or takes an existing one, and renews it in the background. Keys that are attached
+ * to the lease exist as long as this process keeps renewing it.
  *
- * @throws {LeaseNotFoundError} If the one that is named does not exist.
- * @example Say where a service is, as long as it is there
+ * @throws {LeaseNotFoundError} If the lease given as `leaseId` does not exist.
+ * @example Register a service while it is running
  * ```ts
  * import { keepLease } from "raft";
  *
  * await using lease = await keepLease(store, { ttlMs: 10_000 });
  * await store.put("service/1", "10.0.0.1:80", { lifetime: { type: "lease", leaseId: lease.id } });
- * lease.lost.addEventListener("abort", () => console.log("not in touch with the cluster"));
+ * lease.lost.addEventListener("abort", () => console.log("could not renew the lease"));
  * ```
  */
 export async function keepLease(
@@ -315,7 +336,7 @@ export async function keepLease(
   const renewed = await freshly(clock, (id = leaseId) => {
     if (id === undefined) return store.grantLease(ttlMs, send);
     return store.keepLeaseAlive(id, send).catch((error) => {
-      // The answer was late because this process stood still.
+      // The lease that was just granted has already expired, because this process was paused.
       if (leaseId === undefined && error instanceof LeaseNotFoundError) {
         return store.grantLease(ttlMs, send);
       }

@@ -1,13 +1,13 @@
 /**
- * Locks, and elections, which are locks whose holder says something.
+ * Distributed locks. Elections (election.ts) are built on them.
  *
- * Who wants a lock puts a key below its name, which belongs to a lease: `NAME/LEASE`, with the id
- * of the lease in hexadecimal. The key that was created first holds the lock; the others wait in
- * the order in which they came, each for the one before it alone.
+ * Each contender creates the key `NAME/LEASE` and attaches it to its lease. `LEASE` is the lease id
+ * in hexadecimal. The key with the lowest create revision holds the lock. The other contenders form
+ * a FIFO queue, in which each watches only its predecessor.
  *
- * Clients of etcd do the same, with the id by which they know their lease, and wait for these as
- * these do for them. So the names of the keys must stay as they are: whoever put others, or did not
- * see all of these, would hold a lock that somebody has.
+ * etcd clients use the same scheme with their own lease ids, so both kinds of client can share a
+ * lock. The key format must therefore not change. A client that wrote different keys, or overlooked
+ * some of these keys, could acquire a lock that is already held.
  *
  * @module
  */
@@ -21,7 +21,7 @@ import { OPTIONS, tellOfOptions, warnOnce } from "../known_options.ts";
 import type { QueryOptions, RequestOptions } from "../proposer.ts";
 import { keepLease, type KeptLease, type LeaseStore, revokeReleased } from "./kept_lease.ts";
 
-/** What keeps locks: a {@linkcode KeyValueClient}, or something like it. */
+/** The methods that locks need from a {@linkcode KeyValueClient}, or from a compatible object. */
 export type LockStore =
   & LeaseStore
   & Pick<KeyValueClient, "getItem" | "lease" | "put" | "transaction" | "watchPrefix">;
@@ -29,47 +29,47 @@ export type LockStore =
 /** The options of {@linkcode acquireLock}, {@linkcode tryLock} and {@linkcode campaign}. */
 export interface LockOptions {
   /**
-   * How long the lock lives without a renewal, in milliseconds; 10,000 unless given. So long it
-   * stays taken where this process is killed.
+   * The TTL of the lock's lease, in milliseconds. If this process is killed, the lock stays held
+   * for up to this long. Default: 10,000.
    */
   readonly ttlMs?: number;
-  /** What others read of who holds it or waits for it; nothing unless given. */
+  /** A value that other clients can read to identify this holder or waiter. Default: empty. */
   readonly value?: BytesOrText;
-  /** Gives up waiting. */
+  /** Cancels waiting for the lock. */
   readonly signal?: AbortSignal;
   /**
-   * The time until it is in the queue, in milliseconds; that of the client unless given. Who is
-   * there waits on, however long no node can be reached.
+   * The timeout for joining the lock's queue, in milliseconds. After joining, the caller waits
+   * without a timeout, even if the cluster is unreachable. Default: the client's timeout.
    */
   readonly timeoutMs?: number;
-  /** Whose clock counts; that of the runtime at hand unless given. */
+  /** The provider of the clock. Default: the detected JavaScript runtime. */
   readonly runtime?: Pick<Runtime, "clock">;
 }
 
-/** The options of {@linkcode breakLock}. */
 export interface BreakOptions extends RequestOptions {
   readonly clock: Clock;
-  /** How long its holder may take to end its work, in milliseconds. */
+  /** How long to wait for the holder to release the lock voluntarily, in milliseconds. */
   readonly patienceMs: number;
 }
 
-/** Who holds a lock, or waits for it. */
+/** An entry in the queue of a lock: the holder or a waiter. */
 export interface LockPlace {
-  /** The key below the name of the lock. */
+  /** The key of this entry, which starts with the lock's name and a slash. */
   readonly key: string;
-  /** The lease that it belongs to. */
+  /** The id of the lease to which the key is attached. */
   readonly leaseId: Index;
-  /** The fencing token: greater than that of everybody before. */
+  /** The fencing token. It is greater than the tokens of all earlier entries. */
   readonly token: Index;
-  /** What it says of itself. */
+  /** The `value` that the holder or waiter passed in its options. */
   readonly value: Bytes;
 }
 
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 
 /**
- * Warns of what gives all who make the same mistake one lock, such as "undefined". A number,
- * and whatever else has a text of its own, names a lock by that text.
+ * Warns if a lock name looks like a mistake, such as `undefined`, because all callers with the same
+ * mistake would share one lock. Numbers and objects with their own `toString` are accepted, and are
+ * converted to strings.
  *
  * @ignore
  */
@@ -83,12 +83,18 @@ export function checkLockName(name: unknown): void {
   warnOnce(`lock ${text}`, () => message);
 }
 
-/** The key by which a lease has a place in the queue for a lock, as it is read again. */
+/**
+ * Returns the queue key of a lease. The string is made well-formed, so that it equals the key that
+ * is read back from the store.
+ */
 function placeKey(name: string, leaseId: Index): string {
   return `${name}/${leaseId.toString(16)}`.toWellFormed();
 }
 
-/** What a key below the name of a lock stands for; null where it is something else. */
+/**
+ * Parses a key under the lock's prefix as a queue entry. Returns null if the key is not a queue
+ * entry.
+ */
 async function placeOf(
   store: LockStore,
   name: string,
@@ -97,14 +103,18 @@ async function placeOf(
 ): Promise<LockPlace | null> {
   const { value, createRevision, leaseId } = entry;
   const key = decoder.decode(entry.key);
-  // There may be keys that somebody has put there, and below `a` another lock, such as `a/b`.
+  // The prefix may also contain unrelated keys, and the keys of nested locks such as `a/b` under
+  // `a`.
   const text = key.slice(name.length + 1);
   const isPlace = leaseId !== 0 && (key === placeKey(name, leaseId) ||
     (await etcdIdFor(store, { text, leaseId }, options))?.toString(16) === text);
   return isPlace ? { key, leaseId, token: createRevision, value } : null;
 }
 
-/** The id by which clients of etcd know a lease, if they have chosen one that `text` may spell. */
+/**
+ * Returns the id that an etcd client chose for the lease. Returns null if there is no such id, or
+ * if `text` does not look like an id.
+ */
 async function etcdIdFor(
   store: LockStore,
   { text, leaseId }: { readonly text: string; readonly leaseId: Index },
@@ -116,14 +126,14 @@ async function etcdIdFor(
     if (etcdId === undefined) return null;
     return etcdId.startsWith("-") ? -BigInt(`0x${etcdId.slice(1)}`) : BigInt(`0x${etcdId}`);
   } catch (error) {
-    // It has ended, and the key with it.
+    // The lease has ended, so its key is deleted too.
     if (error instanceof LeaseNotFoundError) return null;
     throw error;
   }
 }
 
 /**
- * Whether a key is a place in the queue of any lock or election, or asks for one to be given up.
+ * True if the key is a queue entry of any lock or election, or a request to break a lock.
  *
  * @ignore
  */
@@ -136,14 +146,14 @@ export async function belongsToQueue(
   if (`/${parts.at(-1)}` === ASKED) parts.pop();
   const text = parts.at(-1)!;
   if (leaseId === 0 || parts.length < 2) return false;
-  // The elections of etcd's client for Node have election/NAME/ID, with a decimal id.
+  // The etcd client for Node.js uses `election/NAME/ID` with a decimal id for elections.
   const mayBeDecimal = parts.slice(0, -2).some((part) => part.endsWith("election"));
   const isSpelled = (id: number | bigint | null): boolean =>
     text === id?.toString(16) || (mayBeDecimal && text === id?.toString());
   return isSpelled(leaseId) || isSpelled(await etcdIdFor(store, { text, leaseId }, options));
 }
 
-/** The places in the queue for a lock: first who came last, or with this token. */
+/** Yields the queue entries of a lock from newest to oldest. Starts at `token` if it is given. */
 async function* placesBackwards(
   store: LockStore,
   name: string,
@@ -166,14 +176,14 @@ async function* placesBackwards(
 }
 
 /**
- * Who holds a lock, first, and who waits for it, in order.
+ * Returns the queue of a lock: the holder first, followed by the waiters in order.
  *
  * @example
  * ```ts
  * import { lockPlaces } from "raft";
  *
  * const [holder, ...waiting] = await lockPlaces(store, "backup");
- * console.log(holder === undefined ? "free" : `${waiting.length} wait`);
+ * console.log(holder === undefined ? "free" : `held, with ${waiting.length} waiting`);
  * ```
  */
 export async function lockPlaces(
@@ -187,23 +197,23 @@ export async function lockPlaces(
   return places.reverse();
 }
 
-/** A lock that this process holds: {@linkcode acquireLock} and {@linkcode tryLock} give it. */
+/** A lock that this process holds. Returned by {@linkcode acquireLock} and {@linkcode tryLock}. */
 export class HeldLock implements LockPlace {
-  /** What was locked. */
+  /** The name of the lock. */
   readonly name: string;
-  /** Its key, which lives as long as the lock is held. */
+  /** The holder's key, which exists as long as the lock is held. */
   readonly key: string;
-  /** The fencing token: greater than that of everybody who held it before. */
+  /** The fencing token. It is greater than the tokens of all previous holders. */
   readonly token: Index;
-  /** What others read of who holds it. */
+  /** The value that other clients can read to identify the holder. */
   readonly value: Bytes;
-  /** The lease that is kept alive for it. */
+  /** The lock's lease, which is renewed in the background. */
   readonly lease: KeptLease;
-  /** Where its key is. */
+  /** The store that contains the lock's key. */
   protected readonly store: LockStore;
 
   /**
-   * Holds a lock by its key, which is the first one below the name.
+   * Wraps a queue entry that has reached the front of the queue.
    *
    * @ignore
    */
@@ -222,40 +232,43 @@ export class HeldLock implements LockPlace {
   }
 
   /**
-   * Aborted when the lock may soon be held by somebody else: whatever needs it must end now. See
-   * {@linkcode KeptLease.lost}.
+   * A signal that is aborted if another client may soon acquire the lock. Stop all work that
+   * depends on the lock immediately. See {@linkcode KeptLease.lost}.
    */
   get lost(): AbortSignal {
     return this.lease.lost;
   }
 
   /**
-   * What holds as long as the lock does, for transactions: with it among their compares nothing is
-   * written once somebody else has the lock, however late the write arrives.
+   * A transaction condition that is true only while this lock is held. Add it to `compare`, so that
+   * a delayed write is not applied after another client has acquired the lock.
    */
   get isHeld(): { readonly key: string; readonly createRevision: Index } {
     return { key: this.key, createRevision: this.token };
   }
 
-  /** Gives the lock to who waits next. See {@linkcode KeptLease.release}. */
+  /** Releases the lock, so that the next waiter acquires it. See {@linkcode KeptLease.release}. */
   async release(): Promise<void> {
     await this.lease.release();
   }
 
-  /** Releases it at the end of the block that it was declared in by `await using`. */
+  /** Releases the lock at the end of an `await using` block. */
   async [Symbol.asyncDispose](): Promise<void> {
     await this.release();
   }
 }
 
-/** Behind the key of a holder: the key by which it is asked to give up the lock. */
+/**
+ * Suffix for the holder's key. `breakLock` writes the suffixed key to request that the holder
+ * releases the lock.
+ */
 const ASKED = "/break";
 
 /**
- * Waits until a place is gone, however long no node can be reached.
+ * Waits until a queue key is deleted. Never times out, even if the cluster is unreachable.
  *
- * @param isHolder Whether it is one's own: then to be asked for it is enough, and to wait is no
- * reason for the process to live.
+ * @param isHolder True if the key is the caller's own. A break request then also ends the wait, and
+ *   the wait does not keep the process alive.
  */
 async function untilGone(
   store: LockStore,
@@ -268,32 +281,35 @@ async function untilGone(
     try {
       await using watch = store.watchPrefix(key, { ...options, keepsProcess: !isHolder });
       await watch.ready();
-      // It may have gone before the watch began.
+      // The key may have been deleted before the watch started.
       if (await store.getItem(key, options) === null) return;
       for await (const { op, key: changed } of watch) {
         const isOwn = decoder.decode(changed) === key;
         if (isOwn ? op !== "put" : isHolder && decoder.decode(changed) === key + ASKED) return;
       }
     } catch (error) {
-      // So much has changed at once that the history does not hold it: look again.
+      // If the watch fell behind the retained history, start again from the current state.
       if (!(error instanceof RevisionCompactedError)) throw error;
     }
   }
 }
 
-/** One who wants a lock. */
+/** The state of one call that acquires a lock. */
 interface Wish extends LockOptions {
   readonly name: string;
   readonly isPatient: boolean;
-  /** The time of each request: once in the queue, one who is patient has all that there is. */
+  /**
+   * The timeout of each request. It becomes infinite after a blocking caller has joined the queue.
+   */
   patience: { readonly timeoutMs?: number };
 }
 
 /**
- * Gets into the queue, unless the lease has its place there, and waits to be the first.
+ * Joins the lock's queue, unless the lease already has an entry, and waits until that entry is
+ * first.
  *
- * @returns Null where somebody is ahead of one who does not wait; "late" where the lease has to be
- * renewed first, or has no place any more.
+ * @returns The entry that holds the lock. Null if the lock is held and the caller does not wait.
+ *   "late" if the lease must be renewed first, or its entry no longer exists.
  */
 async function queueUp(
   store: LockStore,
@@ -311,7 +327,7 @@ async function queueUp(
   });
   if (isPatient) wish.patience = { timeoutMs: Infinity };
   for (;;) {
-    // This place, the one before it, and perhaps keys that are none.
+    // A small page is usually enough: this entry, its predecessor, and possibly an unrelated key.
     const queue = placesBackwards(store, name, { token, limit: 3, signal, ...wish.patience });
     const { value: own } = await queue.next();
     if (own?.key !== key) return "late";
@@ -323,8 +339,9 @@ async function queueUp(
 }
 
 /**
- * Takes a lock, or leaves its queue again. Where the cluster is away for longer than the lease
- * lives, its clock has stood still: the place is there yet, and is kept.
+ * Acquires a lock, and leaves the queue again on failure. A waiter keeps its queue position through
+ * an outage that is longer than its TTL, because the cluster's clock stops and the lease does not
+ * expire.
  */
 async function take(
   store: LockStore,
@@ -357,11 +374,11 @@ async function take(
 }
 
 /**
- * Takes a lock away from its holder, who is asked first: then nobody else has it before the work is
- * ended.
+ * Takes a lock away from its holder. It first requests a voluntary release, so that the holder can
+ * stop its work before the next holder starts. After `patienceMs` it revokes the holder's lease.
  *
- * @returns Whether the holder has given it up. One that has not within `patienceMs` may be at work
- * still.
+ * @returns True if the holder released the lock. If false, the holder may still be working.
+ *
  * @ignore
  */
 export async function breakLock(
@@ -386,24 +403,25 @@ export async function breakLock(
 }
 
 /**
- * Waits for a lock, behind all who came before, and holds it until it is released or lost.
+ * Acquires a lock, and holds it until it is released or lost. Waiters acquire the lock in FIFO
+ * order.
  *
- * One holder at a time does not mean that nothing of an earlier one is still under way: a process
- * can be stopped, and go on when its time is long over. What must not be written then takes
- * {@linkcode HeldLock.isHeld} into its transaction, or, outside of the cluster, refuses a `token`
- * that is smaller than one that it has seen.
+ * A previous holder can still be running, for example if its process was paused until after its
+ * lease expired. To reject its late writes, add {@linkcode HeldLock.isHeld} to the conditions of
+ * your transactions. An external system should instead reject any `token` that is smaller than the
+ * largest token it has seen.
  *
- * @throws {AbortedError} If its signal gave up waiting.
+ * @throws {AbortedError} If the signal is aborted while the call is waiting.
  * @example
  * ```ts
  * import { acquireLock } from "raft";
  *
  * await using lock = await acquireLock(store, "backup", { ttlMs: 10_000 });
- * // Fetched only as long as the lock is there, and written only where it still is.
- * const answer = await fetch("data:,state", { signal: lock.lost });
+ * // If the lock is lost, the fetch is cancelled and the transaction writes nothing.
+ * const response = await fetch("data:,state", { signal: lock.lost });
  * const { succeeded } = await store.transaction({
  *   compare: [lock.isHeld],
- *   then: [{ put: "backup/state", value: await answer.text() }],
+ *   then: [{ put: "backup/state", value: await response.text() }],
  * });
  * console.log(succeeded, lock.token);
  * ```
@@ -419,15 +437,15 @@ export async function acquireLock(
 }
 
 /**
- * Takes a lock that nobody holds.
+ * Acquires a lock if it is free, without waiting.
  *
- * @returns Null where somebody does.
+ * @returns The lock, or null if another client holds it.
  * @example
  * ```ts
  * import { tryLock } from "raft";
  *
  * await using lock = await tryLock(store, "nightly");
- * console.log(lock === null ? "another machine does it" : "it is our turn");
+ * console.log(lock === null ? "another host holds the lock" : "acquired the lock");
  * ```
  */
 export async function tryLock(
@@ -439,7 +457,7 @@ export async function tryLock(
   tellOfOptions(options, OPTIONS.lock);
   const { signal } = options;
   await revokeReleased(store, { signal });
-  // Where many try at once, most need not write for that.
+  // Read first, so that most callers avoid a write if many try at the same time.
   const places = await lockPlaces(store, name, { signal });
   return places.length > 0 ? null : await take(store, name, { ...options, isPatient: false });
 }

@@ -1,11 +1,13 @@
 /**
- * A job that runs once per occasion, however many machines are told to run it.
+ * Runs a scheduled job only once, even if many hosts start it.
  *
- * Runs take turns by the lock of their name, and the last one is recorded: see once_record.ts.
+ * The lock with the job's name serializes the runs, and the last run is recorded in the store (see
+ * once_record.ts).
  *
- * A run counts for every caller that called before its span expired. Usually the caller sees the
- * span itself, and revisions decide. A caller that reached the cluster late needs clocks: see
- * once_lateness.ts.
+ * The *span* of a run is the period of `withinMs` after its start. A caller skips the job if it
+ * made its call before that span expired. Usually the span key still exists when the caller first
+ * reads it, so comparing revisions is enough. A caller that reached the cluster late must compare
+ * clocks instead (see once_lateness.ts).
  *
  * @module
  */
@@ -40,55 +42,72 @@ import {
   type StoredRun,
 } from "./once_record.ts";
 
-/** How often a job is begun anew after it was cut short. */
+/** How many times an interrupted job is restarted. */
 export const RESTARTS_MAX = 2;
-/** The longest span of an occasion, in milliseconds: five years. */
+/** The maximum value of `withinMs`: five years. */
 export const WITHIN_MS_MAX: number = 5 * 365 * 24 * 60 * 60 * 1000;
-/** How long the result of a run is retried, and the pause after the cluster has refused it. */
+/** How long to retry recording the result of a run, and the pause between retries. */
 const RECORD_MS_MAX = 10 * 60 * 1000;
 const RECORD_PAUSE_MS = 1_000;
-/** A caller is late if its first request takes longer than this. */
+/** A caller counts as late if its first request takes longer than this. */
 const LATE_MS = 500;
 
-/** The options of {@linkcode runOnce}; `signal` also says that this process is about to end. */
+/**
+ * The options of {@linkcode runOnce}. Aborting `signal` also indicates that this process is
+ * shutting down, so a job that then throws counts as interrupted instead of failed.
+ */
 export interface OnceOptions extends LockOptions {
   /**
-   * The span of an occasion from the start of a run, in milliseconds of the cluster's clock: more
-   * than the machines come apart, and far less than the time to the next occasion, for that clock
-   * stands still while the cluster has no leader.
+   * The period after the start of a run in which other callers skip the job, in milliseconds of the
+   * cluster's clock.
+   *
+   * Set it longer than the spread of start times between hosts. Keep it well below the interval
+   * between scheduled runs, because the cluster's clock stops while there is no leader.
    */
   readonly withinMs: number;
-  /** How often a job that throws is begun again, by who waits next; never unless given. */
+  /**
+   * How many times a job that throws is retried. The next waiting caller runs each retry. Default:
+   * 0.
+   */
   readonly retries?: number;
 }
 
-/** What a job is told. */
+/** The argument that is passed to the job. */
 export interface OnceRun {
-  /** Held while it runs. Once it is `lost`, another machine may begin anew. */
+  /**
+   * The lock that is held while the job runs. After its `lost` signal is aborted, another host may
+   * restart the job.
+   */
   readonly lock: HeldLock;
-  /** From 1 on. Above that, an earlier run may have done some of the work, or all of it. */
+  /**
+   * The attempt number, starting at 1. If it is greater than 1, an earlier attempt may have done
+   * some or all of the work.
+   */
   readonly attempt: number;
 }
 
-/** What has become of an occasion. */
+/** The outcome of a {@linkcode runOnce} call. */
 export type OnceOutcome<Result> =
   | {
-    /** The job ran here. */
+    /** The job ran in this call. */
     readonly state: "ran";
-    /** What it has returned. */
+    /** The return value of the job. */
     readonly result: Result;
-    /** False where the cluster has not heard of that in time: it may run again. */
+    /** False if the completion could not be recorded in the cluster. The job may then run again. */
     readonly isKnown: boolean;
   }
   | {
-    /** It ran elsewhere, or failed there; or it was cut short three times, and is given up. */
+    /**
+     * `done` or `failed` if the job succeeded or failed for another caller. `abandoned` if the job
+     * was interrupted three times and is not restarted again.
+     */
     readonly state: "done" | "failed" | "abandoned";
-    /** The `value` of who ran it last. */
+    /** The `value` option of the caller that ran the job last. */
     readonly by: string;
     /**
-     * Present if, by wall clocks, this call was made more than `withinMs` after that run started.
-     * Either the cluster's clock stopped during an outage and a scheduled run was skipped, or the
-     * clock of a host is wrong.
+     * Present if, according to wall clocks, this call was made more than `withinMs` after the last
+     * run started. Either the cluster's clock stopped during an outage and a scheduled run was
+     * skipped, or the clock of a host is wrong.
      */
     readonly isOverdue?: true;
   };
@@ -99,9 +118,9 @@ class Occasion {
   readonly #caller: Caller;
   readonly #keys: JobKeys;
   readonly #options: OnceOptions;
-  /** A run counts for the caller if it started at this revision or later. */
+  /** Runs that started at or after this revision belong to this caller's scheduled run. */
   #from: Index = 0;
-  /** How long the first request took. */
+  /** The duration of the caller's first request. */
   #delayMs = 0;
 
   constructor(store: LockStore, name: string, options: OnceOptions & { readonly clock: Clock }) {
@@ -118,32 +137,40 @@ class Occasion {
     this.#options = options;
   }
 
-  /** Notes when the caller reached the cluster; returns the last run. */
+  /** Makes the caller's first read, which determines `#from`. Returns the last run. */
   async arrive(): Promise<StoredRun | null> {
     const { signal, timeoutMs } = this.#options;
     const { name, clock, calledAtMs } = this.#caller;
     const send = { signal, ...(timeoutMs === undefined ? {} : { timeoutMs }) };
     const { last, hasSpan, revision } = await readJob(this.#store, name, send);
     this.#delayMs = clock.nowMs() - calledAtMs;
-    // Not the revision of the span: that is another one where the keys were deleted and put back.
+    // Use the record's start revision instead of the span key's revision, because the latter
+    // changes if the keys are deleted and restored.
     this.#from = hasSpan && last ? last.startedAt : revision + 1;
     return last;
   }
 
-  /** Reads the job while holding its lock. For a late caller, decides if the last run counts. */
+  /**
+   * Reads the job's state while holding its lock. If the caller was late, also decides whether the
+   * last run belongs to its scheduled run.
+   */
   async read(lock: HeldLock): Promise<JobState> {
     const options = { timeoutMs: Infinity, signal: lock.lost };
     const state = await readJob(this.#store, this.#caller.name, options);
     const { last } = state;
     if (last === null || last.startedAt >= this.#from || this.#delayMs <= LATE_MS) return state;
-    // This write also brings the clock of a follower up to date, in case one serves the next read.
+    // Renewing the lock is a write, so it also updates the clock of any follower that may serve the
+    // next read.
     const term = await this.#currentTerm(lock);
     const source = { store: this.#store, term, delayMs: this.#delayMs, options };
     if (await calledInTime(this.#caller, last, source)) this.#from = last.startedAt;
     return state;
   }
 
-  /** How a run has ended the occasion; null where it has not. */
+  /**
+   * Returns the final outcome if `last` completed this scheduled run. Returns null if the job still
+   * has to run.
+   */
   outcomeOf(last: StoredRun | null): OnceOutcome<never> | null {
     if (!this.#counts(last) || last.state === "running") return null;
     if (last.state === "failed" && last.failures <= (this.#options.retries ?? 0)) return null;
@@ -152,7 +179,10 @@ class Occasion {
     return isOverdue ? { ...outcome, isOverdue } : outcome;
   }
 
-  /** Records the start of a run, or abandons the last one. Null if the caller must read again. */
+  /**
+   * Records the start of a run, or marks the job as abandoned after too many restarts. Returns null
+   * if the caller must read the state again.
+   */
   async begin(lock: HeldLock, { last, unchanged }: JobState): Promise<StoredRun | null> {
     const { attempts, failures } = this.#counts(last) ? last : { attempts: 0, failures: 0 };
     const send = { timeoutMs: Infinity, signal: lock.lost };
@@ -195,9 +225,9 @@ class Occasion {
     const marker = this.#keys.markers[state];
     const failures = run.failures + (state === "failed" ? 1 : 0);
     const ways: readonly Transaction[] = [
-      // No deletion here: `raft undelete` would list one for every run.
+      // Prefer a put to a deletion, because `raft undelete` would list a deletion for every run.
       { compare: [isOwn], then: [this.#resultStep({ ...run, state, failures })] },
-      // A full store rejects the first transaction, and accepts this one.
+      // Fallback for a full store, which rejects puts but accepts deletions.
       { compare: [isOwn, { key: marker, exists: true }], then: [{ delete: marker }] },
     ];
     const deadlineMs = clock.nowMs() + RECORD_MS_MAX;
@@ -215,7 +245,8 @@ class Occasion {
           }
         }
       }
-      // The nodes refuse every command, for example until their disks have free space again.
+      // The nodes are refusing all commands, for example because their disks are full. Retry after
+      // a pause.
       if (this.#options.signal?.aborted === true) return false;
       await new Promise<void>((resolve) => clock.setTimer(resolve, RECORD_PAUSE_MS));
     }
@@ -226,7 +257,10 @@ class Occasion {
     return expiringPut(this.#keys.record, { value: JSON.stringify(run), ttlMs });
   }
 
-  /** Renews the lock to learn the leader's term. Undefined if the lock is gone. */
+  /**
+   * Returns the leader's term, which a renewal of the lock's lease reports. Returns undefined if
+   * the lease no longer exists.
+   */
   async #currentTerm({ leaseId, lost }: HeldLock): Promise<Term | undefined> {
     try {
       return (await this.#store.keepLeaseAlive(leaseId, { timeoutMs: Infinity, signal: lost }))
@@ -249,13 +283,19 @@ function expiringPut(
   return { put: key, value, lifetime: { type: "ttl", ttlMs } };
 }
 
-/** How a turn with the lock has ended; null where it was lost before anything was run. */
+/**
+ * The result of holding the lock once. Null if the lock was lost, or the call was aborted, before
+ * the job started.
+ */
 type Turn<Result> =
   | OnceOutcome<Result>
   | { readonly state: "threw"; readonly error: unknown }
   | null;
 
-/** Runs the job, unless the occasion is over; throws what one throws that is cut short. */
+/**
+ * Runs the job under the lock, unless the scheduled run is already complete. If the job throws
+ * after it was interrupted, the error is rethrown and no failure is recorded.
+ */
 async function takeTurn<Result>(
   occasion: Occasion,
   { lock, job, signal }: {
@@ -288,7 +328,7 @@ async function takeTurn<Result>(
   return { state: "ran", result, isKnown: await occasion.end(run, "done") };
 }
 
-/** Refuses what would be found wrong only after a run has begun. */
+/** Validates the arguments early, so that they cannot cause an error after a run has started. */
 function checkWish(options: OnceOptions | undefined, job: unknown): void {
   const { withinMs = NaN, retries = 0 } = options ?? {};
   if (!Number.isInteger(withinMs) || withinMs < 1 || withinMs > WITHIN_MS_MAX) {
@@ -308,26 +348,27 @@ function checkWish(options: OnceOptions | undefined, job: unknown): void {
 }
 
 /**
- * Runs a job once per occasion. Whoever comes within `withinMs` of the start of a run, or before
- * it, waits for that run and is told how it has ended. Runs of one name never overlap, as they hold
- * its lock. The time of the call decides, even if the caller reaches the cluster up to 24 hours
- * later.
+ * Runs a scheduled job only once, even if many hosts call this function.
  *
- * Where the machine of a run dies or loses the lock, the next one begins anew, twice at most. **A
- * job that was cut short may have been done**, so it has to bear being repeated. One that throws
- * is not repeated, unless `retries` says so.
+ * A call that is made no later than `withinMs` after the start of a run waits for that run and
+ * returns its outcome. The time of the call counts, even if the caller reaches the cluster up to 24
+ * hours later. Runs with the same name never overlap, because they hold the lock of that name.
  *
- * @throws What the job has thrown here, unless a later run has done it.
- * @throws {AbortedError} If its signal gave up waiting.
+ * If the host that runs the job crashes or loses the lock, the next caller restarts the job, at
+ * most twice. **An interrupted job may already have done its work**, so the job must be idempotent.
+ * A job that throws is not run again unless you set `retries`.
+ *
+ * @throws The error that the job threw in this call, unless a retry succeeded.
+ * @throws {AbortedError} If the signal is aborted while the call is waiting.
  * @example
  * ```ts
  * import { runOnce } from "raft";
  *
  * const outcome = await runOnce(store, "report", { withinMs: 600_000 }, async ({ lock }) => {
- *   const answer = await fetch("data:,sent", { signal: lock.lost });
- *   return await answer.text();
+ *   const response = await fetch("data:,sent", { signal: lock.lost });
+ *   return await response.text();
  * });
- * console.log(outcome.state === "ran" ? outcome.result : "another machine had it");
+ * console.log(outcome.state === "ran" ? outcome.result : "another host ran the job");
  * ```
  */
 export async function runOnce<Result>(

@@ -1,10 +1,12 @@
 /**
- * Decides whether a caller of `runOnce` that reached the cluster late belongs to the last run.
+ * Decides whether a caller of `runOnce` that reached the cluster late should skip the job because
+ * of the last run.
  *
- * The span of that run has expired, so the question is when the caller started. The caller
- * subtracts the time that it has waited from the cluster's clock. That is exact if the clock has
- * not stopped, and the clock stops only between leaders. After a leader change the result can be
- * too early, so the wall clocks of the hosts must agree with it.
+ * The span of that run (`withinMs` after its start) has expired by now, but the call may have been
+ * made before that. To find the time of the call, the caller subtracts its waiting time from the
+ * cluster's clock. The result is exact unless the clock has stopped, which happens only between
+ * leaders. After a leader change the result can be too early, so the wall clocks of the hosts must
+ * confirm it.
  *
  * @module
  */
@@ -16,7 +18,7 @@ import type { QueryOptions } from "../proposer.ts";
 import type { LockStore } from "./lock.ts";
 import { jobKeys, RETENTION_MS, type RunRecord, startedWallMsOf } from "./once_record.ts";
 
-/** A caller of `runOnce`, and when it made the call. */
+/** A caller of `runOnce`, and the time of its call. */
 export interface Caller {
   readonly name: string;
   readonly withinMs: number;
@@ -26,18 +28,21 @@ export interface Caller {
   readonly calledWallMs: number;
 }
 
-/** How {@linkcode calledInTime} reads the cluster's clock. */
+/** The inputs that {@linkcode calledInTime} needs to read the cluster's clock. */
 export interface ClusterTimeSource {
-  /** Without `copy`, only wall clocks are compared. */
+  /** If the store has no `copy` method, only wall clocks are compared. */
   readonly store: LockStore & Partial<Pick<KeyValueClient, "copy">>;
-  /** The current term of the leader; undefined if it is not known. */
+  /** The leader's current term, or undefined if it is unknown. */
   readonly term: Term | undefined;
-  /** How long the caller's first request took. */
+  /** The duration of the caller's first request. */
   readonly delayMs: number;
   readonly options: QueryOptions;
 }
 
-/** How long after the end of a run's span the call was made, by wall clocks; null if unknown. */
+/**
+ * Returns how long after the end of the run's span the call was made, according to wall clocks. The
+ * value is negative if the call was earlier, and null if it is unknown.
+ */
 export function wallMsAfterSpan(caller: Caller, run: RunRecord): number | null {
   const startedWallMs = startedWallMsOf(run);
   if (startedWallMs === null) return null;
@@ -52,13 +57,14 @@ export async function calledInTime(
 ): Promise<boolean> {
   const wallMs = wallMsAfterSpan(caller, run);
   const clusterMs = await clusterMsAfterSpan(caller, run, source);
-  // The span must have ended during the delay. This limits the effect of a wrong wall clock.
+  // Also require that the span ended while the caller was delayed. This limits the effect of a
+  // wrong wall clock.
   if (clusterMs === null) return wallMs !== null && wallMs < 0 && wallMs + source.delayMs >= 0;
   const isExact = run.term !== undefined && run.term === source.term;
   return clusterMs < 0 && (isExact || wallMs === null || wallMs < 0);
 }
 
-/** The same as {@linkcode wallMsAfterSpan}, by the cluster's clock. */
+/** Like {@linkcode wallMsAfterSpan}, but according to the cluster's clock. */
 async function clusterMsAfterSpan(
   { name, clock, calledAtMs }: Caller,
   run: RunRecord,
@@ -78,7 +84,7 @@ async function clusterMsAfterSpan(
     const calledLogTimeMs = logTimeMs - (clock.nowMs() - calledAtMs);
     return calledLogTimeMs - (marker.deadlineMs - RETENTION_MS);
   } catch (error) {
-    // An older node does not know the query.
+    // Older nodes do not support the `copy` query.
     if (error instanceof RefusedError || error instanceof InvalidRequestError) return null;
     throw error;
   }

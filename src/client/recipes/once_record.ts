@@ -1,17 +1,17 @@
 /**
- * The keys in which `runOnce` records the last run of a job. They are beside the lock's name, not
- * below it, where etcd clients would treat them as lock holders.
+ * The keys in which `runOnce` records the last run of a job. They are not under the lock's prefix
+ * `NAME/`, because etcd clients would treat keys there as lock holders.
  *
- * - `NAME.once` holds the record as JSON. If the holder of the lock reads "running", the previous
- *   run was interrupted.
+ * - `NAME.once` holds the record as JSON. If a new holder of the lock finds the state "running",
+ *   the previous run was interrupted.
  * - `NAME.once.span` is written at the start of a run, and expires after `withinMs`.
  * - `NAME.once.not-done` and `NAME.once.not-failed` are markers. Both are written at the start of a
  *   run. A full store rejects writes but accepts deletions, so the result is then recorded by
- *   deleting one of them. The expiry time of a marker also gives the start of the run on the
+ *   deleting one marker. The expiry time of a marker also gives the start of the run on the
  *   cluster's clock.
  *
- * Older versions share the first two keys, and ignore the markers and the optional fields. So the
- * markers belong to a record only if that record has `withinMs`.
+ * Older versions use only the first two keys, and ignore the markers and the optional fields. The
+ * markers therefore belong to a record only if that record has `withinMs`.
  *
  * @module
  */
@@ -22,17 +22,19 @@ import type { Compare } from "../key_value/transaction.ts";
 import type { QueryOptions } from "../proposer.ts";
 import type { LockStore } from "./lock.ts";
 
-/** The end of the key that holds a record. The name of the job precedes it. */
+/** Appended to the job's name to form the key of its record. */
 export const RECORD_SUFFIX = ".once";
 
-/** How long a result and the markers outlive the span, for hosts that reach the cluster late. */
+/**
+ * How long the result and the markers are retained beyond `withinMs`, for hosts that reach the
+ * cluster late.
+ */
 export const RETENTION_MS: number = 24 * 60 * 60 * 1000;
 
-/** The keys of one job. */
 export interface JobKeys {
   readonly record: string;
   readonly span: string;
-  /** For each result, the marker whose deletion records it. */
+  /** Deleting one of these keys records the corresponding result. */
   readonly markers: { readonly done: string; readonly failed: string };
 }
 
@@ -44,17 +46,17 @@ export interface RunRecord {
   /** How many attempts were started for this scheduled run, and how many of them failed. */
   readonly attempts: number;
   readonly failures: number;
-  /** The revision of the start. Absent while that is the revision of the key. */
+  /** The revision at which the run started. Absent if it equals the revision of the key. */
   readonly startedAt?: Index;
-  /** The lifetime of the span. Older versions omit this field and the next two. */
+  /** The TTL of the span key. Older versions omit this field and the next two. */
   readonly withinMs?: number;
-  /** The start, on the wall clock of the host that ran the job. */
+  /** The start time of the run, on the wall clock of the host that ran the job. */
   readonly startedWallMs?: number;
   /** The leader's term just before the start. The cluster's clock does not stop within a term. */
   readonly term?: Term;
 }
 
-/** A record, and the revision of its key. */
+/** A run record together with the revision of its key. */
 export interface StoredRun extends RunRecord {
   readonly startedAt: Index;
   readonly revision: Index;
@@ -62,19 +64,23 @@ export interface StoredRun extends RunRecord {
 
 /** The keys of a job, read at one revision. */
 export interface JobState {
-  /** The last run, including a result that only the markers hold. Null if there is no record. */
+  /**
+   * The last run, or null if there is no record. Its state includes a result that was recorded only
+   * by deleting a marker.
+   */
   readonly last: StoredRun | null;
-  /** True while the last run makes new callers skip the job. */
+  /**
+   * True if the span key exists, which means that the last run started less than `withinMs` ago.
+   */
   readonly hasSpan: boolean;
   /** The revision of the store at the time of the read. */
   readonly revision: Index;
-  /** Comparisons that hold until the record or a marker changes. */
+  /** Transaction conditions that are true until the record or a marker changes. */
   readonly unchanged: readonly Compare[];
 }
 
 const STATES: readonly unknown[] = ["running", "done", "failed", "abandoned"];
 
-/** Returns the keys of the job with this name. */
 export function jobKeys(name: string): JobKeys {
   const record = `${name}${RECORD_SUFFIX}`;
   const markers = { done: `${record}.not-done`, failed: `${record}.not-failed` };
@@ -87,7 +93,8 @@ export function parseRun({ revision, value }: KvItem): StoredRun | null {
     const run: RunRecord = JSON.parse(new TextDecoder().decode(value));
     const isRun = STATES.includes(run.state) &&
       [run.attempts, run.failures].every(Number.isInteger);
-    // A record that was imported from another cluster may name a revision in our future.
+    // A record that was imported from another cluster may contain a revision that this cluster has
+    // not reached.
     const startedAt = Math.min(run.startedAt ?? revision, revision);
     return isRun ? { ...run, startedAt, revision } : null;
   } catch {
@@ -135,13 +142,19 @@ export async function resetJob(
   return (await store.transaction({ compare: state.unchanged, then }, options)).succeeded;
 }
 
-/** The start of a run on the wall clock of its host, or null if the record does not have it. */
+/**
+ * Returns the start time of a run on its host's wall clock, or null if the record does not contain
+ * it.
+ */
 export function startedWallMsOf(run: RunRecord): number | null {
   const wallMs = run.startedWallMs ?? sinceMsOf(run.by);
   return typeof wallMs === "number" && !Number.isNaN(new Date(wallMs).getTime()) ? wallMs : null;
 }
 
-/** Older versions of `raft once` record only the start of their process, in the lock value. */
+/**
+ * Older versions of `raft once` do not record the start of a run. Their lock value contains the
+ * start time of the process, which is used instead.
+ */
 function sinceMsOf(by: string): number | null {
   try {
     const { since } = JSON.parse(by);
