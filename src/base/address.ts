@@ -1,20 +1,22 @@
 /**
- * The two parts of an address.
+ * Parsing and formatting of `HOST:PORT` addresses.
  *
  * @module
  */
 import type { Address } from "./types.ts";
 
-/** A host (IPv6 without brackets) and a port. */
+/** A parsed address. An IPv6 host is stored without brackets. */
 export interface HostAndPort {
   readonly host: string;
   readonly port: number;
 }
 
-/** The largest port there is. */
 export const PORT_MAX = 65_535;
 
-/** The parts of an address as they are written; null where no port is. */
+/**
+ * Splits `text` into host and port without validating them. Returns null if it has no `:PORT`
+ * suffix.
+ */
 export function splitAtPort(text: string): HostAndPort & { readonly isBracketed: boolean } | null {
   const match = /^(?:\[([^\]]*)\]|(.*)):(\d+)$/.exec(text);
   if (match === null) return null;
@@ -23,10 +25,8 @@ export function splitAtPort(text: string): HostAndPort & { readonly isBracketed:
 }
 
 /**
- * Splits `HOST:PORT`, where HOST is a name, an IPv4 address or a bracketed IPv6 address.
- *
- * @param address What to split.
- * @returns The parts, or null if it is no address.
+ * Parses `HOST:PORT`, in which HOST is a name, an IPv4 address or a bracketed IPv6 address. Returns
+ * null if the address is invalid.
  */
 export function splitAddress(address: Address): HostAndPort | null {
   const parts = splitAtPort(address);
@@ -36,35 +36,37 @@ export function splitAddress(address: Address): HostAndPort | null {
   return isHost && port >= 1 && port <= PORT_MAX ? { host, port } : null;
 }
 
-/** The host of an address; all of what has no port. */
+/** Returns the host part of `address`, or the whole string if it has no port. */
 export function hostOf(address: string): string {
   return splitAtPort(address)?.host ?? address;
 }
 
-/** Removes the final dot that marks a name as absolute. */
+/** Removes the trailing dot of a fully qualified DNS name. */
 export function withoutFinalDot(host: string): string {
   return host.replace(/\.$/, "");
 }
 
-/** What `localhost` stands for. */
+/** The IP addresses that `localhost` resolves to. */
 export const LOOPBACKS: readonly string[] = ["127.0.0.1", "::1"];
 
-/** Whether a host is `localhost`, however that is written. */
+/** True if `host` is `localhost`, ignoring case and a trailing dot. */
 export function isLocalhost(host: string): boolean {
   return /^localhost\.?$/i.test(host);
 }
 
-/** Whether only programs of the same machine reach a host. */
+/** True if `host` is `localhost` or a loopback IP address. */
 export function isLoopbackHost(host: string): boolean {
   return isLocalhost(host) || host === "::1" || /^(?:::ffff:)?127\./i.test(host);
 }
 
-/** Whether whoever wrote a host meant loopback, as with `ip6-localhost`: it names no machine. */
+/**
+ * Like `isLoopbackHost`, but also true for conventional loopback aliases such as `ip6-localhost`.
+ */
 export function isNameOfLoopback(host: string): boolean {
   return isLoopbackHost(host) || /(?:^|[.-])(?:localhost|loopback)\d?(?:\.|$)/i.test(host);
 }
 
-/** `HOST:PORT`, with brackets where the host is an IPv6 address. */
+/** Formats an address as `HOST:PORT`, with brackets around an IPv6 host. */
 export function joinAddress({ host, port }: HostAndPort): Address {
   return host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`;
 }

@@ -10,8 +10,9 @@ import { hostOf } from "./address.ts";
 import type { Address, NodeId } from "./types.ts";
 
 /**
- * What people are told: the same to all, or to who writes a program (options, methods) other words
- * than to who types commands (flags).
+ * The text of an error or a piece of advice. A string is shown to all users. An object has two
+ * variants: `program` for library users, which names options and methods, and `command` for CLI
+ * users, which names flags.
  */
 export type Words = string | {
   readonly program: string;
@@ -24,17 +25,20 @@ export type Words = string | {
   readonly witnessProgram?: string;
 };
 
-/** Words for who writes a program. */
+/** Returns the variant of the text for library users. */
 export function programWords(words: Words): string {
   return typeof words === "string" ? words : words.program;
 }
 
-/** Words for who types commands. */
+/** Returns the variant of the text for CLI users. */
 export function commandWords(words: Words): string {
   return typeof words === "string" ? words : words.command;
 }
 
-/** The advice to start a node with `options` in a program, as a server and as a witness. */
+/**
+ * Builds the advice for library users to start a node with `options`, in a server variant and a
+ * witness variant.
+ */
 export function startWithOptions(
   before: string,
   options: string,
@@ -45,7 +49,10 @@ export function startWithOptions(
   };
 }
 
-/** What takes a command in any case, behind what `before` says. */
+/**
+ * Builds the advice for a step that only the CLI can perform, so library users are also given the
+ * CLI command. `before` is the start of the sentence.
+ */
 export function byCommand(before: string, command: string): Words {
   return {
     program: `${before}, with the command line: ${command}`,
@@ -57,7 +64,7 @@ export const START_ONCE =
   "if a development server reloads your module, start the node only once, on " +
   "first use, and store the promise on globalThis: see docs/reference/library.md in this package";
 
-/** What to do about an address that cannot be listened on, by the system's word for the reason. */
+/** Advice for a failure to listen on an address, keyed by the system error code. */
 export const LISTEN_FIX: ReadonlyMap<string, Words> = new Map<string, Words>([
   ["EADDRINUSE", {
     program: "another process, possibly a running node, listens on this address: choose another " +
@@ -74,28 +81,39 @@ export const LISTEN_FIX: ReadonlyMap<string, Words> = new Map<string, Words>([
   ["EACCES", "ports below 1024 require privileges: choose a higher port"],
 ]);
 
-/** An id for a new member: above these, as one in a gap may have been removed not long ago. */
+/**
+ * Suggests an id for a new member: the highest of `ids` plus one. Gaps are not filled, because an
+ * id in a gap may belong to a recently removed member.
+ */
 export function freeId(ids: readonly NodeId[]): NodeId {
   return Math.max(0, ...ids) + 1;
 }
 
-/** How a node is started anew, on an empty directory, with all else as it is now. */
+/**
+ * The settings for advice to restart a node on an empty data directory. Apart from the id and the
+ * directory, they are the node's current settings.
+ */
 export interface NewStart {
-  /** An id that the cluster does not have; `NEW` where nobody knows one. */
+  /** A node id that the cluster does not use, or the placeholder `NEW` if no free id is known. */
   readonly id: NodeId | "NEW";
-  /** A path that is not in use. */
+  /** An unused path for the new data directory. */
   readonly data: string;
   readonly clusterName: string;
-  /** Where others reach it, and where it listens. */
+  /** `address` is advertised to other nodes, and `listen` is the local bind address. */
   readonly address: Address;
   readonly listen: Address;
-  /** The other words of its command line. */
+  /** The remaining command-line arguments of the node. */
   readonly flags: readonly string[];
-  /** Its certificate names another id. */
+  /**
+   * True if the node needs a new certificate, because its current one is for a different node id.
+   */
   readonly needsCertificate: boolean;
 }
 
-/** The steps of such a start, behind what `before` says; `how` names nodes of the cluster. */
+/**
+ * Returns the advice steps for starting a node on an empty data directory. `before` is the start of
+ * the first sentence. `how` holds the flag and the addresses with which the node finds the cluster.
+ */
 export function startAnew(
   before: string,
   start: NewStart & { readonly how: readonly ["join" | "peers", string] },
@@ -105,7 +123,7 @@ export function startAnew(
     ...["--id", String(id), "--data", data, `--${how[0]}`, how[1], "--listen", listen],
     ...(address === listen ? [] : ["--advertise", address]),
     ...(clusterName === "" ? [] : ["--cluster", clusterName]),
-    // As `raft tls issue` names the directory of a node.
+    // Update the TLS paths for the new id: `raft tls issue` writes to a directory named `node-ID`.
     ...start.flags.map((flag, at, flags) =>
       flags[at - 1]?.startsWith("--tls-") ? flag.replace(/\bnode-\d+(?=\/|$)/, `node-${id}`) : flag
     ),
@@ -126,21 +144,27 @@ export function startAnew(
   }];
 }
 
-/** A member whose id or address another data directory wants. */
+/** An existing member whose id or address is claimed by a node with a different data directory. */
 export interface Holder {
   readonly id: NodeId;
   readonly address: Address;
   readonly isUp: boolean;
 }
 
-/** What is said first to who wants the id or the address of a member. */
+/**
+ * Describes the member's address and whether it is reachable. This text starts the error about a
+ * conflicting id or address.
+ */
 export function whereItRuns({ id, address, isUp }: Holder): string {
   return isUp
     ? `Node ${id} is running at ${address}`
     : `Node ${id} is registered at ${address} and is unreachable`;
 }
 
-/** For a node with the id of `holder`; `instance` says which directory that has, where known. */
+/**
+ * Returns the error text for a node that uses the id of the existing member `holder`. `instance` is
+ * the id of that member's data directory, if known.
+ */
 export function idInUse(holder: Holder, instance = ""): string {
   const lost =
     ": a node that lost its data must not reuse its id, because it has no record of its votes";
@@ -149,8 +173,9 @@ export function idInUse(holder: Holder, instance = ""): string {
 }
 
 /**
- * For a node that wants the id or the address of `holder`, in the cluster that answers at `member`.
- * No command here ends a node that is up.
+ * Returns the advice for a node whose id or address conflicts with the existing member `holder`.
+ * `member` is an address at which the cluster is reachable. The advice never suggests removing a
+ * running node.
  */
 export function idInUseFix(
   holder: Holder,
@@ -162,7 +187,8 @@ export function idInUseFix(
     "moved or not mounted";
   const lost = `only if node ${id} is permanently down and its data directory is lost`;
   if (!isUp && holder.address === start.address) {
-    // Where it belongs this one runs, so it is not merely out of reach.
+    // The new node runs at the member's own address, so the member is down and not just
+    // partitioned.
     const at = `-e ${shellText(member)}`;
     const program = `${lost}: remove member ${id} with changeMembership`;
     const replace = `raft member replace ${id} ${start.id} ${shellText(start.address)} ${at}`;
@@ -179,7 +205,8 @@ export function idInUseFix(
       ...startAnew(then, { ...start, id, needsCertificate: false, how }),
     ];
   }
-  // The member's own address is no place for another node, but where this one listens may be.
+  // A new node cannot use the member's address. Suggest its listen address instead, if that is a
+  // different, specific address.
   const isOwn = start.listen !== holder.address &&
     !/^(?:0\.0\.0\.0|::)$/.test(hostOf(start.listen));
   const address = isOwn ? start.listen : "HOST:PORT";
@@ -203,11 +230,11 @@ export const OTHER_CODE_FIX =
   "if the rules have changed, go back and make the change a new version of machineVersions; if " +
   'not, machineVersions = { oldest: 1, newest: 1 } says so; "raft rehearse" tells which it is';
 
-/** For whoever speaks no TLS to a node that wants it. */
+/** The error text for a plaintext connection to a node that requires TLS. */
 export const TLS_ONLY = "this node takes encrypted connections only: give a certificate " +
   "(--tls-dir, option tls)";
 
-/** A text as one word of a shell. */
+/** Quotes a string, if necessary, for use as one shell argument. Control characters become `?`. */
 export function shellText(path: string): string {
   if (/^[\w%+=:,./@-]+$/.test(path)) return path;
   return `'${path.replace(/\p{Cc}/gu, "?").replaceAll("'", "'\\''")}'`;

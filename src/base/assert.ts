@@ -1,35 +1,39 @@
 /**
- * Assertions: statements about this program that must be true, on in production. A failed
- * assertion means a defect, never bad input: the node that meets one stops.
+ * Assertions for internal invariants. They stay enabled in production. A failed assertion always
+ * indicates a bug, never bad input, and stops the node.
  *
  * @module
  */
 
 /**
- * A defect of this library, found before it could do harm: the node stops. It is no `RaftError`, so
- * that nothing which expects those hides it. Please report it.
+ * Thrown if this library detects a bug in itself. The node stops before the bug can do harm. Please
+ * report the error. It does not extend `RaftError`, so that handlers for `RaftError` do not hide
+ * it.
  */
 export class AssertionError extends Error {
   /** The class name, stable under minification. */
   override readonly name = "AssertionError";
-  /** The word for programs. */
+  /** The stable, machine-readable error code. */
   readonly code = "assertion_failed";
-  /** Each request that waited has an error of its own, which says what became of it. */
+  /**
+   * Always `unknown`. Each pending request fails with a separate error that reports its own
+   * outcome.
+   */
   readonly applied = "unknown";
-  /** It is of no single command. */
+  /** Always null, because this error does not belong to a single command. */
   readonly commandId = null;
 }
 
 /**
- * States that `condition` is true.
+ * Throws an `AssertionError` if `condition` is false. The message should include the values that
+ * were compared.
  *
- * A message with values in it is a function: to make the text costs 50 ns a whole number and 350 ns
- * another one, far more than the condition, and nearly all assertions hold. On the way of every
- * request even the function is too much, as all but the best compiler allocate it and what it sees
- * at each call: there up to three values follow a text that has `{}` for each.
+ * Build such a message lazily, by passing a function. Formatting costs 50 ns for an integer and 350
+ * ns for a fraction, which is far more than the check itself.
  *
- * @param condition What must hold.
- * @param message What does not hold, with both values in it.
+ * On the per-request hot path even a function is too expensive, because only the top JIT tier
+ * avoids allocating the closure on each call. There, pass a string with `{}` placeholders, followed
+ * by up to three values.
  */
 export function assert(
   condition: boolean,
@@ -49,9 +53,8 @@ function failure(message: string | (() => string), values: unknown[]): Assertion
 }
 
 /**
- * States that a code path cannot be reached; the parameter's type proves it where it is `never`.
- *
- * @param value The value that no branch handled.
+ * Throws an `AssertionError`. Call it after an exhaustive `switch`: the `never` parameter makes the
+ * compiler check that every case is handled.
  */
 export function unreachable(value: never): never {
   throw new AssertionError(`Unreachable: value is ${JSON.stringify(value)}`);

@@ -1,7 +1,9 @@
 /**
- * Run-time validation of the values that a program hands in. The program's types are gone when it
- * runs, and a value that is none of them does its harm much later and far away: a time-out that is
- * no number never ends.
+ * Run-time validation of the arguments that an application passes to the library. TypeScript types
+ * are not enforced at run time, and an invalid value would cause a failure much later and in
+ * unrelated code. For example, a timeout that is not a number would never expire.
+ *
+ * The `check…` functions throw an `InvalidRequestError` if the value is invalid.
  *
  * @module
  */
@@ -22,21 +24,24 @@ const CONSISTENCIES = ["linearizable", "lease", "stale"];
 
 const encoder = new TextEncoder();
 
-/** What a number may be. */
+/** The allowed values of a number. Both bounds are inclusive. */
 export interface NumberRange {
   readonly min: number;
-  /** Infinity unless given. */
+  /** Default: Infinity. */
   readonly max?: number;
   readonly isInteger?: boolean;
 }
 
-/** Whether a value is bytes, also of another realm, as test runners have them. */
+/**
+ * True if `value` is a Uint8Array, including one from another JavaScript realm, as some test
+ * runners create.
+ */
 export function isBytes(value: unknown): value is Uint8Array {
   return value instanceof Uint8Array ||
     Object.prototype.toString.call(value) === "[object Uint8Array]";
 }
 
-/** A value in few words, for a message: `NaN`, `"text"`, `a promise`. */
+/** Describes a value briefly for an error message, for example `NaN`, `"text"` or `a promise`. */
 export function describeValue(value: unknown): string {
   if (typeof value === "string") return JSON.stringify(value.slice(0, 64));
   if (value === null || typeof value !== "object") return String(value);
@@ -45,11 +50,7 @@ export function describeValue(value: unknown): string {
   return Array.isArray(value) ? "an array" : `an object (${value.constructor?.name ?? "no class"})`;
 }
 
-/**
- * Refuses what is no number of a range.
- *
- * @throws {InvalidRequestError} If it is none.
- */
+/** Throws an `InvalidRequestError` unless `value` is a number within `range`. */
 export function checkNumber(name: string, value: unknown, range: NumberRange): void {
   const { min, max = Infinity, isInteger = false } = range;
   const isInRange = typeof value === "number" && value >= min && value <= max;
@@ -59,11 +60,7 @@ export function checkNumber(name: string, value: unknown, range: NumberRange): v
   throw invalid(name, value, `${what} ${span}`);
 }
 
-/**
- * Refuses what is none of some words.
- *
- * @throws {InvalidRequestError} If it is none.
- */
+/** Throws an `InvalidRequestError` unless `value` is one of the strings in `words`. */
 export function checkWord(name: string, value: unknown, words: readonly string[]): void {
   if (typeof value === "string" && words.includes(value)) return;
   const last = words.at(-1);
@@ -71,45 +68,39 @@ export function checkWord(name: string, value: unknown, words: readonly string[]
 }
 
 /**
- * Refuses what can be no index, and no number of things.
- *
- * @throws {InvalidRequestError} If it is none.
+ * Throws an `InvalidRequestError` unless `value` is a non-negative integer, such as a log index or
+ * a count.
  */
 export function checkIndex(name: string, value: unknown): void {
   checkNumber(name, value, { min: 0, isInteger: true });
 }
 
-/**
- * Refuses what is no text.
- *
- * @throws {InvalidRequestError} If it is none.
- */
 export function checkText(name: string, value: unknown): void {
   if (typeof value !== "string") throw invalid(name, value, "a string");
 }
 
 /**
- * Refuses what has no fields; `wanted` says what it should be.
- *
- * @throws {InvalidRequestError} If it has none.
+ * Throws an `InvalidRequestError` unless `value` is a non-null object. `wanted` describes the
+ * expected value in the error message.
  */
 export function checkObject(name: string, value: unknown, wanted: string = "an object"): void {
   if (typeof value !== "object" || value === null) throw invalid(name, value, wanted);
 }
 
-/** The options that a call takes: client/known_options.ts has them. */
+/** The option names that a library call accepts. The lists are in client/known_options.ts. */
 export interface KnownOptions {
-  /** How messages name the call. */
+  /** The name of the call, as shown in warnings and errors. */
   readonly call: string;
   readonly names: ReadonlySet<string>;
-  /** Tells of an option that is none of them: by a warning, or by throwing. */
+  /** Reports an option that is not in `names`, by logging a warning or by throwing. */
   tell(name: string, options: Readonly<Record<string, unknown>>): void;
 }
 
 /**
- * Tells of options that a call does not take, such as misspelt ones.
+ * Reports each option that the call does not accept, such as a misspelled one.
  *
- * @throws {InvalidRequestError} If they are no object, or one must not be passed over.
+ * @throws {InvalidRequestError} If `options` is not an object, or an unknown option is unsafe to
+ *   ignore.
  */
 export function checkNames(options: object, known: KnownOptions): void {
   checkObject("the options", options);
@@ -119,10 +110,10 @@ export function checkNames(options: object, known: KnownOptions): void {
 }
 
 /**
- * Refuses the options of a request where they are none, or hold a time or a signal that never ends
- * it.
+ * Validates the options common to all requests. An invalid `timeoutMs` or `signal` would otherwise
+ * never end the request.
  *
- * @throws {InvalidRequestError} If that is so.
+ * @throws {InvalidRequestError} If `options` is not an object, or one of these options is invalid.
  */
 export function checkOptions(
   options: { readonly timeoutMs?: number; readonly signal?: AbortSignal | undefined },
@@ -130,7 +121,7 @@ export function checkOptions(
 ): void {
   if (known === undefined) checkObject("the options", options);
   else checkNames(options, known);
-  // Those of fetch may be null as well.
+  // Accept null as well as undefined, as the options of `fetch` do.
   const timeoutMs = options.timeoutMs ?? 0;
   if (typeof timeoutMs !== "number" || Number.isNaN(timeoutMs)) {
     throw invalid("timeoutMs", timeoutMs, "a number of milliseconds");
@@ -141,11 +132,7 @@ export function checkOptions(
   }
 }
 
-/**
- * Refuses an object without these methods.
- *
- * @throws {InvalidRequestError} If one of them is missing.
- */
+/** Throws an `InvalidRequestError` unless `value` is an object that has all the given methods. */
 export function checkMethods(name: string, value: unknown, methods: readonly string[]): void {
   checkObject(name, value);
   for (const method of methods) {
@@ -156,19 +143,14 @@ export function checkMethods(name: string, value: unknown, methods: readonly str
   }
 }
 
-/**
- * Refuses what is no bytes.
- *
- * @throws {InvalidRequestError} If it is none.
- */
 export function checkBytes(name: string, value: unknown): void {
   if (!isBytes(value)) throw invalid(name, value, "a Uint8Array");
 }
 
 /**
- * The bytes of a key or a value.
+ * Converts a key or a value to bytes. A string is encoded as UTF-8.
  *
- * @throws {InvalidRequestError} If it is none.
+ * @throws {InvalidRequestError} If `value` is neither a string nor a Uint8Array.
  */
 export function toBytes(value: BytesOrText): Uint8Array {
   if (typeof value === "string") return shortAscii(value) ?? encoder.encode(value);
@@ -176,10 +158,16 @@ export function toBytes(value: BytesOrText): Uint8Array {
   throw invalid("a key or a value", value, "a string or a Uint8Array");
 }
 
-/** V8 makes an array of up to so many bytes in a tenth of the time that its encoder takes. */
+/**
+ * Up to this length, V8 fills a byte array in a loop about ten times faster than TextEncoder
+ * encodes the string.
+ */
 const SHORT_TEXT_BYTES_MAX = 64;
 
-/** The bytes of a text as most keys are; null for any other. */
+/**
+ * Fast path for encoding a short ASCII string, which most keys are. Returns null for any other
+ * string.
+ */
 function shortAscii(text: string): Uint8Array | null {
   if (text.length > SHORT_TEXT_BYTES_MAX) return null;
   const bytes = new Uint8Array(text.length);
@@ -191,11 +179,7 @@ function shortAscii(text: string): Uint8Array | null {
   return bytes;
 }
 
-/**
- * Refuses what is no HOST:PORT.
- *
- * @throws {InvalidRequestError} If it is none.
- */
+/** Throws an `InvalidRequestError` unless `value` is a valid `HOST:PORT` string. */
 export function checkAddress(name: string, value: unknown): void {
   if (typeof value !== "string" || splitAddress(value) === null) {
     throw invalid(name, value, "HOST:PORT");
@@ -203,21 +187,17 @@ export function checkAddress(name: string, value: unknown): void {
 }
 
 /**
- * Takes bytes over from a program, which may use their memory again before they are sent.
+ * Returns a copy of bytes passed by the application, which may reuse its buffer before the bytes
+ * are sent. Does not use `slice`, because `Buffer.slice` shares memory.
  *
- * @returns A copy. That of a Buffer too, whose own `slice` shares its memory.
- * @throws {InvalidRequestError} If it is none.
+ * @throws {InvalidRequestError} If `value` is not a Uint8Array.
  */
 export function takeBytes(name: string, value: Uint8Array): Bytes {
   checkBytes(name, value);
   return new Uint8Array(value);
 }
 
-/**
- * Refuses what is no array, or an empty one.
- *
- * @throws {InvalidRequestError} If it is none.
- */
+/** Throws an `InvalidRequestError` unless `value` is a non-empty array. */
 export function checkList(name: string, value: unknown): void {
   if (!Array.isArray(value) || value.length === 0) {
     const found = Array.isArray(value) ? "it is empty" : describeValue(value);
@@ -225,7 +205,7 @@ export function checkList(name: string, value: unknown): void {
   }
 }
 
-/** The error for a value that cannot be used. */
+/** Creates the error for an invalid argument. `wanted` describes the expected value. */
 export function invalid(name: string, value: unknown, wanted: string): InvalidRequestError {
   return new InvalidRequestError(`Cannot use ${name} ${describeValue(value)}: expected ${wanted}`);
 }
@@ -234,11 +214,7 @@ function quote(word: string): string {
   return `"${word}"`;
 }
 
-/**
- * Refuses what says nothing of how fresh a read must be.
- *
- * @throws {InvalidRequestError} If a field cannot be meant.
- */
+/** Validates the `consistency` and `maxAgeMs` options of a read. */
 export function checkFreshness(
   freshness: { readonly consistency?: string; readonly maxAgeMs?: number },
 ): void {
@@ -248,10 +224,10 @@ export function checkFreshness(
 }
 
 /**
- * Refuses changes of members that cannot be meant.
+ * Validates membership changes. Returns them with an omitted `address` or `instanceId` set to the
+ * empty string.
  *
- * @returns The changes, with all that was left out of them as empty.
- * @throws {InvalidRequestError} If there is one.
+ * @throws {InvalidRequestError} If a change is invalid.
  */
 export function checkMemberChanges(changes: readonly MemberChangeRequest[]): MemberChange[] {
   if (!Array.isArray(changes)) throw invalid("changes", changes, "an array");
@@ -270,9 +246,8 @@ export function checkMemberChanges(changes: readonly MemberChangeRequest[]): Mem
 }
 
 /**
- * Refuses a node to lead that cannot be meant; null is whoever is furthest.
- *
- * @throws {InvalidRequestError} If it is none.
+ * Validates the target of a leadership transfer. Null is allowed, and selects the most up-to-date
+ * voter.
  */
 export function checkTarget(target: NodeId | null): void {
   if (target !== null) checkNumber("target", target, { min: 1, isInteger: true });

@@ -1,7 +1,8 @@
 /**
- * The errors that a caller may act on. Each says what may be concluded about the request: see
- * `applied`. A broken invariant is an assertion (assert.ts); a failed environment (a disk, a
- * corrupt file) is one of the errors at the end, which stop the node.
+ * The errors that a caller can handle. The `applied` field of each error reports whether the
+ * request took effect. Broken invariants are assertions instead (see assert.ts). The errors at the
+ * end of this file are for failures of the environment, such as a failed disk or a corrupt file,
+ * and they stop the node.
  *
  * @module
  */
@@ -9,28 +10,28 @@ import { commandWords, programWords, type Words } from "./advice.ts";
 import { type CodedReason, codedReasonOf, type ReasonCode } from "./reason_codes.ts";
 import type { Address, Index, NodeId } from "./types.ts";
 
-/** What is known of a request that was not answered normally. */
+/** Indicates whether a failed request took effect. */
 export type Applied = "no" | "yes" | "unknown";
 
-/** What an error is made with, besides its message. */
+/** Options for the constructor of a `RaftError`. */
 export interface RaftErrorOptions extends ErrorOptions, CodedReason {
-  /** What can be done about it, one step an element; nothing unless given. */
+  /** Suggested steps to resolve the error, one per element. Default: no steps. */
   readonly fix?: readonly Words[];
 }
 
-/** What an error says, to whomever. */
+/** The message and advice of an error, with the variants for both library users and CLI users. */
 interface Said {
   readonly message: Words;
   readonly fix: readonly Words[];
 }
 
-/** Of the errors that do not say the same to all. */
+/** The texts of the errors that are worded differently for library users and CLI users. */
 const saidBy = new WeakMap<Error, Said>();
 const commandIds = new WeakMap<RaftError, Uint8Array>();
 
 /**
- * Every error of this library, but for the {@linkcode AssertionError} of a defect in it: catch this
- * one class, and decide by `applied` and `code`.
+ * The base class of all errors of this library, except {@linkcode AssertionError}, which indicates
+ * a bug. Catch this class, then use `applied` and `code` to decide how to handle the error.
  *
  * @example
  * ```ts
@@ -45,15 +46,15 @@ const commandIds = new WeakMap<RaftError, Uint8Array>();
  * ```
  */
 export abstract class RaftError extends Error {
-  /** A stable word for programs, such as `not_leader`. */
+  /** A stable, machine-readable error code, such as `not_leader`. */
   abstract readonly code: string;
   /**
-   * Whether the request took effect. After `no`, you may send it as a new request. After `unknown`,
-   * retry a command with its `commandId`, so that it is applied at most once. If that retry is
-   * rejected or times out, the outcome is still `unknown`.
+   * Indicates whether the request took effect. After `no`, you may send it as a new request. After
+   * `unknown`, retry a command with its `commandId`, so that it is applied at most once. If that
+   * retry is rejected or times out, the outcome is still `unknown`.
    */
   abstract readonly applied: Applied;
-  /** What can be done about it, one step an element; may be empty. */
+  /** Suggested steps to resolve the error, one per element. May be empty. */
   readonly fix: readonly string[];
   /** A more specific reason than `code`; absent if no reason code describes the failure. */
   declare readonly reasonCode?: ReasonCode;
@@ -64,7 +65,7 @@ export abstract class RaftError extends Error {
    */
   declare readonly reasonArgs?: readonly string[];
 
-  /** Creates the error; `message` says what failed and why. */
+  /** Creates the error. `message` describes what failed and why. */
   constructor(message: Words = "", options: RaftErrorOptions = {}) {
     super(programWords(message), options);
     const { fix = [] } = options;
@@ -75,8 +76,8 @@ export abstract class RaftError extends Error {
   }
 
   /**
-   * The 16 bytes that name the command which failed: to propose it with them again is safe whatever
-   * became of it. Null where it is no command, or was never given an id.
+   * The 16-byte id of the failed command. Retrying the command with this id is always safe, because
+   * it is applied at most once. Null if the request was not a command, or had no id yet.
    */
   get commandId(): Uint8Array | null {
     const report = this.cause as { readonly commandId?: Uint8Array | null } | null | undefined;
@@ -84,38 +85,45 @@ export abstract class RaftError extends Error {
   }
 }
 
-/** Says of which command an error is, where no report of a client does; returns the error. */
+/**
+ * Attaches a command id to `error` and returns the error. Needed if the error's `cause` is not a
+ * client's request report, which would already contain the id.
+ */
 export function ofCommand(error: RaftError, commandId: Uint8Array): RaftError {
   commandIds.set(error, commandId);
   return error;
 }
 
-/** What an error says, in the words for each. */
+/**
+ * Returns the message and advice of `error`, with the variants for both library users and CLI
+ * users.
+ */
 export function saidOf(error: Error & { readonly fix?: readonly string[] }): Said {
   return saidBy.get(error) ?? { message: error.message, fix: error.fix ?? [] };
 }
 
-/** What an error tells those to do who type commands. */
+/** Returns the advice of `error`, worded for CLI users. */
 export function commandFixOf(error: Error): string[] {
   return saidOf(error).fix.map(commandWords);
 }
 
 /**
- * This node does not lead. Ask the leader, where one is known: a `RaftClient` does that by itself.
+ * Thrown if the node is not the leader. Send the request to the leader, if one is known. A
+ * `RaftClient` does this automatically.
  */
 export class NotLeaderError extends RaftError {
-  /** Stable, also where class names are minified. */
+  /** The class name, stable under minification. */
   override readonly name = "NotLeaderError";
-  /** The word for programs. */
+  /** The stable, machine-readable error code. */
   override readonly code = "not_leader";
   /** `unknown` for a retry with a `commandId`, because an earlier attempt may have been applied. */
   override readonly applied: "no" | "unknown";
-  /** The leader that this node knows, if any. */
+  /** The id of the current leader, or null if the node does not know it. */
   readonly leaderId: NodeId | null;
-  /** Where that leader is reached, if known. */
+  /** The address of the current leader, or null if the node does not know it. */
   readonly leaderAddress: Address | null;
 
-  /** Creates the error with the hint to follow. */
+  /** Creates the error with a hint about the current leader. */
   constructor(
     leaderId: NodeId | null,
     leaderAddress: Address | null,
@@ -130,56 +138,63 @@ export class NotLeaderError extends RaftError {
 }
 
 /**
- * Leadership ended, or the node stopped, while the command was in the log: the next leader commits
- * it, or replaces it. Repeat the command with its `commandId`.
+ * Thrown if the node lost leadership or stopped after it had appended the command to its log. The
+ * next leader will either commit or discard the command. Retry the command with its `commandId`.
  */
 export class LeadershipLostError extends RaftError {
-  /** Stable, also where class names are minified. */
+  /** The class name, stable under minification. */
   override readonly name = "LeadershipLostError";
-  /** The word for programs. */
+  /** The stable, machine-readable error code. */
   override readonly code = "leadership_lost";
-  /** It may have taken effect. */
+  /** The request may have taken effect. */
   override readonly applied = "unknown";
 }
 
-/** Too much waits already, here or in the cluster. Send less at once, and this again later. */
+/**
+ * Thrown if too many requests are already waiting in the client or in the cluster. Reduce the
+ * number of concurrent requests, and retry later.
+ */
 export class OverloadedError extends RaftError {
-  /** Stable, also where class names are minified. */
+  /** The class name, stable under minification. */
   override readonly name = "OverloadedError";
-  /** The word for programs. */
+  /** The stable, machine-readable error code. */
   override readonly code = "overloaded";
-  /** Nothing took effect. */
-  override readonly applied = "no";
-}
-
-/** The leader is handing leadership over, and takes no commands meanwhile. Try again soon. */
-export class TransferUnderWayError extends RaftError {
-  /** Stable, also where class names are minified. */
-  override readonly name = "TransferUnderWayError";
-  /** The word for programs. */
-  override readonly code = "transfer_under_way";
-  /** Nothing took effect. */
+  /** The request had no effect. */
   override readonly applied = "no";
 }
 
 /**
- * No leader was found in time, or no majority of the voters confirmed it. Try again once they are
- * up; a read of the consistency `stale` is answered without them.
+ * Thrown if a leadership transfer is in progress. The leader accepts no commands during a transfer.
+ * Retry shortly.
  */
-export class NoQuorumError extends RaftError {
-  /** Stable, also where class names are minified. */
-  override readonly name = "NoQuorumError";
-  /** The word for programs. */
-  override readonly code = "no_quorum";
-  /** Nothing took effect. */
+export class TransferUnderWayError extends RaftError {
+  /** The class name, stable under minification. */
+  override readonly name = "TransferUnderWayError";
+  /** The stable, machine-readable error code. */
+  override readonly code = "transfer_under_way";
+  /** The request had no effect. */
   override readonly applied = "no";
 }
 
-/** The node is stopping, or the client was closed, and took the request no more. */
+/**
+ * Thrown if no leader was found in time, or a quorum did not confirm the leader. Retry after a
+ * majority of the voters is running again. Reads with the consistency `stale` work without a
+ * quorum.
+ */
+export class NoQuorumError extends RaftError {
+  /** The class name, stable under minification. */
+  override readonly name = "NoQuorumError";
+  /** The stable, machine-readable error code. */
+  override readonly code = "no_quorum";
+  /** The request had no effect. */
+  override readonly applied = "no";
+}
+
+/** Thrown if a request is rejected because the node is stopping or the client has been closed. */
 export class ShutdownError extends RaftError {
-  /** Stable, also where class names are minified. */
+  /** The class name, stable under minification. */
   override readonly name = "ShutdownError";
-  /** The word for programs. */
+  /** The stable, machine-readable error code. */
   override readonly code = "shutdown";
   /** `unknown` for a retry with a `commandId`, because an earlier attempt may have been applied. */
   override readonly applied: "no" | "unknown";
@@ -194,71 +209,75 @@ export class ShutdownError extends RaftError {
   }
 }
 
-/** The request, or its answer, is larger than a limit allows: make it smaller. */
+/** Thrown if a request or its response exceeds a size limit. Send or request less data. */
 export class TooLargeError extends RaftError {
-  /** Stable, also where class names are minified. */
+  /** The class name, stable under minification. */
   override readonly name = "TooLargeError";
-  /** The word for programs. */
+  /** The stable, machine-readable error code. */
   override readonly code = "too_large";
-  /** Nothing took effect. */
+  /** The request had no effect. */
   override readonly applied = "no";
 }
 
 /**
- * The id of the command is older than what the cluster remembers of answers: it is never applied
- * from now on, and whether it was before nobody knows. Read, and decide.
+ * Thrown if the command id is too old for the cluster's deduplication cache. The command will not
+ * be applied from now on, but an earlier attempt may have been applied. Read the current state to
+ * decide whether to send a new command.
  */
 export class RequestExpiredError extends RaftError {
-  /** Stable, also where class names are minified. */
+  /** The class name, stable under minification. */
   override readonly name = "RequestExpiredError";
-  /** The word for programs. */
+  /** The stable, machine-readable error code. */
   override readonly code = "request_expired";
-  /** It may have taken effect. */
+  /** An earlier attempt may have taken effect. */
   override readonly applied = "unknown";
 }
 
 /**
- * The session of the command is unknown to the cluster: it expired, was closed, or never was. The
- * command is not applied now and never will be; whether an earlier attempt applied it is told by
- * `applied`. Open another session, and decide there what to do about it.
+ * Thrown if the command's session has expired, was closed, or never existed. The command will not
+ * be applied from now on. Check `applied` to see whether an earlier attempt may have been applied.
+ * Open a new session to continue.
  */
 export class SessionExpiredError extends RaftError {
-  /** Stable, also where class names are minified. */
+  /** The class name, stable under minification. */
   override readonly name = "SessionExpiredError";
-  /** The word for programs. */
+  /** The stable, machine-readable error code. */
   override readonly code = "session_expired";
-  /** Whether it took effect. */
+  /** `unknown` if an earlier attempt may have been applied, otherwise `no`. */
   override readonly applied: Applied;
 
-  /** Creates the error; `applied` is `no` where no earlier attempt may have been applied. */
+  /** Creates the error. Pass `no` as `applied` only if no earlier attempt can have been applied. */
   constructor(message: string, applied: "no" | "unknown", options?: RaftErrorOptions) {
     super(message, options);
     this.applied = applied;
   }
 }
 
-/** No node that was asked is as fresh as `maxAgeMs` says. Allow an older state, or ask later. */
+/**
+ * Thrown if the state of every node that was contacted is older than `maxAgeMs`. Increase
+ * `maxAgeMs`, or retry later.
+ */
 export class StaleReadError extends RaftError {
-  /** Stable, also where class names are minified. */
+  /** The class name, stable under minification. */
   override readonly name = "StaleReadError";
-  /** The word for programs. */
+  /** The stable, machine-readable error code. */
   override readonly code = "too_stale";
-  /** Nothing took effect. */
+  /** The request had no effect. */
   override readonly applied = "no";
 }
 
 /**
- * The cluster keeps its last changes, and what was asked for is older: a watch from there on, or a
- * read as of then. Read what there is now, and go on from that revision.
+ * Thrown if a watch or a read requests a revision that is older than the retained history. Read the
+ * current state, and continue from its revision.
  */
 export class RevisionCompactedError extends RaftError {
-  /** Stable, also where class names are minified. */
+  /** The class name, stable under minification. */
   override readonly name = "RevisionCompactedError";
-  /** The word for programs. */
+  /** The stable, machine-readable error code. */
   override readonly code = "compacted";
-  /** Nothing took effect. */
+  /** The request had no effect. */
   override readonly applied = "no";
-  /** The first revision that is kept. */
+  /** The oldest revision that is still available. */
   readonly keptFrom: Index;
 
   /** Creates the error. */
@@ -271,46 +290,64 @@ export class RevisionCompactedError extends RaftError {
   }
 }
 
-/** The command was applied before, but its answer was too large to be remembered: do not repeat. */
+/**
+ * Thrown on a retry if the command was already applied, but its result was too large for the
+ * deduplication cache. Do not send the command again.
+ */
 export class AnswerForgottenError extends RaftError {
-  /** Stable, also where class names are minified. */
+  /** The class name, stable under minification. */
   override readonly name = "AnswerForgottenError";
-  /** The word for programs. */
+  /** The stable, machine-readable error code. */
   override readonly code = "answer_forgotten";
-  /** It took effect. */
+  /** The command took effect. */
   override readonly applied = "yes";
 }
 
-/** An argument or an option cannot be meant; the message names it, and says what is wanted. */
+/**
+ * Thrown if an argument or an option is invalid. The message names the argument and the expected
+ * value.
+ */
 export class InvalidRequestError extends RaftError {
-  /** Stable, also where class names are minified. */
+  /** The class name, stable under minification. */
   override readonly name = "InvalidRequestError";
-  /** The word for programs. */
+  /** The stable, machine-readable error code. */
   override readonly code = "invalid_request";
-  /** Nothing took effect. */
+  /** The request had no effect. */
   override readonly applied = "no";
 }
 
 /**
- * What a request was refused for: room on the disks or in the quota, a share that is left for this
- * client, or an upgrade of all nodes.
+ * The missing resource that caused a `RefusedError`:
+ *
+ * - `room`: free disk space, or free space within the quota.
+ * - `share`: unused capacity within the per-client limit.
+ * - `upgrade`: a newer release on all nodes.
+ * - `nothing`: the request was refused for another reason.
  */
 export type Lack = "nothing" | "room" | "share" | "upgrade";
 
-/** The request is understood and would do harm now: `why` says how, `fix` what can be done. */
+/**
+ * Thrown if a request is valid but unsafe in the current state of the cluster. `why` lists the
+ * reasons, and `fix` lists suggested steps.
+ */
 export class RefusedError extends RaftError {
-  /** Stable, also where class names are minified. */
+  /** The class name, stable under minification. */
   override readonly name = "RefusedError";
-  /** The word for programs. */
+  /** The stable, machine-readable error code. */
   override readonly code = "refused";
-  /** Nothing took effect. */
+  /** The request had no effect. */
   override readonly applied = "no";
-  /** The reasons with their numbers, a line each. */
+  /**
+   * The reasons for the refusal, including the relevant figures. Each element is one line of text.
+   */
   readonly why: readonly string[];
-  /** What there would have to be. */
+  /** The missing resource that caused the refusal, or `nothing`. */
   readonly lacks: Lack;
 
-  /** Creates the error; `message` says what was refused, `why` what would have become of it. */
+  /**
+   * Creates the error. `message` names the refused request, and `why` explains what harm it would
+   * have done.
+   */
   constructor(
     message: string,
     why: readonly string[],
@@ -322,50 +359,53 @@ export class RefusedError extends RaftError {
   }
 }
 
-/** Another change of the members is under way. Ask again when it has ended. */
+/** Thrown if another membership change is in progress. Retry after it has finished. */
 export class ChangeInProgressError extends RaftError {
-  /** Stable, also where class names are minified. */
+  /** The class name, stable under minification. */
   override readonly name = "ChangeInProgressError";
-  /** The word for programs. */
+  /** The stable, machine-readable error code. */
   override readonly code = "change_in_progress";
-  /** Nothing took effect. */
+  /** The request had no effect. */
   override readonly applied = "no";
 }
 
-/** What the request names does not exist, such as a member. */
+/** Thrown if the target of the request, such as a member, does not exist. */
 export class NotFoundError extends RaftError {
-  /** Stable, also where class names are minified. */
+  /** The class name, stable under minification. */
   override readonly name = "NotFoundError";
-  /** The word for programs. */
+  /** The stable, machine-readable error code. */
   override readonly code = "not_found";
-  /** Nothing took effect. */
-  override readonly applied = "no";
-}
-
-/** No endpoint answered at all, and nothing was sent. Check the addresses, and that nodes run. */
-export class UnreachableError extends RaftError {
-  /** Stable, also where class names are minified. */
-  override readonly name = "UnreachableError";
-  /** The word for programs. */
-  override readonly code = "unreachable";
-  /** Nothing took effect. */
+  /** The request had no effect. */
   override readonly applied = "no";
 }
 
 /**
- * The request was sent and its response was lost, or a retry with a `commandId` has failed. Retry a
- * command with its `commandId`.
+ * Thrown if no endpoint was reachable, so the request was never sent. Check that the addresses are
+ * correct and that the nodes are running.
+ */
+export class UnreachableError extends RaftError {
+  /** The class name, stable under minification. */
+  override readonly name = "UnreachableError";
+  /** The stable, machine-readable error code. */
+  override readonly code = "unreachable";
+  /** The request had no effect. */
+  override readonly applied = "no";
+}
+
+/**
+ * Thrown if the request was sent but its response was lost, or if a retry with a `commandId`
+ * failed. Retry a command with its `commandId`.
  */
 export class UnknownOutcomeError extends RaftError {
-  /** Stable, also where class names are minified. */
+  /** The class name, stable under minification. */
   override readonly name = "UnknownOutcomeError";
-  /** The word for programs. */
+  /** The stable, machine-readable error code. */
   override readonly code = "unknown_outcome";
-  /** It may have taken effect. */
+  /** The request may have taken effect. */
   override readonly applied = "unknown";
   /**
-   * Why a retry with a `commandId` was not applied, such as a `NoQuorumError` or a `RefusedError`.
-   * Absent if this attempt itself may have been applied.
+   * The error that prevented a retry with a `commandId` from being applied, such as a
+   * `NoQuorumError` or a `RefusedError`. Absent if this attempt itself may have been applied.
    */
   declare readonly attemptError?: RaftError;
 
@@ -381,20 +421,20 @@ export class UnknownOutcomeError extends RaftError {
 }
 
 /**
- * The `AbortSignal` of the request was aborted before there was an answer. A command that was sent
- * by then may have been applied: see `applied`.
+ * Thrown if the request's `AbortSignal` was aborted before the response arrived. A command that had
+ * already been sent may have been applied, so check `applied`.
  */
 export class AbortedError extends RaftError {
-  /** The name that the platform gives such errors. */
+  /** The standard name of abort errors in web APIs. */
   override readonly name = "AbortError";
-  /** The word for programs. */
+  /** The stable, machine-readable error code. */
   override readonly code = "aborted";
-  /** Whether it took effect. */
+  /** `unknown` if a request that changes state had already been sent, otherwise `no`. */
   override readonly applied: "no" | "unknown";
-  /** What the signal gives as its reason. */
+  /** The `reason` of the aborted signal. */
   readonly reason: unknown;
 
-  /** Creates the error; `applied` is `no` where nothing was sent that changes anything. */
+  /** Creates the error. Pass `no` as `applied` only if no request that changes state was sent. */
   constructor(signal: AbortSignal, applied: "no" | "unknown", options?: ErrorOptions) {
     const { reason } = signal;
     const why = reason instanceof Error ? reason.message : String(reason);
@@ -406,14 +446,17 @@ export class AbortedError extends RaftError {
 }
 
 /**
- * Who was asked refuses this node or client: another cluster, another data directory under the same
- * id, a member that was removed; or a request that neither the role in its certificate nor the
- * access rules of the cluster allow.
+ * Thrown if a node denies access to this client or node. The possible causes are:
+ *
+ * - The remote node belongs to a different cluster.
+ * - The node id is registered with a different data directory.
+ * - The member was removed from the cluster.
+ * - Neither the role in the client's certificate nor the cluster's access rules allow the request.
  */
 export class DeniedError extends RaftError {
-  /** Stable, also where class names are minified. */
+  /** The class name, stable under minification. */
   override readonly name = "DeniedError";
-  /** The word for programs. */
+  /** The stable, machine-readable error code. */
   override readonly code = "denied";
   /** `unknown` for a retry with a `commandId`, because an earlier attempt may have been applied. */
   override readonly applied: "no" | "unknown";
@@ -428,64 +471,72 @@ export class DeniedError extends RaftError {
   }
 }
 
-/** A node failed on the request in a way that it has no word for; its log says more. */
+/**
+ * Thrown if a node fails to handle the request for an unexpected reason. See the node's log
+ * messages for details.
+ */
 export class InternalError extends RaftError {
-  /** Stable, also where class names are minified. */
+  /** The class name, stable under minification. */
   override readonly name = "InternalError";
-  /** The word for programs. */
+  /** The stable, machine-readable error code. */
   override readonly code = "internal";
-  /** What the node said. */
+  /** Indicates whether the request took effect, as reported by the node. */
   override readonly applied: Applied;
 
-  /** Creates the error with what the node said of the outcome. */
+  /** Creates the error with the outcome that the node reported. */
   constructor(message: string, applied: Applied, options?: RaftErrorOptions) {
     super(message, options);
     this.applied = applied;
   }
 }
 
-/** Bytes do not form a valid message. Those from the network cost their connection, no more. */
+/**
+ * Thrown if bytes cannot be decoded as a valid message. If they came from the network, only that
+ * connection is closed.
+ */
 export class ProtocolError extends RaftError {
-  /** Stable, also where class names are minified. */
+  /** The class name, stable under minification. */
   override readonly name = "ProtocolError";
-  /** The word for programs. */
+  /** The stable, machine-readable error code. */
   override readonly code = "protocol";
-  /** Nothing took effect. */
+  /** The request had no effect. */
   override readonly applied = "no";
 }
 
-/** Stored bytes cannot be trusted, or the data directory cannot be used: the node does not run. */
+/** Thrown if stored data is corrupt or the data directory is unusable. The node cannot run. */
 export class BadDataError extends RaftError {
-  /** Stable, also where class names are minified. */
+  /** The class name, stable under minification. */
   override readonly name = "BadDataError";
-  /** The word for programs. */
+  /** The stable, machine-readable error code. */
   override readonly code = "bad_data";
-  /** Nothing took effect. */
+  /** The request had no effect. */
   override readonly applied = "no";
 
-  /** Creates the error; `message` names file, offset and index where they are known. */
+  /** Creates the error. `message` should name the file, offset and log index, if they are known. */
   constructor(message: string, fix: readonly Words[], options?: ErrorOptions & CodedReason) {
     super(message, { ...options, fix });
   }
 }
 
 /**
- * The state machine of the application failed on an entry of the log: it threw, or answered with
- * something else than bytes. A replica that skips an entry differs from others, so the node is
- * stuck, and an alarm says this; the only member of a cluster stops with it. It comes to the same
- * entry when it is started again: start it with a machine that can apply it.
+ * Thrown if the application's state machine fails to apply a log entry, because it threw an
+ * exception or returned a value that is not bytes.
+ *
+ * Skipping the entry would make this replica diverge, so the node stops applying entries and raises
+ * an alarm. The only member of a cluster shuts down instead. After a restart the node reaches the
+ * same entry again, so restart it with a state machine that can apply the entry.
  */
 export class StateMachineError extends RaftError {
-  /** Stable, also where class names are minified. */
+  /** The class name, stable under minification. */
   override readonly name = "StateMachineError";
-  /** The word for programs. */
+  /** The stable, machine-readable error code. */
   override readonly code = "state_machine_failed";
-  /** The entry is committed, and how far the machine came with it nobody can tell. */
+  /** The entry is committed, but the state machine may have applied only part of it. */
   override readonly applied = "unknown";
-  /** The entry. */
+  /** The log index of the entry that failed. */
   readonly index: Index;
 
-  /** Creates the error; what the machine threw is its cause. */
+  /** Creates the error. Pass the exception from the state machine as `options.cause`. */
   constructor(index: Index, reason: string, options?: ErrorOptions) {
     super(`Cannot apply entry ${index}: ${reason}`, options);
     this.index = index;
@@ -493,20 +544,25 @@ export class StateMachineError extends RaftError {
 }
 
 /**
- * The storage failed under a running node: it stops and says why. It does not come to this where
- * memory holds what is to be written, as with snapshots and spare segments: those are made anew.
- * Nor where only room or open files are lacking: what needs them waits.
+ * Thrown if storage fails while the node is running. The node stops.
+ *
+ * Two kinds of failure do not stop the node. A file that can be recreated from memory, such as a
+ * snapshot or a preallocated log segment, is written again. An operation that lacks disk space or
+ * file descriptors waits until they are available.
  */
 export class StorageError extends RaftError {
-  /** Stable, also where class names are minified. */
+  /** The class name, stable under minification. */
   override readonly name = "StorageError";
-  /** The word for programs. */
+  /** The stable, machine-readable error code. */
   override readonly code = "storage_failed";
-  /** Nothing took effect. */
+  /** The request had no effect. */
   override readonly applied = "no";
 }
 
-/** Where something was thrown: the first lines of its stack. */
+/**
+ * Returns the top three frames of the stack trace of `thrown`, or an empty array if it has no
+ * stack.
+ */
 export function placesOf(thrown: unknown): string[] {
   const stack = (thrown as Partial<Error> | null)?.stack;
   if (typeof stack !== "string") return [];

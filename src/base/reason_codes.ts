@@ -1,78 +1,92 @@
 /**
- * Reason codes state why a connection or a request failed. Code decides by them, never by the text
- * of a message, so that messages can be reworded.
+ * Reason codes identify why a connection or a request failed. Code must branch on the reason code
+ * and never on the message text, so that messages can be reworded.
  *
  * @module
  */
 
-/** The codes that a node sends with a refusal. The strings are on the wire, and never change. */
+/**
+ * The reason codes that a node sends when it refuses a connection or a request. The strings are
+ * part of the wire protocol and never change.
+ */
 export type RefusalCode =
-  /** The node accepts only TLS connections, and the dialer did not use TLS. */
+  /** The node accepts only TLS connections, and the connecting side did not use TLS. */
   | "tls_required"
-  /** The dialer uses TLS, and the other side does not support it, or not version 1.3. */
+  /** The connecting side uses TLS, but the other side does not support TLS 1.3. */
   | "tls_unsupported"
-  /** A certificate was issued by an authority that the other side does not trust. */
+  /**
+   * A certificate was issued by a certificate authority (CA) that the other side does not trust.
+   */
   | "untrusted_authority"
-  /** A certificate, or that of its authority, is not valid yet. */
+  /** A certificate or its CA certificate is not valid yet. */
   | "certificate_not_yet_valid"
   /** A certificate has expired. */
   | "certificate_expired"
-  /** The certificate of an authority has expired. */
+  /** A CA certificate has expired. */
   | "authority_expired"
-  /** The node has no id yet. */
+  /** The node is uninitialized: it has no node id yet. */
   | "uninitialized"
   /** Several clusters share the port, and the requested cluster is not among them. */
   | "cluster_not_on_port"
-  /** The node id belongs to a member that has another data directory. */
+  /** The node id belongs to a member with a different data directory. */
   | "id_in_use"
   /** A server tried to join with the id of the witness. */
   | "member_is_witness"
   /** A witness tried to join with the id of a server. */
   | "member_is_server"
-  /** The program of the node cannot read the format of the cluster. */
+  /** The node's release cannot read the cluster's data format. */
   | "format_unsupported"
-  /** The program of the node lacks a version of the state machine that the cluster needs. */
+  /** The node does not support a state machine version that the cluster requires. */
   | "machine_version_missing"
   /** The request id was already used for a different command. */
   | "request_id_reused"
-  /** The state machine cannot apply an entry. Arguments: the failure, and the advice. */
+  /** The state machine cannot apply an entry. `reasonArgs` holds the failure, then the advice. */
   | "node_stuck";
 
-/** A reason that the dialer determines itself. It is never accepted from another node. */
+/**
+ * The reason codes that the connecting side determines locally. They are never accepted from a
+ * remote node.
+ */
 export type ConnectionCode =
-  /** The host responded, and no process listens on the port. */
+  /** The host is reachable, but no process is listening on the port. */
   | "connection_refused"
-  /** The dial, the handshake or the request timed out. */
+  /** The connection attempt, the handshake or the request timed out. */
   | "no_response"
   /** The host name could not be resolved. */
   | "name_not_resolved"
   /** The node refused the connection for a temporary reason that has no more specific code. */
   | "not_ready"
-  /** The response is not a message of this protocol. */
+  /** The response is not a valid message of this library's protocol. */
   | "wrong_protocol"
-  /** The node belongs to another cluster than the requested one. */
+  /** The node belongs to a different cluster than the one requested. */
   | "wrong_cluster"
-  /** Another member now has the address of this member. */
+  /** A different member responded at the address of the requested member. */
   | "address_reused";
 
-/** Why a connection or a request failed. Later versions may add codes. */
+/** The reason why a connection or a request failed. Later versions may add codes. */
 export type ReasonCode = RefusalCode | ConnectionCode;
 
 /** The machine-readable reason of a failure. */
 export interface CodedReason {
-  /** Absent if no code describes the failure. */
+  /** The reason code. Absent if no code describes the failure. */
   readonly reasonCode?: ReasonCode | undefined;
-  /** The parts of the message that the receiver shows separately; the code defines their order. */
+  /**
+   * Parts of the error message that the receiver displays separately. Their meaning and order
+   * depend on `reasonCode`.
+   */
   readonly reasonArgs?: readonly string[] | undefined;
 }
 
-/** Copies the reason of a failure, for the error that wraps it. */
+/** Extracts the reason fields of a failure, so that they can be copied to a wrapping error. */
 export function codedReasonOf({ reasonCode, reasonArgs }: CodedReason): CodedReason {
   if (reasonCode === undefined) return {};
   return reasonArgs === undefined ? { reasonCode } : { reasonCode, reasonArgs };
 }
 
-/** True if a certificate was refused for its dates, which a clock change or a renewal can fix. */
+/**
+ * True if a certificate was rejected as expired or not yet valid. Correcting a clock or renewing
+ * the certificate can fix this.
+ */
 export function isAboutDates(code: ReasonCode | undefined): boolean {
   return code === "certificate_not_yet_valid" || code === "certificate_expired" ||
     code === "authority_expired";

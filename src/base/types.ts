@@ -1,17 +1,18 @@
 /**
- * The vocabulary of Raft as types. Indexes, terms and ids are JavaScript numbers: every one stays
- * below 2^53, and a larger one is refused where bytes become messages, never rounded.
+ * The basic Raft types. Indexes, terms and ids are JavaScript numbers below 2^53. The decoders
+ * reject a larger value instead of rounding it.
  *
  * @module
  */
 
 /**
- * Bytes that this library made. They are never shared memory, and TypeScript 5.7 and later is told
- * so: `new Response(bytes)`, `new Blob([bytes])` and `crypto.subtle` take them as they are.
+ * A byte array that this library created. It is never backed by shared memory, and its type
+ * declares that. TypeScript 5.7 and later therefore accepts it without a cast in `new
+ * Response(bytes)`, `new Blob([bytes])` and `crypto.subtle`.
  */
 export type Bytes = ReturnType<Uint8Array["slice"]>;
 
-/** A key or a value: bytes, or text that stands for its UTF-8. */
+/** A key or a value, given as bytes or as a string. A string is encoded as UTF-8. */
 export type BytesOrText = Uint8Array | string;
 
 /** A position in the replicated log. The first entry has index 1; 0 means "before the first". */
@@ -20,44 +21,51 @@ export type Index = number;
 /** An election term. The first is 1; 0 means "no term yet". */
 export type Term = number;
 
-/** Identifies a member for its lifetime in the cluster: a positive integer that its owner chose. */
+/**
+ * The id of a member: a positive integer that does not change while the member is in the cluster.
+ */
 export type NodeId = number;
 
-/** 16 random or derived bytes as 32 lower-case hexadecimal digits: which cluster this is. */
+/** The id of a cluster: 16 random or derived bytes, as 32 lowercase hexadecimal digits. */
 export type ClusterId = string;
 
-/** 16 random bytes as 32 lower-case hexadecimal digits, made once for each data directory. */
+/** The id of a data directory: 16 random bytes, as 32 lowercase hexadecimal digits. */
 export type InstanceId = string;
 
-/** 16 random bytes as 32 lower-case hexadecimal digits, made once for each snapshot file. */
+/** The id of a snapshot file: 16 random bytes, as 32 lowercase hexadecimal digits. */
 export type SnapshotId = string;
 
 /** `HOST:PORT`, where HOST is a name, an IPv4 address or a bracketed IPv6 address. */
 export type Address = string;
 
-/** Milliseconds of log time, the clock that the entries of the log carry. */
+/**
+ * A log time in milliseconds. Log time is the cluster's own clock, which the leader records in each
+ * log entry.
+ */
 export type LogTimeMs = number;
 
-/** What an entry means; the numbers are the bytes on disk and on the wire. */
+/** The kinds of log entries. The numbers are stored on disk and sent on the wire. */
 export const EntryKind = {
-  /** Appended by a leader on its election (§8 of the paper); applied as nothing. */
+  /** The empty entry that a new leader appends (§8 of the paper). Applying it has no effect. */
   noop: 1,
-  /** A command with its id in front of it, for the state machine. */
+  /** A command for the state machine, prefixed with its command id. */
   command: 2,
-  /** A cluster configuration (§6 of the paper); in effect from the moment it is appended. */
+  /** A cluster configuration (§6 of the paper). It takes effect as soon as it is appended. */
   configuration: 3,
-  /** Says that time has passed: what is due by its log time expires. Its payload is empty. */
+  /**
+   * An empty entry that advances log time. Applying it expires everything that is due by that time.
+   */
   tick: 4,
 } as const;
 
 /** One of the values of {@linkcode EntryKind}. */
 export type EntryKind = (typeof EntryKind)[keyof typeof EntryKind];
 
-/** A stretch of entries that have one term: it ends where the next one starts. */
+/** A range of consecutive log entries with the same term. It ends where the next run starts. */
 export interface TermRun {
   /** The term of the entries. */
   readonly term: Term;
-  /** The index of the first of them. */
+  /** The index of the first entry in the run. */
   readonly firstIndex: Index;
 }
 
@@ -65,67 +73,75 @@ export interface TermRun {
 export interface Member {
   /** The id of the member. */
   readonly id: NodeId;
-  /** Where its peers and clients reach it. */
+  /** The address at which peers and clients connect to the member. */
   readonly address: Address;
-  /** The data directory that holds the id; another one under the same id is refused. */
+  /**
+   * The id of the member's data directory. A node with the same node id but a different data
+   * directory is rejected.
+   */
   readonly instanceId: InstanceId;
 }
 
 /**
- * Who takes part (§6 of the paper). While `votersOld` is not empty the configuration is joint, and
- * a decision needs a majority of `voters` and a majority of `votersOld`.
+ * The members of the cluster (§6 of the paper). If `votersOld` is not empty, the configuration is
+ * joint: a decision then needs a majority of `voters` and a majority of `votersOld`.
  */
 export interface Configuration {
-  /** The members whose votes count, by ascending id. */
+  /** The voting members, sorted by id. */
   readonly voters: readonly Member[];
-  /** The voters before the change while it is under way; empty otherwise. */
+  /** The previous voters during joint consensus. Empty at other times. */
   readonly votersOld: readonly Member[];
-  /** Members that receive the log and have no vote. */
+  /** The members that receive the log but do not vote. */
   readonly learners: readonly Member[];
-  /** The ids of the learners that the leader makes voters once they have caught up, ascending. */
+  /** The ids of the learners that the leader will promote to voters after they catch up. Sorted. */
   readonly promotions: readonly NodeId[];
   /**
-   * The ids of the learners that gave their vote away for a while, ascending; from format 2 on. So
-   * one that was forgotten is told from a read replica.
+   * The sorted ids of the learners that gave up their vote temporarily because they were drained.
+   * This distinguishes a node that was never undrained from a permanent read replica. Requires
+   * format 2.
    */
   readonly drained: readonly NodeId[];
-  /** The format of the cluster from here on: see {@linkcode FORMAT_MAX}. */
+  /**
+   * The data format that the cluster uses from this configuration on. See {@linkcode FORMAT_MAX}.
+   */
   readonly format: Format;
-  /** The version of its state machine from here on; left out for the first one. */
+  /** The state machine version that applies from this configuration on. Omitted for version 1. */
   readonly machineVersion?: MachineVersion;
   /**
-   * Where the first version is left: that with whose state the machines began, if it is a later
-   * one. It takes that version to apply the log from its beginning.
+   * The state machine version that the cluster started with, if that was later than version 1.
+   * Replaying the log from its beginning requires that version. Set in the configuration that first
+   * upgrades the version.
    */
   readonly firstMachineVersion?: MachineVersion;
   /**
-   * The member that has no state machine, and stores entries only while the others need it to; left
-   * out where there is none. It is a voter while the other voters are even, else a learner.
+   * The id of the witness. Omitted if there is none. A witness has no state machine, and stores
+   * entries only while the other members need it to. It is a voter if the number of other voters is
+   * even, and a learner otherwise.
    */
   readonly witness?: NodeId;
   /**
-   * The ids of the learners that may be given a vote where one is lacking, ascending; from format 8
-   * on, and left out where there are none.
+   * The sorted ids of the spares: learners that can be promoted to replace a missing voter. Omitted
+   * if there are none. Requires format 8.
    */
   readonly spares?: readonly NodeId[];
   /**
-   * The highest id that a member has had since format 8; left out while one still has it. The ids
-   * that the cluster gives are above it, so none is given twice.
+   * The highest id that any member has had since format 8. Omitted while that id belongs to a
+   * current member. The cluster assigns only higher ids, so an id is never reused.
    */
   readonly lastId?: NodeId;
 }
 
-/** A configuration of these voters alone. */
+/** Returns a configuration that has these voters and no other members. */
 export function configurationOf(voters: readonly Member[], format: Format): Configuration {
   return { voters, votersOld: [], learners: [], promotions: [], drained: [], format };
 }
 
-/** The version of the state machine that is in force behind a configuration. */
+/** Returns the state machine version that applies to the entries after this configuration. */
 export function machineVersionOf(configuration: Configuration): MachineVersion {
   return configuration.machineVersion ?? MACHINE_VERSION_MIN;
 }
 
-/** The configuration with this version of the state machine. */
+/** Returns a copy of the configuration with the given state machine version. */
 export function withMachineVersion(
   { machineVersion: _, ...configuration }: Configuration,
   machineVersion: MachineVersion,
@@ -136,33 +152,38 @@ export function withMachineVersion(
 }
 
 /**
- * The rules by which an application's state machine applies commands and writes snapshots. As with
- * its format, a cluster gets the next version when every member has it, and it never falls.
+ * The version of the rules by which an application's state machine applies commands and writes
+ * snapshots. A cluster upgrades to a new version after every member supports it. It never
+ * downgrades.
  */
 export type MachineVersion = number;
 
-/** The first version, which a machine has that says none. */
+/**
+ * The first state machine version. It is the default for a state machine that declares no versions.
+ */
 export const MACHINE_VERSION_MIN: MachineVersion = 1;
 
-/** The versions that a state machine can act as: these two, and all between them. */
+/** The inclusive range of versions that a state machine supports. */
 export interface MachineVersions {
-  /** The first one whose rules it still has; 1 until you delete some. */
+  /** The oldest supported version. It is 1 until you delete the code for old versions. */
   readonly oldest: MachineVersion;
-  /** The last one that it knows. */
+  /** The newest supported version. */
   readonly newest: MachineVersion;
 }
 
-/** Those of a machine that says none. */
+/** The version range of a state machine that declares no versions. */
 export const ONE_MACHINE_VERSION: MachineVersions = { oldest: 1, newest: 1 };
 
 /**
- * What the log, snapshots and the state may hold. A cluster begins with the first format, and gets
- * the next one when every member reads it; so what came with a later program is written behind the
- * entry that says so, and nodes of an earlier one never meet it. It never falls.
+ * The version of the data format, which defines what the log, snapshots and state may contain.
+ *
+ * A cluster starts with format 1, and upgrades after every member can read the newer format. It
+ * never downgrades. Newer data is written only after the log entry that records the upgrade, so
+ * nodes that run an older release never receive it.
  */
 export type Format = number;
 
-/** The format that every build reads: that of 0.1.0. */
+/** The format of release 0.1.0, which every build can read. */
 export const FORMAT_MIN: Format = 1;
 
 /**
@@ -173,22 +194,25 @@ export const FORMAT_MIN: Format = 1;
  */
 export const FORMAT_MAX: Format = 8;
 
-/** The format from which on a configuration has a version of the state machine. */
+/** The first format in which a configuration records the state machine version. */
 export const VERSIONED_FORMAT: Format = 6;
 
-/** The format from which on a cluster may have a witness. */
+/** The first format that supports a witness. */
 export const WITNESS_FORMAT: Format = 7;
 
-/** The format from which on a cluster gives ids, and has spares. */
+/** The first format that supports spares and automatically assigned node ids. */
 export const SPARE_FORMAT: Format = 8;
 
-/** In a change that adds a data directory: the cluster is to choose its id. */
+/** A placeholder id in a change that adds a member. The cluster then assigns the real id. */
 export const ANY_ID: NodeId = 0;
 
-/** Among the data directories that one replaces: whichever has the id, and has lost its vote. */
+/**
+ * A wildcard in the list of data directories that a rejoining node replaces. It matches any
+ * directory with the same node id, but only if that member is not a voter.
+ */
 export const ANY_INSTANCE: InstanceId = "0".repeat(32);
 
-/** Every {@linkcode MemberAction}, in the order of the schema. */
+/** Every {@linkcode MemberAction}, in the order of the wire schema. */
 export const MEMBER_ACTIONS: readonly MemberAction[] = [
   "add",
   "addLearner",
@@ -203,9 +227,12 @@ export const MEMBER_ACTIONS: readonly MemberAction[] = [
 ];
 
 /**
- * What becomes of a member: `add` makes a learner that becomes a voter once it has caught up,
- * `addLearner` one that stays one; `promote` makes a learner a voter once it has caught up,
- * `demote` a voter a learner.
+ * The kind of a membership change.
+ *
+ * - `add` adds a learner that becomes a voter after it has caught up.
+ * - `addLearner` adds a permanent learner.
+ * - `promote` makes a learner a voter after it has caught up.
+ * - `demote` makes a voter a learner.
  */
 export type MemberAction =
   | "add"
@@ -214,33 +241,44 @@ export type MemberAction =
   | "demote"
   | "remove"
   | "setAddress"
-  /** The member comes back on another data directory; only a node asks for that, of itself. */
+  /** The member returns with a new data directory. Only that node itself requests this. */
   | "rejoin"
-  /** A member without a state machine, which has a vote while the other voters are even. */
+  /**
+   * Adds a witness: a member without a state machine. It votes if the number of other voters is
+   * even.
+   */
   | "addWitness"
-  /** A learner that may be given a vote where one is lacking. */
+  /** Adds a spare: a learner that can be promoted to replace a missing voter. */
   | "addSpare"
-  /** It has no vote until it has caught up again; only a node that is damaged asks for that. */
+  /** The member loses its vote until it has caught up again. Only a damaged node requests this. */
   | "suspend";
 
-/** One change of the members; several can be made at once (joint consensus, §6 of the paper). */
+/**
+ * A change to one member. Several changes can be made atomically (joint consensus, §6 of the
+ * paper).
+ */
 export interface MemberChange {
-  /** What becomes of the member. */
+  /** The kind of change. */
   readonly action: MemberAction;
   /** The id of the member. */
   readonly id: NodeId;
-  /** For the actions that add, and for `setAddress`; else empty. */
+  /** The member's address, for the `add…` actions and `setAddress`. Empty for other actions. */
   readonly address: Address | "";
-  /** For the actions that add: the data directory; empty where the node binds it as it joins. */
+  /**
+   * The id of the data directory, for the `add…` actions. If empty, it is set when the node joins.
+   */
   readonly instanceId: InstanceId | "";
 }
 
-/** A change as a program asks for it: what its action does not need may be left out. */
+/**
+ * A membership change as an application requests it. Fields that the action does not need are
+ * optional.
+ */
 export type MemberChangeRequest =
   & Pick<MemberChange, "action" | "id">
   & Partial<Pick<MemberChange, "address" | "instanceId">>;
 
-/** A JSON value; a field that is undefined is not printed. */
+/** A JSON value. Object fields that are undefined are omitted from the output. */
 export type Json =
   | null
   | boolean
@@ -249,7 +287,6 @@ export type Json =
   | readonly Json[]
   | JsonObject;
 
-/** A JSON object. */
 export interface JsonObject {
   readonly [key: string]: Json | undefined;
 }
@@ -258,7 +295,8 @@ export interface JsonObject {
 export const INTEGER_MAX = Number.MAX_SAFE_INTEGER;
 
 /**
- * What tells the code of an application's state machine from other code: `WAY SUM NAME`. Sums say
- * something only of those that were made in the same way; the name is for people.
+ * A fingerprint of the code of an application's state machine, in the form `METHOD CHECKSUM NAME`.
+ * Two checksums are comparable only if they were computed by the same method. The name is for
+ * display.
  */
 export type Code = string;

@@ -1,27 +1,29 @@
 /**
- * A queue ordered by deadline: a binary heap whose items know their places.
+ * A priority queue ordered by deadline. It is a binary heap in which each item stores its own
+ * index.
  *
- * Most deadlines are moved back many times before they come (a client keeps its session alive, a
- * key is written again). So the heap orders by the deadline that an item was queued with and looks
- * at its real one only when that comes to the top; only a deadline that moves forward is sorted in
- * at once. An item is in the heap once, whatever happens to it.
+ * Most deadlines are extended many times before they expire, for example by a session keep-alive or
+ * by rewriting a key. Extensions are therefore handled lazily: the heap is ordered by the deadline
+ * that an item had when it was queued, and the current deadline is checked only when the item
+ * reaches the top. A deadline that moves earlier is repositioned immediately. Each item appears in
+ * the heap only once.
  *
- * The order that a caller sees is that of the real deadlines and, where they are equal, of the
- * items' own order: it does not depend on history, so replicas that were restored from a snapshot
- * see the same.
+ * Callers see the items in the order of their current deadlines, with ties broken by a comparator.
+ * This order does not depend on earlier operations, so a replica restored from a snapshot sees the
+ * same order as the other replicas.
  *
  * @module
  */
 import { assert } from "../assert.ts";
 import type { LogTimeMs } from "../types.ts";
 
-/** Something with a deadline. The last two fields are the queue's. */
+/** An item of a `DeadlineQueue`. Only the queue may modify `queuedMs` and `queuePlace`. */
 export interface QueuedDeadline {
-  /** When it expires. Tell the queue when it changes. */
+  /** The log time at which the item expires. Call `moved` on the queue after changing it. */
   readonly deadlineMs: LogTimeMs;
-  /** The deadline that it was queued with: never after the real one. */
+  /** The deadline by which the heap currently orders this item. Never later than `deadlineMs`. */
   queuedMs: LogTimeMs;
-  /** Where it stands in the heap; -1 where it is not queued. */
+  /** The item's index in the heap array, or -1 if it is not queued. */
   queuePlace: number;
 }
 
@@ -29,17 +31,16 @@ export class DeadlineQueue<Item extends QueuedDeadline> {
   readonly #heap: Item[] = [];
   readonly #precedes: (a: Item, b: Item) => boolean;
 
-  /** Creates an empty queue; `precedes` orders items with the same deadline. */
+  /** `precedes` breaks ties between items with the same deadline. */
   constructor(precedes: (a: Item, b: Item) => boolean) {
     this.#precedes = precedes;
   }
 
-  /** How many items are queued. */
   get count(): number {
     return this.#heap.length;
   }
 
-  /** Takes in an item that is not queued. */
+  /** Adds an item, which must not be in the queue already. */
   add(item: Item): void {
     assert(item.queuePlace === -1, () => `an item is queued twice, at ${item.queuePlace}`);
     item.queuedMs = item.deadlineMs;
@@ -47,7 +48,7 @@ export class DeadlineQueue<Item extends QueuedDeadline> {
     this.#rise(item, this.#heap.length - 1);
   }
 
-  /** Takes a queued item out. */
+  /** Removes an item, which must be in the queue. */
   remove(item: Item): void {
     const place = this.#placeOf(item);
     item.queuePlace = -1;
@@ -57,7 +58,7 @@ export class DeadlineQueue<Item extends QueuedDeadline> {
     this.#sink(last, last.queuePlace);
   }
 
-  /** The deadline of a queued item was changed. */
+  /** Updates the queue after the deadline of `item` has changed. */
   moved(item: Item): void {
     const place = this.#placeOf(item);
     if (item.deadlineMs >= item.queuedMs) return;
@@ -65,7 +66,7 @@ export class DeadlineQueue<Item extends QueuedDeadline> {
     this.#rise(item, place);
   }
 
-  /** The item that expires first, or undefined where there is none. */
+  /** Returns the item that expires first, or undefined if the queue is empty. */
   first(): Item | undefined {
     for (;;) {
       const item = this.#heap[0];
@@ -87,7 +88,7 @@ export class DeadlineQueue<Item extends QueuedDeadline> {
     return this.#precedes(a, b);
   }
 
-  /** Puts an item at `place` or, where it precedes what is above, higher. */
+  /** Stores `item` at index `place`, then moves it towards the root until the heap order holds. */
   #rise(item: Item, place: number): void {
     const heap = this.#heap;
     let at = place;
@@ -102,7 +103,9 @@ export class DeadlineQueue<Item extends QueuedDeadline> {
     item.queuePlace = at;
   }
 
-  /** Puts an item at `place` or, where what is below precedes it, lower. */
+  /**
+   * Stores `item` at index `place`, then moves it towards the leaves until the heap order holds.
+   */
   #sink(item: Item, place: number): void {
     const heap = this.#heap;
     let at = place;

@@ -1,45 +1,41 @@
 /**
- * Requests that wait, of many clients. Where more wait than fit into a batch, each client has its
- * turn, whatever the others ask for: somebody with one request does not wait for the thousands of
- * somebody else. The requests of one client keep their order.
+ * A request queue that serves clients round-robin. If more requests are waiting than fit into a
+ * batch, a client with one request does not wait behind thousands from another client. The requests
+ * of each client stay in FIFO order.
  *
  * @module
  */
 import { assert } from "../assert.ts";
 
-/** A lane forgets the requests that were taken out of it when there are so many. */
+/** A client's array is compacted after this many requests have been dequeued from it. */
 const TAKEN_KEPT_MAX = 1024;
 
-/** Something that a client waits for. */
 interface Request {
   readonly sink: {
-    /** Whose turn it is; the sink itself unless given. */
+    /** The client that the request belongs to for fair scheduling. Default: the sink itself. */
     readonly client?: object;
   };
 }
 
-/** The requests of one client; those before `head` were taken. */
+/** The requests of one client. The items before index `head` have already been dequeued. */
 interface Lane<Item> {
   readonly client: object;
   items: Item[];
   head: number;
 }
 
-/** Takes the requests of each client in turn. */
 export class FairQueue<Item extends Request> {
   readonly #lanes = new Map<object, Lane<Item>>();
-  /** The lanes in the order of their turns; the first is next. */
+  /** The per-client queues in round-robin order. */
   #order: Lane<Item>[] = [];
-  /** Lanes of `#order` before this one had their turn. */
+  /** The index in `#order` of the client to serve next. */
   #next = 0;
   #size = 0;
 
-  /** How many wait. */
   get size(): number {
     return this.#size;
   }
 
-  /** Takes requests in. */
   addAll(items: readonly Item[]): void {
     for (const item of items) {
       const client = item.sink.client ?? item.sink;
@@ -53,14 +49,14 @@ export class FairQueue<Item extends Request> {
     this.#size += items.length;
   }
 
-  /** The request whose turn it is; it stays. */
+  /** Returns the next request without removing it. The queue must not be empty. */
   peek(): Item {
     const lane = this.#order[this.#next];
     assert(lane !== undefined, "nobody waits");
     return lane.items[lane.head]!;
   }
 
-  /** Takes out the request whose turn it is. */
+  /** Removes and returns the next request, and advances to the next client. */
   take(): Item {
     const item = this.peek();
     const lane = this.#order[this.#next]!;
@@ -73,14 +69,13 @@ export class FairQueue<Item extends Request> {
       lane.head = 0;
     }
     if (this.#next === this.#order.length) {
-      // The next round, of those who still wait.
+      // Start the next round with the clients that still have requests.
       this.#order = this.#order.filter(({ items, head }) => head < items.length);
       this.#next = 0;
     }
     return item;
   }
 
-  /** Takes out everything. */
   takeAll(): Item[] {
     const all: Item[] = [];
     while (this.#size > 0) all.push(this.take());

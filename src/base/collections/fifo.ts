@@ -1,25 +1,24 @@
 /**
- * A queue that one can also leave from the middle.
+ * A FIFO queue that also supports removing an item from the middle.
  *
  * @module
  */
 
 /**
- * Items in the order in which they came. A Set is that, but whoever iterates it anew for its first
- * item passes the places of all that have left, which takes ever longer in a long queue. So one
- * iterator goes on as long as it finds any.
+ * A FIFO queue backed by a Set, which keeps insertion order. A new Set iterator must skip the slots
+ * of all deleted items to reach the first item, which is slow in a long queue. This class therefore
+ * reuses one iterator until it is exhausted.
  */
 export class Fifo<Item> {
   readonly #items = new Set<Item>();
   #iterator: Iterator<Item> = this.#items.values();
   #first: Item | null = null;
 
-  /** How many there are. */
   get size(): number {
     return this.#items.size;
   }
 
-  /** Who came before all others, or null. */
+  /** The oldest item, or null if the queue is empty. */
   get first(): Item | null {
     if (this.#first !== null && this.#items.has(this.#first)) return this.#first;
     let next = this.#iterator.next();
@@ -30,17 +29,15 @@ export class Fifo<Item> {
     return this.#first = next.done === true ? null : next.value;
   }
 
-  /** Adds an item at the end. */
   add(item: Item): void {
     this.#items.add(item);
   }
 
-  /** Takes an item out, wherever it is; false where it is not here. */
+  /** Removes an item from any position. Returns false if the item was not in the queue. */
   delete(item: Item): boolean {
     return this.#items.delete(item);
   }
 
-  /** The items, as they are now. */
   toArray(): Item[] {
     return [...this.#items];
   }

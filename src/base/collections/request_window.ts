@@ -1,42 +1,44 @@
 /**
- * The requests of a connection that have no answer yet, by number.
+ * A table of the in-flight requests of one connection, indexed by request id.
  *
  * @module
  */
 import { assert } from "../assert.ts";
 
-/** Places at first; a power of two, as every later count of them. */
+/** The initial number of slots in the ring buffer. The capacity is always a power of two. */
 const FIRST_CAPACITY = 64;
 
 /**
- * Numbers requests, ascending from 1, and finds them again.
+ * Assigns increasing ids to requests, starting at 1, and looks requests up by id.
  *
- * Nearly all are answered in the order of their numbers, so they lie in a ring that a number leads
- * into. (A Map costs three calls into the engine for each request, and builds its table anew all
- * the time.) What is left behind, as a command that waits for minutes does, goes to a Map as soon
- * as it alone would make the ring grow: memory depends on how many wait, not on how long.
+ * Nearly all responses arrive in id order, so the requests are stored in a ring buffer indexed by
+ * id. A Map would cost three engine calls per request and would rehash constantly.
+ *
+ * An old request, such as a command that waits for minutes, moves to an overflow Map if it would
+ * force a mostly empty ring to grow. Memory use therefore depends on the number of pending
+ * requests, not on their age.
  */
 export class RequestWindow<Request extends object> {
-  /** The request with a number from `#first` on is at that number modulo the length. */
+  /** The requests with ids from `#first` upwards, each at the index `id % length`. */
   #ring: (Request | null)[] = new Array(FIRST_CAPACITY).fill(null);
-  /** Requests with numbers below `#first`, ascending. */
+  /** The overflow map: pending requests with ids below `#first`, in ascending order. */
   readonly #leftBehind = new Map<number, Request>();
-  /** No request in the ring has a lower number. */
+  /** The lowest request id in the ring, or `#next` if the ring is empty. */
   #first = 1;
   #next = 1;
   #size = 0;
 
-  /** How many requests have no answer. */
+  /** The number of pending requests. */
   get size(): number {
     return this.#size;
   }
 
-  /** The number that the next request will have. */
+  /** The id that the next added request will get. */
   get next(): number {
     return this.#next;
   }
 
-  /** Takes a request in, under the number that {@linkcode next} was. */
+  /** Adds a request under the id {@linkcode next}, and increments that id. */
   add(request: Request): void {
     while (this.#next - this.#first === this.#ring.length) this.#makeRoom();
     this.#ring[this.#next & (this.#ring.length - 1)] = request;
@@ -44,7 +46,10 @@ export class RequestWindow<Request extends object> {
     this.#size += 1;
   }
 
-  /** Leaves numbers out: the next request has this one, which is not less than it would be. */
+  /**
+   * Skips ids so that the next request gets `requestId`, which must not be lower than
+   * {@linkcode next}.
+   */
   skipTo(requestId: number): void {
     if (requestId === this.#next) return;
     assert(requestId > this.#next, () => `${requestId} comes after ${this.#next - 1}`);
@@ -53,14 +58,14 @@ export class RequestWindow<Request extends object> {
     this.#next = requestId;
   }
 
-  /** The request of a number, or null where it was taken out or never there. */
+  /** Returns the pending request with this id, or null if there is none. */
   get(requestId: number): Request | null {
     if (requestId < this.#first) return this.#leftBehind.get(requestId) ?? null;
     if (requestId >= this.#next) return null;
     return this.#ring[requestId & (this.#ring.length - 1)]!;
   }
 
-  /** Takes a request out; null where it is not there. */
+  /** Removes and returns the pending request with this id. Returns null if there is none. */
   take(requestId: number): Request | null {
     const request = this.get(requestId);
     if (request === null) return null;
@@ -74,7 +79,7 @@ export class RequestWindow<Request extends object> {
     return request;
   }
 
-  /** The numbers of the requests that are there, ascending. */
+  /** Returns the ids of all pending requests in ascending order. */
   requestIds(): number[] {
     const requestIds = [...this.#leftBehind.keys()];
     for (let requestId = this.#first; requestId < this.#next; requestId += 1) {
@@ -84,13 +89,13 @@ export class RequestWindow<Request extends object> {
     return requestIds;
   }
 
-  /** Moves `#first` to the lowest number in the ring. */
+  /** Advances `#first` past empty slots. */
   #advance(): void {
     const mask = this.#ring.length - 1;
     while (this.#first < this.#next && this.#ring[this.#first & mask] === null) this.#first += 1;
   }
 
-  /** Takes the oldest request out of the ring. */
+  /** Moves the oldest request from the ring to the overflow map. */
   #leaveBehind(): void {
     const at = this.#first & (this.#ring.length - 1);
     this.#leftBehind.set(this.#first, this.#ring[at]!);
@@ -98,7 +103,10 @@ export class RequestWindow<Request extends object> {
     this.#advance();
   }
 
-  /** Makes the ring larger where half of it is in use, else takes the oldest request out of it. */
+  /**
+   * Doubles the ring if at least half of its slots are in use. Otherwise moves the oldest request
+   * to the overflow map.
+   */
   #makeRoom(): void {
     const ring = this.#ring;
     const mask = ring.length - 1;

@@ -1,21 +1,23 @@
 /**
- * The moment when a connection outlives the certificate that it began with. The time of day is read
- * once, at the beginning, when the certificate was judged by it; from then on the time counts that
- * passes. So a clock that jumps cuts nobody off, and keeps nobody in.
+ * Detects the expiry of the peer's certificate on an open connection. The wall clock is read only
+ * once, when the connection starts and the certificate is verified. A monotonic timer runs from
+ * then on, so a clock jump can neither close the connection early nor keep it open too long.
  *
  * @module
  */
 import type { Clock, PeerCertificate } from "./runtime.ts";
 
-/** Who is told. */
 export interface ExpiryOptions {
   readonly clock: Clock;
   readonly expired: () => void;
 }
 
 /**
- * Calls `expired` then, for a connection that begins now; returns what takes that back. Where the
- * time is over since the handshake, it does so before it returns: no request gets in before.
+ * Calls `expired` when the certificate of a newly opened connection expires. Returns a function
+ * that cancels the timer.
+ *
+ * If the certificate has already expired since the handshake, `expired` is called synchronously, so
+ * that no request is handled first.
  */
 export function afterExpiry(
   { expiresAtMs }: Pick<PeerCertificate, "expiresAtMs">,

@@ -1,5 +1,5 @@
 /**
- * Bytes as base64 and back.
+ * Base64 encoding and decoding.
  *
  * @module
  */
@@ -9,17 +9,20 @@ const EQUALS_SIGN = 61;
 
 const decoder = new TextDecoder();
 
-/** The characters for each value of 6 bits. */
+/** Maps a 6-bit value to its character code. */
 const CHARACTERS: Uint8Array = new TextEncoder().encode(ALPHABET);
 
-/** What a character stands for, by its code; 255 for none. */
+/** Maps a character code to its 6-bit value, or to 255 if the character is invalid. */
 const DIGITS: Uint8Array = new Uint8Array(128).fill(255);
 for (let digit = 0; digit < 64; digit += 1) DIGITS[ALPHABET.charCodeAt(digit)] = digit;
-// The alphabet for addresses and file names has these two instead.
+// Also accept the URL-safe alphabet.
 DIGITS["-".charCodeAt(0)] = 62;
 DIGITS["_".charCodeAt(0)] = 63;
 
-/** Base64, with padding, in a fifth of the time of `btoa`, which needs a text of the bytes. */
+/**
+ * Encodes bytes as padded base64. It is five times faster than `btoa`, which needs the bytes as a
+ * string first.
+ */
 export function toBase64(bytes: Uint8Array): string {
   const text = new Uint8Array(4 * Math.ceil(bytes.length / 3)).fill(EQUALS_SIGN);
   let to = 0;
@@ -35,9 +38,9 @@ export function toBase64(bytes: Uint8Array): string {
 }
 
 /**
- * The bytes of base64 in either alphabet, with or without padding.
+ * Decodes standard or URL-safe base64, with or without padding.
  *
- * @returns Where it is none, the place of the first character that is wrong.
+ * @returns The bytes, or the index of the first invalid character if `text` is not base64.
  */
 export function fromBase64(text: string): Uint8Array | number {
   let end = text.length;
@@ -50,10 +53,11 @@ export function fromBase64(text: string): Uint8Array | number {
     if (digit === 255) return at;
     held = held << 6 | digit;
     if (at % 4 === 0) continue;
-    // Of the last 6, 4 or 2 bits that are left over nothing is looked at again.
+    // No mask is needed: storing into a Uint8Array drops the high bits that were already written.
     bytes[to] = held >> (6 - 2 * (at % 4));
     to += 1;
   }
-  // A padded text comes in fours, and one character alone is not yet a byte.
+  // A padded string must have a length that is a multiple of 4. A final group of one character is
+  // too short to encode a byte.
   return end % 4 === 1 || (end < text.length && text.length % 4 !== 0) ? end : bytes;
 }

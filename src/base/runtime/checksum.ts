@@ -1,5 +1,6 @@
 /**
- * CRC-32 (the polynomial of zlib and Ethernet), by the one built-in that Node, Deno and Bun share.
+ * CRC-32 with the polynomial of zlib and Ethernet. Uses node:zlib, which Node, Deno and Bun all
+ * provide.
  *
  * @module
  */
@@ -7,22 +8,27 @@
 import zlib from "node:zlib";
 
 /**
- * The CRC-32 of `bytes`, an unsigned 32-bit integer.
+ * Returns the CRC-32 of `bytes` as an unsigned 32-bit integer.
  *
- * @param bytes What to sum up.
- * @param seed The checksum of the bytes before them, to sum up in parts.
+ * @param seed The checksum of the preceding bytes, for incremental computation.
  */
 export function crc32(bytes: Uint8Array, seed = 0): number {
   return zlib.crc32(bytes, seed) >>> 0;
 }
 
-/** Up to so many bytes are summed here sooner than a view of them is made and handed over. */
+/**
+ * Up to this length, computing the CRC in JavaScript is faster than creating a subarray and calling
+ * zlib.
+ */
 const SHORT_BYTES_MAX = 128;
 
-/** Eight rows of 256: what a byte adds that is followed by 0 to 7 others. Made when first used. */
+/**
+ * The slicing-by-8 lookup table, built lazily. It has 8 rows of 256 values. Row N holds the CRC
+ * contribution of a byte that is followed by N more bytes.
+ */
 let table: Int32Array | null = null;
 
-/** The same of the bytes from `start` up to `end`, which are whole words of 8 bytes. */
+/** Returns the CRC-32 of the range [`start`, `end`), whose length must be a multiple of 8 bytes. */
 export function crc32OfWords(bytes: Uint8Array, start: number, end: number, seed = 0): number {
   if (end - start > SHORT_BYTES_MAX) return crc32(bytes.subarray(start, end), seed);
   const rows = table ??= makeTable();

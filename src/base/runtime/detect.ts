@@ -1,5 +1,5 @@
 /**
- * The detection of the runtime that this program runs on. Only its adapter is loaded.
+ * Detects the JavaScript runtime of this process, and loads only the adapter for that runtime.
  *
  * @module
  */
@@ -8,7 +8,7 @@ import { checkRuntimeVersion } from "./supported_versions.ts";
 import { SystemClock, SystemRandom } from "./system_clock.ts";
 
 /**
- * The world as the runtime at hand shows it: Deno, Bun (also the compiled binary) or Node.
+ * Returns the `Runtime` for the current process: Deno, Bun (including the compiled binary) or Node.
  *
  * @example
  * ```ts
@@ -31,12 +31,13 @@ export async function detectRuntime(): Promise<Runtime> {
   return createNodeRuntime();
 }
 
-/** The network of this process, once a client has dialed. */
+/** The network adapter shared by all clients of this process. It is loaded on first use. */
 let network: Promise<Network> | null = null;
 
 /**
- * What a client needs of the runtime at hand, at once: clock and randomness are the same on all,
- * and the adapter for the network is loaded when somebody dials.
+ * Returns synchronously the parts of the runtime that a client needs. The clock and the random
+ * source are the same on all runtimes. The network adapter is loaded lazily, on the first
+ * connection.
  */
 export function detectDialingRuntime(): DialingRuntime {
   checkRuntimeVersion();
@@ -50,12 +51,18 @@ export function detectDialingRuntime(): DialingRuntime {
   };
 }
 
-/** What a client reads of the files of this machine, without all that a node does with them. */
+/**
+ * Returns read-only file access for a client, without loading the full file system adapter that a
+ * node needs.
+ */
 export async function detectReadableFiles(): Promise<ReadableFiles> {
   return (await import("./shared/readable_files.ts")).readableFiles;
 }
 
-/** The network of the runtime at hand, without its files, which a client does not need. */
+/**
+ * Loads only the network adapter of the current runtime, because a client needs no file system
+ * adapter.
+ */
 async function loadNetwork(): Promise<Network> {
   if ("Bun" in globalThis) {
     const { BunNetwork } = await import("./bun/bun_network.ts");
@@ -66,20 +73,23 @@ async function loadNetwork(): Promise<Network> {
 }
 
 /**
- * What runs all microtasks that wait, where the engine can: Bun and Node. It makes a simulation a
- * third faster, and on Node under the test runner, whose hooks make each `await` dear, five times.
+ * Returns a way to run all pending microtasks synchronously, or undefined on Deno, which has none.
+ * It makes simulations about a third faster. Under Node's test runner, whose async hooks slow down
+ * every `await`, it makes them five times faster.
  */
 export async function detectMicrotaskDrain(): Promise<MicrotaskDrain | undefined> {
   if ("Deno" in globalThis) return undefined;
   if ("Bun" in globalThis) {
-    // No import, as neither bundlers nor the other runtimes' type checkers know such a module.
+    // Avoid `import`, because bundlers and the other runtimes' type checkers cannot resolve
+    // `bun:jsc`.
     const { default: process } = await import("node:process");
     const engine = process.getBuiltinModule("bun:jsc") as { drainMicrotasks(): void };
     return { drain: engine.drainMicrotasks, enter: (callback) => callback() };
   }
   const { setFlagsFromString } = await import("node:v8");
-  // A function of V8 that its flags show; within a microtask it would do nothing. The flag stays
-  // set: V8 forgets the code of a function that rests for long, and then reads its text again.
+  // This flag exposes a V8 intrinsic, which has no effect if called from inside a microtask. The
+  // flag must stay set, because V8 discards the bytecode of an unused function and later parses its
+  // source again.
   setFlagsFromString("--allow-natives-syntax");
   const drain = new Function("%PerformMicrotaskCheckpoint()") as () => void;
   return { drain, enter: (callback) => void setImmediate(callback) };

@@ -1,9 +1,9 @@
 /**
- * Bytes as text and back without loss, also where they are not UTF-8: the arguments of a program
- * are any bytes, and JavaScript gets them as text.
+ * Lossless conversion between strings and bytes that may be invalid UTF-8. It is needed because
+ * command-line arguments can be arbitrary bytes, but JavaScript receives them as strings.
  *
- * A byte that belongs to no character becomes a lone surrogate from U+DC80 to U+DCFF, which no
- * valid text has. Python calls the same "surrogateescape".
+ * Each invalid byte is mapped to a lone surrogate from U+DC80 to U+DCFF, which cannot occur in
+ * valid text. This is the same as Python's "surrogateescape".
  *
  * @module
  */
@@ -12,16 +12,19 @@ import { joinBytes } from "../bytes.ts";
 const ESCAPE = 0xdc00;
 const escaped = /([\u{dc80}-\u{dcff}])/u;
 
-/** What a runtime leaves in the place of bytes that it could not read. */
+/** The character that runtimes substitute for invalid UTF-8. */
 export const REPLACEMENT = "\ufffd";
 
-/** Stands for bytes that are lost: no text and no escaped byte. */
+/**
+ * Marks invalid bytes whose original value could not be recovered. It is neither a valid character
+ * nor an escaped byte.
+ */
 export const LOST_BYTES = "\ud800";
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
-/** The text that the bytes are, or null where they are not UTF-8. */
+/** Decodes UTF-8. Returns null if the bytes are invalid. */
 export function toText(bytes: Uint8Array): string | null {
   try {
     return decoder.decode(bytes);
@@ -30,12 +33,15 @@ export function toText(bytes: Uint8Array): string | null {
   }
 }
 
-/** How many bytes the character has that begins with `byte`, if one does. */
+/**
+ * Returns the length of the UTF-8 sequence that starts with `byte`, assuming that it is a valid
+ * lead byte.
+ */
 function characterBytes(byte: number): number {
   return byte < 0x80 ? 1 : byte < 0xe0 ? 2 : byte < 0xf0 ? 3 : 4;
 }
 
-/** The text that the bytes are, with an escape for each byte that is none. */
+/** Decodes UTF-8, and escapes each invalid byte as a lone surrogate. */
 export function escapeBytes(bytes: Uint8Array): string {
   const text = toText(bytes);
   if (text !== null) return text;
@@ -51,7 +57,7 @@ export function escapeBytes(bytes: Uint8Array): string {
   return characters.join("");
 }
 
-/** The bytes that {@linkcode escapeBytes} was given; of any other text its UTF-8. */
+/** The inverse of {@linkcode escapeBytes}. A string without escapes is encoded as plain UTF-8. */
 export function unescapeBytes(text: string): Uint8Array {
   if (text.isWellFormed()) return encoder.encode(text);
   const pieces = text.split(escaped).map((piece, position) =>
@@ -60,7 +66,7 @@ export function unescapeBytes(text: string): Uint8Array {
   return joinBytes(pieces);
 }
 
-/** Whether text holds what is neither a character nor an escaped byte. */
+/** True if `text` contains a lone surrogate that is not an escaped byte, such as `LOST_BYTES`. */
 export function hasLostBytes(text: string): boolean {
   return !text.isWellFormed() &&
     !text.split(escaped).every((piece, position) => position % 2 === 1 || piece.isWellFormed());

@@ -1,10 +1,10 @@
 /**
- * The parts of a path.
+ * Helpers for splitting file paths.
  *
  * @module
  */
 
-/** The directory that a file or a directory stands in; `.` where the path does not say. */
+/** Returns the directory that contains `path`, or `.` if the path has no directory part. */
 export function parentDirectory(path: string): string {
   const trimmed = path.replace(/\/+$/, "");
   if (trimmed === "") return "/";
@@ -13,7 +13,7 @@ export function parentDirectory(path: string): string {
   return at === 0 ? "/" : trimmed.slice(0, at);
 }
 
-/** The name that a path ends with. */
+/** Returns the part of `path` after the last slash. */
 export function baseName(path: string): string {
   return path.slice(path.lastIndexOf("/") + 1);
 }

@@ -1,11 +1,11 @@
 /**
- * A pause that a signal ends early.
+ * A sleep that can be interrupted by an `AbortSignal`.
  *
  * @module
  */
 import type { Clock } from "./runtime.ts";
 
-/** Waits for so long, or until the person stops the command. */
+/** Resolves after `delayMs`, or earlier if `signal` is aborted. Never rejects. */
 export function pause(
   delayMs: number,
   { clock, signal }: { readonly clock: Clock; readonly signal: AbortSignal },

@@ -1,12 +1,12 @@
 /**
- * The process around the program, as the command line sees it: arguments, environment, the three
- * standard streams, signals, child processes, the few file operations that people's files need, and
- * requests to the HTTP servers of others. Nodes and clients never use it: they have the Runtime.
+ * The CLI's interface to its host process: arguments, environment, standard streams, signals, child
+ * processes, access to the user's files, and outgoing HTTP requests. Nodes and clients never use
+ * it. They use `Runtime` instead.
  *
  * @module
  */
 
-/** The signals that the program reacts to or sends. */
+/** The signals that the CLI handles or sends. */
 export type SignalName =
   | "SIGINT"
   | "SIGTERM"
@@ -24,369 +24,396 @@ export type SignalName =
 
 /** Standard output or standard error. */
 export interface OutputStream {
-  /** Whether a person reads it on a terminal. */
   readonly isTerminal: boolean;
-  /** The width of the terminal, 80 where it is not known. */
+  /** The terminal width in characters, or 80 if it is unknown. */
   readonly columns: number;
   /**
-   * Whether its reader has gone away, as far as the writes so far have shown, or there never was
-   * one: then what was written is not where the user wanted it.
+   * True if the stream was closed from the start, or a write has shown that its reader has exited.
+   * Output has then been lost.
    */
   readonly readerIsGone: boolean;
   /**
-   * Writes all of `bytes`; resolves when more may be written. A reader that has gone away
-   * (`raft ls | head`) is no error: what follows is dropped.
+   * Writes all of `bytes`, and resolves when the stream is ready for more. If the reader has
+   * exited, as in `raft ls | head`, the data is dropped without an error.
    */
   write(bytes: Uint8Array | string): Promise<void>;
 }
 
-/** Standard input. */
 export interface InputStream {
-  /** Whether a person types. */
   readonly isTerminal: boolean;
-  /** Whether the program was started without one (`<&-`): its chunks are none, by no one's wish. */
+  /**
+   * True if the process was started with standard input closed (`<&-`). The input then looks empty,
+   * although the user did not supply empty input.
+   */
   readonly isClosed: boolean;
-  /** Whether another program holds the other side, whose end is that of the input. */
+  /**
+   * True if the input is a pipe from another process. It ends when that process closes the pipe or
+   * exits.
+   */
   readonly isPipe: boolean;
-  /** The chunks up to the end of input; to be called once. Fail with a FileError. */
+  /**
+   * Yields the input until it ends. Call it only once. The iteration throws a `FileError` if a read
+   * fails.
+   */
   chunks(): AsyncIterable<Uint8Array>;
   /**
-   * Calls `callback` once when the input ends, and `data` for each chunk until then; for a parent
-   * that holds the other side.
+   * Calls `data` for each chunk, and `callback` once at the end of input. A child process uses this
+   * to detect that its parent has closed the pipe.
    */
   onEnd(callback: () => void, data?: (chunk: Uint8Array) => void): void;
 }
 
-/** How to start another program. */
 export interface SpawnOptions {
-  /** The program and its arguments. */
+  /** The executable and its arguments. */
   readonly command: readonly string[];
-  /** The whole environment of the child. */
+  /** The complete environment of the child. No variables are inherited. */
   readonly environment: Readonly<Record<string, string | undefined>>;
-  /** The file that its standard output and standard error are appended to. */
+  /** The file to which the child's standard output and standard error are appended. */
   readonly logPath: string;
 }
 
-/** How a child ended: with a code, or by a signal. */
+/** The exit status of a child process: either an exit code or the signal that killed it. */
 export interface ChildExit {
   readonly code: number | null;
   readonly signal: string | null;
 }
 
 /**
- * A running child. Its standard input is a pipe that this process holds, so that a child which
- * watches it learns of the death of its parent.
+ * A running child process. Its standard input is a pipe from this process, so the child can detect
+ * the death of its parent by the end of input.
  */
 export interface ChildProcess {
   readonly pid: number;
-  /** Resolves when it has ended; never rejects. */
+  /** Resolves when the child has exited. Never rejects. */
   readonly ended: Promise<ChildExit>;
-  /** Sends a signal; no error if it has ended. */
+  /** Sends a signal. Does nothing if the child has exited. */
   kill(signal: SignalName): void;
-  /** Writes to its standard input; what it does not read any more is lost. */
+  /**
+   * Writes to the child's standard input. The text is dropped if the child has closed its input.
+   */
   tell(text: string): void;
 }
 
-/** How to start a program that can be signalled with all that it starts. */
+/**
+ * Options for starting a command as a `ProcessGroup`, which can be signalled together with its
+ * descendants.
+ */
 export interface GroupOptions {
-  /** The program and its arguments. */
+  /** The executable and its arguments. */
   readonly command: readonly string[];
-  /** What is added to the environment of this process, or taken away where it is undefined. */
+  /** Variables to add to the inherited environment. An undefined value removes the variable. */
   readonly environment: Readonly<Record<string, string | undefined>>;
-  /** What it reads: the standard input of this process, or these bytes and then the end. */
+  /** The command's standard input: either inherited from this process, or exactly these bytes. */
   readonly input: "inherit" | Uint8Array;
 }
 
 /**
- * A program with all that it starts, but for what leaves its session. It writes to the
- * standard output and standard error of this process.
+ * A running command and all its descendants, except those that start their own session. The group
+ * inherits the standard output and standard error of this process.
  */
 export interface ProcessGroup {
-  /** By what {@linkcode HostProcess.killGroup} knows it; empty where it was never started. */
+  /** The id to pass to {@linkcode HostProcess.killGroup}. Empty if the command failed to start. */
   readonly id: string;
   /**
-   * Resolves when the program has ended: to its code, or 128 and the number of the signal that has
-   * ended it, as in every shell. Rejects with a FileError where it was never started.
+   * Resolves to the exit code of the command, or to 128 plus the signal number if it was killed, as
+   * in a shell. Rejects with a `FileError` if the command failed to start.
    */
   readonly ended: Promise<number>;
-  /** Whether anybody is left in the group, also after the program itself has ended. */
+  /**
+   * True if any process of the group is still running, even after the command itself has exited.
+   */
   isAlive(): boolean;
-  /** Sends a signal to all in the group; no error if they have ended. */
+  /** Sends a signal to every process in the group. Processes that have exited are ignored. */
   signal(name: SignalName): void;
-  /** Those in the group that take no signal of this process, as they run as another user. */
+  /**
+   * Returns the processes in the group that cannot be signalled because they run as another user.
+   */
   outOfReach(): readonly NamedProcess[];
 }
 
-/** A process, as `ps` shows it. */
+/** A process id and its command name, as shown by `ps`. */
 export interface NamedProcess {
   readonly pid: number;
   readonly name: string;
 }
 
-/** A line to another process of this program. */
+/** A bidirectional pipe between this process and a `Partner` process. */
 export interface PartnerLine {
-  /** Writes; what nobody reads any more is lost. */
+  /** Sends text. It is dropped if the other side has closed the pipe. */
   write(text: string): void;
-  /** What the other side writes, until it closes the line or is gone; to be called once. */
+  /**
+   * Yields the data from the other process until that process closes the pipe or exits. Call it
+   * only once.
+   */
   chunks(): AsyncIterable<Uint8Array>;
-  /** Closes it. */
   close(): void;
 }
 
-/** A second process of this program. */
+/** A helper process that runs this same executable. See `HostProcess.startPartner`. */
 export interface Partner {
   readonly line: PartnerLine;
-  /** Resolves when it has ended; never rejects. */
+  /** Resolves when the process has exited. Never rejects. */
   readonly ended: Promise<void>;
 }
 
-/** What a line editor offers for TAB: the candidates and the text that they replace. */
+/** The result of tab completion: the candidates, and the typed text that they would replace. */
 export interface LineCompletion {
   readonly candidates: readonly string[];
   readonly replaces: string;
 }
 
-/** How to open a {@linkcode LineEditor}. */
 export interface LineEditorOptions {
   readonly prompt: string;
-  /** Said for Ctrl-C on an empty line: how to leave. */
+  /** The message printed for Ctrl-C on an empty line, which explains how to exit. */
   readonly hint: string;
-  /** Called for TAB with the text before the cursor. */
+  /** Called on Tab with the text before the cursor. */
   readonly complete: (text: string) => Promise<LineCompletion>;
-  /** Called for each line that was entered. */
   readonly onLine: (line: string) => void;
   /**
-   * Called for Ctrl-C with what stands on the line; returns whether it stopped something, so that
-   * the editor need not react.
+   * Called on Ctrl-C with the current line. Returns true if it has cancelled an operation, in which
+   * case the editor leaves the line unchanged.
    */
   readonly onInterrupt: (line: string) => boolean;
-  /** Called once at the end of input, which is Ctrl-D. */
+  /** Called once at the end of input (Ctrl-D). */
   readonly onClose: () => void;
 }
 
-/** Reads lines from a terminal, with history and TAB. */
+/** Reads lines from a terminal, with history and tab completion. */
 export interface LineEditor {
-  /** Shows the prompt and takes the next line; nothing happens after the end of input. */
+  /** Shows the prompt for the next line. Does nothing after the end of input. */
   prompt(): void;
-  /** Gives the terminal back. */
+  /** Closes the editor and restores the terminal mode. */
   close(): void;
 }
 
-/** A pipe inside this process: lines that are written come out of `readable`. */
+/** An in-process pipe. Lines passed to `write` can be read from `readable`. */
 export interface LinePipe {
-  /** The stream as the runtime knows it (a Node stream). */
+  /** The read end, as a Node.js stream. */
   readonly readable: unknown;
-  /** A stream that swallows what is written to it. */
+  /** A writable stream that discards all data. */
   readonly sink: unknown;
   /**
-   * Writes a line, in a later turn of the loop: a reader that is about to ask for it is in time.
+   * Writes a line in a later event loop iteration, so that a reader that is about to start does not
+   * miss it.
    */
   write(line: string): void;
-  /** Ends the stream. */
   close(): void;
 }
 
-/** A file that only grows. */
+/** An append-only file. */
 export interface AppendFile {
-  /** Appends `text` before it returns; a crash of this process keeps it. */
+  /** Appends `text` synchronously, so that it survives a crash of this process. */
   append(text: string): void;
-  /** Closes the file. */
   close(): void;
 }
 
-/** A pipe or a device that is written to. */
+/** A pipe or a device that is open for writing. */
 export interface FileStream {
-  /** Writes all of `bytes`; resolves when the other side has taken them. */
+  /** Writes all of `bytes`, and resolves after the pipe or device has accepted them. */
   write(bytes: Uint8Array): Promise<void>;
-  /** Closes it. */
   close(): Promise<void>;
 }
 
-/** The files that people name on the command line; errors are FileErrors. */
+/** Operations on the files that a user names on the command line. They fail with a `FileError`. */
 export interface UserFiles {
-  /** The same path from the root, for use in another working directory. */
+  /** Returns the absolute form of `path`, for use from another working directory. */
   absolute(path: string): string;
-  /** The whole file. */
   read(path: string): Promise<Uint8Array>;
-  /** The file from its start to its end, also a pipe (`<(zcat FILE)`). */
+  /** Streams the contents of a file. Also works for a pipe, such as `<(zcat FILE)`. */
   chunks(path: string): AsyncIterable<Uint8Array>;
-  /** Whether there is a pipe, a device or a socket: it has no length and cannot be replaced. */
+  /**
+   * True if `path` is a pipe, a device or a socket. Such a file has no size and cannot be replaced.
+   */
   isStream(path: string): Promise<boolean>;
-  /** Opens such a one to write to. */
+  /** Opens a pipe or a device for writing. */
   openStream(path: string): Promise<FileStream>;
   /**
-   * Replaces the file in one step, so that a reader never sees half of it; a pipe or a device gets
-   * the text. A private one can be read by its owner only. Unless it `staysOwn`, one that root
-   * writes belongs to the owner of its directory, and in root's own to whom the old one belonged.
+   * Replaces the file atomically, so that a reader never sees partial contents. A pipe or a device
+   * is written to instead. With `isPrivate`, only the owner can read the file.
+   *
+   * If the process runs as root, the file is given to the owner of its directory, unless `staysOwn`
+   * is set. In a directory owned by root, the file keeps its previous owner.
    */
   replace(
     path: string,
     text: string,
     options?: { readonly isPrivate?: boolean; readonly staysOwn?: boolean },
   ): Promise<void>;
-  /** Removes the file; no error if there is none. A pipe or a device stays. */
+  /** Removes the file if it exists. A pipe or a device is never removed. */
   remove(path: string): Promise<void>;
-  /** Opens a file to append to; creates it if need be. */
+  /** Opens a file for appending, and creates it if necessary. */
   openAppend(path: string): AppendFile;
-  /** Creates a directory and those above it; root does so for the owner of the one above. */
+  /**
+   * Creates a directory and its missing parents. If the process runs as root, each new directory is
+   * given to the owner of its parent.
+   */
   makeDirectory(path: string): Promise<void>;
-  /** A fresh directory for temporary files. */
   makeTemporaryDirectory(prefix: string): Promise<string>;
-  /** Removes a directory with all it holds; no error if there is none. Blocks. */
+  /** Removes a directory recursively and synchronously. Does nothing if it does not exist. */
   removeDirectory(path: string): void;
 }
 
-/** How to import a module of the user's own. */
+/** Options for importing a module supplied by the user, such as a state machine. */
 export interface UserModuleOptions {
   readonly path: string;
-  /** The name by which it may import what `library` loads, without having it installed. */
+  /**
+   * The import specifier under which the module gets the result of `library`, without having the
+   * package installed.
+   */
   readonly libraryName: string;
   readonly library: () => Promise<object>;
-  /** With another number the file is evaluated anew; not what it imports. */
+  /** A different number forces the module to be evaluated again. Its imports stay cached. */
   readonly copy?: number;
 }
 
 /** The checksum of a module's code. */
 export interface ModuleSum {
-  /** How it was made, in one word: sums of different ways say nothing of each other. */
+  /** The name of the checksum method. Checksums from different methods are not comparable. */
   readonly way: string;
   readonly sum: number;
 }
 
-/** The room in a file system. */
+/** The free and total space of a file system. */
 export interface DiskSpace {
   readonly freeBytes: number;
   readonly totalBytes: number;
-  /** How many files it takes; left out where it makes inodes as it goes. */
+  /** The inode counts. Absent if the file system allocates inodes dynamically. */
   readonly inodes?: { readonly free: number; readonly total: number };
 }
 
-/** What this machine gives to programs; null where that cannot be known. */
+/** Queries for the resources of the host. Each returns null if the value is unknown. */
 export interface MachineFacts {
-  /** The room in the file system of `path`, for this user. */
+  /** Returns the space that the current user can use on the file system of `path`. */
   diskSpace(path: string): Promise<DiskSpace | null>;
-  /** Whether `path` belongs to this user, and who may read it (the low bits of its mode). */
+  /** Returns whether the current user owns `path`, and its permission bits. */
   ownership(path: string): Promise<{ readonly isOwn: boolean; readonly mode: number } | null>;
-  /** How many files one process may hold open. */
+  /** Returns the limit on open file descriptors per process. */
   openFilesMax(): Promise<number | null>;
 }
 
-/** What the process has taken of its machine. */
+/** The resource usage of this process. */
 export interface ProcessUsage {
-  /** The memory that it occupies now. */
+  /** The current resident set size (RSS). */
   readonly residentBytes: number;
-  /** The processor time since its start, of all its threads. */
+  /** The total CPU time of all threads since the process started. */
   readonly cpuSeconds: number;
 }
 
-/** The process. */
+/** The operating system process in which the CLI runs. */
 export interface HostProcess {
   readonly pid: number;
-  /** What this machine is called. */
+  /** The host name. */
   readonly machineName: string;
-  /** What follows the program's name. What is not UTF-8 is escaped: see escaped_text.ts. */
+  /**
+   * The command-line arguments after the program name. Invalid UTF-8 is escaped (see
+   * escaped_text.ts).
+   */
   readonly arguments: readonly string[];
-  /** The environment, the variables of this program escaped likewise. */
+  /**
+   * The environment variables. Invalid UTF-8 in `RAFT_*` variables is escaped (see
+   * escaped_text.ts).
+   */
   readonly environment: Readonly<Record<string, string | undefined>>;
-  /** The command that starts this same program again, without its arguments. */
+  /** The command that starts another instance of this executable, without any CLI arguments. */
   readonly ownCommand: readonly string[];
   readonly standardInput: InputStream;
   readonly standardOutput: OutputStream;
   readonly standardError: OutputStream;
   readonly files: UserFiles;
   readonly machine: MachineFacts;
-  /** Monotonic milliseconds with a fraction, for deadlines. */
+  /** Returns a monotonic time in fractional milliseconds, for deadlines. */
   nowMs(): number;
-  /** What this process has taken of its machine. */
   usage(): ProcessUsage;
-  /** Asks the HTTP server of another program. Rejects with a NetworkError. */
+  /** Sends an HTTP request. Rejects with a `NetworkError`. */
   requestHttp(options: HttpRequestOptions): Promise<HttpReply>;
-  /** Sets the code to end with; the process ends when nothing is left to do. */
+  /** Sets the exit code. The process exits when the event loop has no more work. */
   setExitCode(code: number): void;
-  /** Ends now. What was written to a pipe and not yet taken is lost: for emergencies only. */
+  /** Exits immediately. Use it only in emergencies, because buffered output to a pipe is lost. */
   exitNow(code: number): void;
   /**
-   * Ends after `delayMs` where something still keeps the process: output that nobody reads, a
-   * connection that does not close. The code is the one that was set, 1 where none was.
+   * Forces an exit after `delayMs` if the process is still alive, for example because of unread
+   * output or an open connection. Uses the exit code that was set, or 1 if none was set.
    */
   endWithin(delayMs: number): void;
   /**
-   * Ends as soon as all output was taken, though something else keeps the process: a host name that
-   * is still looked up, say. The code is the one that is set by then.
+   * Exits as soon as all output has been flushed, even if other work such as a DNS lookup is
+   * pending. Uses the exit code that is set at that time.
    */
   endOnceWritten(): void;
   /**
-   * Tells the service manager how this process stands, in the words of sd_notify(3), such as
-   * `READY=1`. Nothing happens where none waits for that; never rejects.
+   * Sends an sd_notify(3) state such as `READY=1` to systemd. Does nothing if no service manager
+   * expects notifications. Never rejects.
    */
   notifyServiceManager(state: string): Promise<void>;
-  /** Calls `callback` for each such signal instead of dying by it; returns how to stop that. */
+  /**
+   * Installs a signal handler in place of the default action. Returns a function that removes it.
+   */
   onSignal(signal: SignalName, callback: () => void): () => void;
   /**
-   * Calls `callback` once the reader of the standard output has gone away, though nothing is
-   * written; never where the system does not tell. Returns how to stop that.
+   * Calls `callback` when the reader of standard output exits, even if nothing is being written. It
+   * is never called on platforms that cannot detect this. Returns a function that removes the
+   * callback.
    */
   onReaderGone(callback: () => void): () => void;
-  /** Calls `callback` when the process ends by itself or by an error; it must not wait. */
+  /**
+   * Calls `callback` when the process exits, normally or because of an error. The callback must be
+   * synchronous.
+   */
   onExit(callback: () => void): () => void;
-  /** Imports a module; rejects with what it throws, or what the runtime says of its text. */
+  /** Imports a user's module. Rejects with the module's exception or the runtime's parse error. */
   importModule(options: UserModuleOptions): Promise<Readonly<Record<string, unknown>>>;
-  /** Sums up the code of a module that could be imported, with what it imports. */
+  /** Computes a checksum over the code of an importable module and its imports. */
   sumModule(options: UserModuleOptions): Promise<ModuleSum>;
-  /** Starts a child. */
   spawn(options: SpawnOptions): ChildProcess;
   /**
-   * Whether somebody types what this process reads, and its terminal sends signals to all that it
-   * has started.
+   * True if standard input is an interactive terminal that sends its signals, such as Ctrl-C, to
+   * this process and all its children.
    */
   readonly isAtTerminal: boolean;
   /**
-   * Starts a program. Where nobody types, it has a session of its own, and hears no signal of
-   * a terminal.
+   * Starts a command. Unless `isAtTerminal` is true, the command runs in its own session and
+   * receives no terminal signals.
    */
   startGroup(options: GroupOptions): ProcessGroup;
-  /** Kills a program with all that it has started; no error if they have ended. */
+  /** Kills the `ProcessGroup` with this id. Processes that have exited are ignored. */
   killGroup(id: string): void;
   /**
-   * Starts this program once more with other arguments. It has the same standard streams, and lives
-   * on where this process is killed or stopped.
+   * Starts a second instance of this executable with the given arguments. It shares the standard
+   * streams, and keeps running if this process is killed or suspended.
    */
   startPartner(words: readonly string[]): Partner;
-  /** In a partner: the line to the process that has started it. */
+  /** In a process started by `startPartner`, returns the pipe to the parent. */
   partnerLine(): PartnerLine;
   /**
-   * Milliseconds since this machine was started, those in which it was suspended among them: the
-   * same for all processes.
+   * Returns the milliseconds since the host booted, including time in suspend. The value is
+   * comparable between processes.
    */
   uptimeMs(): number;
-  /** Stops this process, as Ctrl-Z does, until somebody lets it go on. */
+  /** Suspends this process, as Ctrl-Z does, until it receives SIGCONT. */
   suspend(): void;
-  /** Opens a line editor on the terminal. */
   openLineEditor(options: LineEditorOptions): Promise<LineEditor>;
-  /** A pipe inside this process, for a library that wants to read lines from a stream. */
+  /** Creates an in-process pipe, for a library that reads its input lines from a stream. */
   openLinePipe(): Promise<LinePipe>;
 }
 
-/** A request to the HTTP server of another program. */
 export interface HttpRequestOptions {
   readonly host: string;
   readonly port: number;
   readonly path: string;
-  /** What is posted; without it the path is asked for. */
+  /** The body of a POST request. If absent, the method is GET. */
   readonly body?: string;
   readonly headers?: Readonly<Record<string, string>>;
-  /** Encrypts; PEM texts. The authorities are those of the system unless given. */
+  /** Enables TLS. The values are PEM strings. The default for `ca` is the system's CAs. */
   readonly tls?: {
     readonly ca?: string | undefined;
     readonly certificate?: string | undefined;
     readonly key?: string | undefined;
   } | undefined;
   readonly timeoutMs: number;
-  /** The most bytes of an answer. */
+  /** The maximum size of the response body. */
   readonly bytesMax: number;
 }
 
-/** What it answers. */
 export interface HttpReply {
   readonly status: number;
   readonly text: string;

@@ -1,6 +1,6 @@
 /**
- * The runtime, the only access to the outside world: network, files, clock and randomness as
- * interfaces. Node, Deno and Bun implement them in small files, and so does the simulator.
+ * The interfaces for all access to the outside world: network, files, clock and randomness. Node,
+ * Deno, Bun and the simulator each provide an implementation.
  *
  * @module
  */
@@ -8,494 +8,612 @@ import { LISTEN_FIX } from "../advice.ts";
 import { RaftError, type RaftErrorOptions } from "../errors.ts";
 import type { ReasonCode } from "../reason_codes.ts";
 
-/** Everything that a node or a client needs from the outside. Passed in, never looked up. */
+/**
+ * The I/O, time and randomness that a node or a client needs. It is always injected, never taken
+ * from globals.
+ */
 export interface Runtime {
-  /** `node`, `deno`, `bun` or `simulated`. */
+  /** The name of the runtime: `node`, `deno`, `bun` or `simulated`. */
   readonly name: string;
-  /** The version of the runtime, for `raft version`. */
+  /** The version of the runtime, as shown by `raft version`. */
   readonly version: string;
-  /** Connections. */
+  /** TCP and TLS networking. */
   readonly network: Network;
-  /** Files. */
+  /** File system access. */
   readonly files: FileSystem;
-  /** Time. */
+  /** Clocks and timers. */
   readonly clock: Clock;
-  /** Randomness. */
+  /** The source of random numbers. */
   readonly random: Random;
 }
 
-/** The part of a runtime that whoever only dials needs, such as a client. */
+/** The subset of `Runtime` for code that only opens outbound connections, such as a client. */
 export interface DialingRuntime extends Pick<Runtime, "clock" | "random"> {
-  /** Connections. */
+  /** Outbound networking. */
   readonly network: Pick<Network, "connect" | "examineTls" | "routes">;
 }
 
-/** What {@linkcode Clock.setTimer} returns; give it back to cancel. */
+/**
+ * An opaque handle from {@linkcode Clock.setTimer}. Pass it to `clearTimer` to cancel the timer.
+ */
 export type TimerHandle = unknown;
 
-/** Time. Nothing else in the project reads a clock. */
+/** Clocks and timers. The library reads the time only through this interface. */
 export interface Clock {
-  /** Monotonic milliseconds with a fraction; never jumps, not related to the time of day. */
+  /**
+   * Returns a monotonic time in fractional milliseconds. It never jumps, and is unrelated to the
+   * wall clock.
+   */
   nowMs(): number;
-  /** Milliseconds since 1970 as the machine believes: nothing that must hold may rest on it. */
+  /**
+   * Returns the wall-clock time in milliseconds since the Unix epoch. It may be wrong or jump, so
+   * correctness must never depend on it.
+   */
   wallMs(): number;
   /** Calls `callback` once, no earlier than `delayMs` from now. */
   setTimer(callback: () => void, delayMs: number): TimerHandle;
-  /** Cancels a timer; a timer that has fired is ignored. */
+  /** Cancels a timer. Does nothing if the timer has already fired. */
   clearTimer(timer: TimerHandle): void;
-  /** From now on the process may end before the timer fires; without this method it never may. */
+  /**
+   * Allows the process to exit before the timer fires. If this method is absent, timers always keep
+   * the process alive.
+   */
   unref?(timer: TimerHandle): void;
-  /** The timer keeps the process from ending again, as each does at first. */
+  /** Reverses `unref`, so that the timer keeps the process alive again. */
   ref?(timer: TimerHandle): void;
-  /** Calls `callback` after the events that are ready now: the end of this turn of the loop. */
+  /**
+   * Calls `callback` at the end of the current event loop iteration, after the events that are
+   * already pending.
+   */
   defer(callback: () => void): void;
 }
 
-/** Randomness: for jitter, ids and tests. */
+/** A source of random numbers, for jitter, ids and tests. */
 export interface Random {
-  /** A uniform integer from 0 to 2^32 − 1. */
+  /** Returns a uniformly distributed integer from 0 to 2^32 − 1. */
   uint32(): number;
   /** Fills `target` with random bytes and returns it. */
   fill(target: Uint8Array): Uint8Array;
 }
 
-/** How a connection is encrypted; both sides prove who they are. */
+/** The certificates and key for mutual TLS, in which both sides of a connection authenticate. */
 export interface TlsOptions {
-  /** The certificate authorities that the other side must chain to, PEM. */
+  /**
+   * The trusted CA certificates, in PEM format. The peer's certificate must chain to one of them.
+   */
   readonly ca: string;
-  /** This side's certificate, PEM. */
+  /** The local certificate, in PEM format. */
   readonly certificate: string;
-  /** This side's private key, PEM. */
+  /** The local private key, in PEM format. */
   readonly key: string;
-  /** The name that the other side's certificate must carry, for a connection that dials. */
+  /** For an outbound connection, the host name for which the server's certificate must be valid. */
   readonly serverName?: string;
 }
 
-/** Who the other side of an encrypted connection is: it has proved that it has the key. */
+/** The verified identity of the peer of a TLS connection. */
 export interface PeerCertificate {
-  /** The common name (CN) of the subject, the last one where it has several; "" for none. */
+  /**
+   * The subject's common name (CN). It is the last one if there are several, and "" if there is
+   * none.
+   */
   readonly commonName: string;
-  /** The organization (O) of the subject; "" likewise. */
+  /**
+   * The subject's organization (O). It is the last one if there are several, and "" if there is
+   * none.
+   */
   readonly organization: string;
   /** The organizational units (OU) of the subject. */
   readonly units: readonly string[];
-  /** The DNS names and IP addresses that it is valid for: those of the subject alternative name. */
+  /** The DNS names and IP addresses in the subject alternative name (SAN) extension. */
   readonly hosts: readonly string[];
-  /** Whether it may speak for a server: it has no extended key usage, or one with serverAuth. */
+  /**
+   * True if the certificate can authenticate a server: its extended key usage is absent or includes
+   * serverAuth.
+   */
   readonly isForServers: boolean;
   /**
-   * When it expires, in milliseconds since 1970. That of the other side of a connection does so
-   * with the first one of its chain, be it the authority's.
+   * The expiry time in milliseconds since the Unix epoch. For the peer of a connection, it is the
+   * earliest expiry in the chain, including the CA certificate.
    */
   readonly expiresAtMs: number;
 }
 
-/** What one certificate of this side says. */
+/** Information about one locally configured certificate. */
 export interface CertificateFacts extends PeerCertificate {
-  /** Since when it is valid, in milliseconds since 1970. */
+  /** The start of the validity period, in milliseconds since the Unix epoch. */
   readonly startsAtMs: number;
 }
 
-/** What the certificates of this side say. */
+/** Information about the locally configured certificate and its CAs. */
 export interface TlsFacts {
-  /** The one that it shows. */
+  /** The certificate that this side presents. */
   readonly own: CertificateFacts;
-  /** When that one ends, or one between it and the authority, whichever is first. */
+  /**
+   * The earliest expiry of `own` and its intermediate certificates, in milliseconds since the Unix
+   * epoch.
+   */
   readonly expiresAtMs: number;
-  /** The authority that vouches for it; another one of the list where that is not in it. */
+  /**
+   * The trusted CA that issued the certificate. If `isTrusted` is false, it is another CA from the
+   * trusted list.
+   */
   readonly authority: CertificateFacts;
-  /** Whether that one is in the list: whoever trusts the same authorities takes the certificate. */
+  /**
+   * True if the certificate chains to a CA in the trusted list, so a peer that trusts the same CAs
+   * will accept it.
+   */
   readonly isTrusted: boolean;
-  /** The authorities that vouch for it now, from the lowest up, as far as they are known. */
+  /**
+   * The known CA certificates of the chain that currently validates the certificate, from its
+   * direct issuer up to the root.
+   */
   readonly signers?: readonly CertificateFacts[];
 }
 
 /**
- * TCP with TCP_NODELAY on. A connection at rest is probed every KEEP_ALIVE_MS: so it ends where the
- * other machine is gone, and whatever stands between the two does not forget it. An accepted one
- * ends, on Linux, where bytes are under way and the other machine is silent for UNANSWERED_MS_MAX,
- * or its program takes nothing for UNREAD_MS_MAX.
+ * TCP networking with TCP_NODELAY enabled.
+ *
+ * Idle connections send TCP keepalive probes after `KEEP_ALIVE_MS`. This detects a dead host, and
+ * stops firewalls and NATs from dropping the connection.
+ *
+ * On Linux, an accepted connection with pending data is closed if the remote host acknowledges
+ * nothing for `UNANSWERED_MS_MAX`, or if the remote process reads nothing for `UNREAD_MS_MAX`.
  */
 export interface Network {
-  /** Listens on `host` and `port` (0 chooses one). Rejects with a {@linkcode NetworkError}. */
+  /**
+   * Listens on `host` and `port`. Port 0 selects a free port. Rejects with a
+   * {@linkcode NetworkError}.
+   */
   listen(options: ListenOptions): Promise<Listener>;
-  /** Dials. Rejects with a {@linkcode NetworkError}, at the latest after `timeoutMs`. */
+  /**
+   * Opens a connection. Rejects with a {@linkcode NetworkError} if that fails or takes longer than
+   * `timeoutMs`.
+   */
   connect(options: ConnectOptions): Promise<ByteStream>;
   /**
-   * What the certificates of this side say, before anybody is shown them. Rejects with a
-   * {@linkcode NetworkError} of the code `ERR_TLS_OPTIONS` where they cannot be used. A network
-   * without it uses them as they are.
+   * Parses and validates the local certificates before they are used. Rejects with a
+   * {@linkcode NetworkError} with the code `ERR_TLS_OPTIONS` if they are unusable. If this method
+   * is absent, the certificates are used unchecked.
    */
   examineTls?(tls: TlsOptions): Promise<TlsFacts>;
-  /** Where hosts are. On a network without it a name is listened on as it is. */
+  /**
+   * DNS and routing lookups. If absent, a host name to listen on is passed to `listen` unresolved.
+   */
   readonly routes?: Routes;
 }
 
-/** What a machine knows of the way to hosts. */
+/** DNS and routing lookups on the local host. */
 export interface Routes {
-  /** The addresses of a host, the best one first; rejects where it has none. */
+  /**
+   * Resolves a host name to its addresses, in order of preference. Rejects if it has no address.
+   */
   lookUp(host: string): Promise<readonly string[]>;
   /**
-   * The same for a host to listen on, as the system says it, however long that takes. `lookUp` may
-   * return an older result while the system is slow.
+   * Resolves a host name to listen on. It always waits for the system resolver, whereas `lookUp`
+   * may return an older result if the resolver is slow.
    */
   lookUpOwn(host: string): Promise<readonly string[]>;
-  /** The address of this machine from which it reaches another; null for none. Sends nothing. */
+  /**
+   * Returns the local IP address that would be used to reach `address`, or null if there is no
+   * route. Sends no packets.
+   */
   sourceFor(address: string): Promise<string | null>;
 }
 
 /** The options of {@linkcode Network.listen}. */
 export interface ListenOptions {
-  /** The name or address to listen on; `0.0.0.0` or `::` for all of the machine. */
+  /** The host name or IP address to listen on. Use `0.0.0.0` or `::` for all interfaces. */
   readonly host: string;
-  /** From 1 to 65535; 0 has the system choose. */
+  /** The port, from 1 to 65535, or 0 to let the system choose a free port. */
   readonly port: number;
-  /** Encryption; none unless given. */
+  /** Enables TLS. Default: plaintext. */
   readonly tls?: TlsOptions;
-  /** With `tls`: takes connections without encryption, too. Their certificate is null. */
+  /** If true, a TLS listener also accepts plaintext connections. Their `certificate` is null. */
   readonly isTlsOptional?: boolean;
   /**
-   * With `tls`: the protocols that are spoken, by their names in ALPN, the best one first. It is
-   * asked for each connection.
+   * Returns the ALPN protocol names of a TLS listener, in order of preference. It is called for
+   * each connection.
    */
   readonly protocols?: () => readonly string[];
   /**
-   * With `tls`: each handshake waits for it, so that it meets what was given to
-   * {@linkcode Listener.setTls} by then. It never rejects.
+   * Awaited before each TLS handshake. It may call {@linkcode Listener.setTls} to change the
+   * certificates for that handshake. It must not reject.
    *
    * @ignore
    */
   readonly beforeHandshake?: () => Promise<unknown>;
-  /** See {@linkcode RefusalWriter}. */
+  /**
+   * Encodes the message for a connection that is rejected for a TLS reason. See
+   * {@linkcode RefusalWriter}.
+   */
   readonly refusal?: RefusalWriter;
   /**
-   * With `tls`, in place of `refusal`: whoever may not come in is heard like all others, and the
-   * program answers with the reason. It has to look at {@linkcode ByteStream.refusal} before it
-   * does anything else that it is asked for.
+   * An alternative to `refusal` for a TLS listener. If true, data from rejected connections is
+   * delivered like any other data, so that the handler can respond with the reason.
+   *
+   * **Warning:** The handler must check {@linkcode ByteStream.refusal} before it acts on any
+   * request.
    */
   readonly hearsRefused?: boolean;
   /**
-   * Called for each connection; it must call `start` on the stream before it returns. Who dialed is
-   * known from the first `data` on: with `tls` nobody else gets so far, and the stream ends with an
-   * error that says why.
+   * Called for each accepted connection. It must call `start` on the stream before it returns.
+   *
+   * The peer's identity is available from the first `data` callback. With `tls`, a rejected peer
+   * causes no `data` callback, and its stream closes with an error that gives the reason.
    */
   readonly onConnection: (stream: ByteStream) => void;
 }
 
 /**
- * Says in the protocol of the program why a connection is refused for the sake of TLS. It is sent
- * to the other side, which could not know the reason otherwise.
+ * Encodes, in the application protocol, the reason why a connection is rejected by the TLS checks.
+ * The bytes are sent to the peer, which could not learn the reason otherwise.
  */
 export type RefusalWriter = (reason: string, reasonCode?: ReasonCode) => Uint8Array;
 
 /** The options of {@linkcode Network.connect}. */
 export interface ConnectOptions {
-  /** The name or address of the other machine. */
+  /** The name or IP address of the remote host. */
   readonly host: string;
-  /** Its port, from 1 to 65535. */
+  /** The remote port, from 1 to 65535. */
   readonly port: number;
-  /** How long the dial may take, in milliseconds. */
+  /** The connection timeout in milliseconds. */
   readonly timeoutMs: number;
-  /** Encryption; none unless given. */
+  /** Enables TLS. Default: plaintext. */
   readonly tls?: TlsOptions;
-  /** On a network that encrypts by itself: skip TLS. Only for a connection that carries no data. */
+  /**
+   * Skips TLS on a `Network` that adds TLS automatically. Use it only for a connection that carries
+   * no data.
+   */
   readonly isTcpOnly?: boolean;
-  /** On a network that encrypts by itself: the name that `host` was resolved from, to verify. */
+  /**
+   * The host name from which the IP address in `host` was resolved. A `Network` that adds TLS
+   * automatically verifies the certificate against this name.
+   */
   readonly resolvedFrom?: string;
-  /** See {@linkcode RefusalWriter}. */
+  /**
+   * Encodes the message for a server that is rejected for a TLS reason. See
+   * {@linkcode RefusalWriter}.
+   */
   readonly refusal?: RefusalWriter;
-  /** Gives the dial up where it is aborted before the connection stands; it rejects then. */
+  /**
+   * Cancels the connection attempt, which then rejects. It has no effect after the connection is
+   * established.
+   */
   readonly signal?: AbortSignal;
 }
 
 /** A listening socket. */
 export interface Listener {
-  /** The port in use, also where 0 was asked for. */
+  /** The actual port, which the system chose if port 0 was requested. */
   readonly port: number;
-  /** How many files and connections the process may have open; null where that is not known. */
+  /** The process's limit on open file descriptors, or null if it is unknown. */
   readonly openFilesMax: number | null;
   /**
-   * Takes other certificates for connections from now on; those that stand live on. Only where the
-   * listener has TLS. Throws a {@linkcode NetworkError} where they cannot be used, and keeps those
-   * that it has.
+   * Replaces the certificates for new connections. Existing connections stay open. Only TLS
+   * listeners have this method. If the certificates are unusable, it throws a
+   * {@linkcode NetworkError} and keeps the old ones.
    */
   setTls?(tls: TlsOptions): void;
-  /** Stops accepting; connections that were accepted live on. */
+  /** Stops accepting connections. Existing connections stay open. */
   close(): Promise<void>;
 }
 
-/** Receives what happens on a {@linkcode ByteStream}; its calls never overlap. */
+/** Receives the events of a {@linkcode ByteStream}. Its methods are never called reentrantly. */
 export interface ByteStreamHandler {
   /**
-   * Bytes arrived. The chunk belongs to the receiver: nobody writes to it afterwards. It is a plain
-   * Uint8Array, never a Buffer, whose slices are views.
+   * Called with received bytes. The handler owns the chunk, and the stream never modifies it later.
+   * The chunk is always a plain Uint8Array and never a Buffer, so `slice` makes a copy.
    */
   data(chunk: Uint8Array): void;
   /**
-   * The stream ended, once, and nothing follows; `error` is null where either side closed it. There
-   * is no half-open stream: the end of what the other side sends is the end.
+   * Called exactly once, as the last event of the stream. `error` is null if either side closed the
+   * connection normally. Half-open connections are not supported: the stream ends when the peer
+   * stops sending.
    */
   closed(error: Error | null): void;
 }
 
-/** A connection: bytes in order, both ways. */
+/** A connection that carries an ordered stream of bytes in both directions. */
 export interface ByteStream {
-  /** `HOST:PORT` of the other side, for log lines. */
+  /** The peer's `HOST:PORT`, for log messages. */
   readonly remoteAddress: string;
   /**
-   * Who the other side is; null or left out where the connection is not encrypted. That of an
-   * accepted connection is known from the first `data` on.
+   * The peer's certificate. Null or absent on a plaintext connection. On an accepted connection, it
+   * is available from the first `data` callback.
    */
   readonly certificate?: PeerCertificate | null;
   /**
-   * Why the other side may not come in; null or left out where it may. Known from the first `data`
-   * on, and only where {@linkcode ListenOptions.hearsRefused} asks for it.
+   * The reason why the peer is rejected, or null or absent if it is accepted. It is set only with
+   * {@linkcode ListenOptions.hearsRefused}, and is available from the first `data` callback.
    */
   readonly refusal?: string | null;
-  /** The code of `refusal`, if it has one. */
+  /** The reason code for `refusal`, if there is one. */
   readonly refusalCode?: ReasonCode | undefined;
-  /** Bytes that were given to `write` and not yet to the operating system. */
+  /** The number of bytes passed to `write` that the operating system has not accepted yet. */
   readonly writeBufferedBytes: number;
-  /** Starts delivery to `handler`; called exactly once, before any data is lost. */
+  /**
+   * Starts delivering events to `handler`. Call it exactly once. Data that arrived earlier is not
+   * lost.
+   */
   start(handler: ByteStreamHandler): void;
   /**
-   * Sends bytes; never blocks, never throws.
+   * Sends bytes. Never blocks and never throws.
    *
-   * @returns Whether the stream is done with `bytes`; they must not be changed afterwards if not.
+   * @returns True if the caller may reuse `bytes`. If false, the stream still references the array,
+   *   and the caller must not modify it.
    */
   write(bytes: Uint8Array): boolean;
   /**
-   * From now on the process may end while the connection stands, until `close` is called; without
-   * this method it never may.
+   * Allows the process to exit while the connection is open, until `close` is called. If this
+   * method is absent, connections always keep the process alive.
    */
   unref?(): void;
-  /** Stops reading, so that the sender feels it. */
+  /** Stops reading, which applies backpressure to the sender. */
   pause(): void;
-  /** Reads again. */
+  /** Resumes reading after `pause`. */
   resume(): void;
   /**
-   * Sends what was written, then closes. What arrives meanwhile is dropped. `closed` is called
-   * later: when the other side closes too, or after about 2 s; what it did not take by then is
-   * lost.
+   * Flushes the written data, then closes the connection. Incoming data is discarded. The `closed`
+   * callback runs after the peer has also closed, or after about 2 s. Data that the peer has not
+   * accepted by then is lost.
    */
   close(): void;
-  /** Closes at once; what was not sent is lost. `closed` is called later, not from within. */
+  /**
+   * Closes the connection immediately, and discards unsent data. The `closed` callback runs
+   * asynchronously.
+   */
   destroy(): void;
 }
 
 /**
- * A failed network call. `code` is the system's word, such as `ECONNREFUSED`, or one of ours:
+ * Thrown if a network operation fails. `code` is a system error code such as `ECONNREFUSED`, or one
+ * of these:
  *
- * - `ETLSCERTIFICATE`: one side's certificate is not accepted by the other; the message says why
- * - `ETLSPLAIN`: the other side speaks no TLS
- * - `ETLSVERSION`: one side speaks no TLS 1.3
- * - `ERR_TLS_OPTIONS`: the certificates or the key of this side cannot be used
+ * - `ETLSCERTIFICATE`: one side rejected the other's certificate. The message gives the reason.
+ * - `ETLSPLAIN`: the peer does not use TLS.
+ * - `ETLSVERSION`: one side does not support TLS 1.3.
+ * - `ERR_TLS_OPTIONS`: the local certificates or key are unusable.
  */
 export class NetworkError extends RaftError {
   /** The class name, stable under minification. */
   override readonly name = "NetworkError";
-  /** The word for programs. */
+  /** The machine-readable error code, such as `ECONNREFUSED`. */
   override readonly code: string;
-  /** No request fails with it: it ends a connection, or a start. */
+  /**
+   * Always `no`. This error ends a connection or a node's startup, and is never the result of a
+   * request.
+   */
   override readonly applied = "no";
 
-  /** Creates the error around its cause. */
+  /** Creates the error. Pass the underlying system error as `options.cause`. */
   constructor(code: string, message: string, options?: RaftErrorOptions) {
     super(message, options);
     this.code = code;
   }
 }
 
-/** The error of a failed `listen`, with the advice for its code. */
+/** Creates the error for a failed `listen`, with advice that depends on the error code. */
 export function listenError(code: string, message: string, options?: ErrorOptions): NetworkError {
   const fix = LISTEN_FIX.get(code);
   return new NetworkError(code, message, { ...options, fix: fix === undefined ? [] : [fix] });
 }
 
-/** Files that are read as a whole. */
+/** Read-only access to whole files. Both methods reject with a {@linkcode FileError}. */
 export interface ReadableFiles {
-  /** What a file holds. Rejects with a {@linkcode FileError}, as the other method does. */
   read(path: string): Promise<Uint8Array>;
-  /** The names in a directory. */
+  /** Returns the names of the entries in a directory. */
   readDirectory(path: string): Promise<string[]>;
 }
 
 /**
- * Files and directories. Paths are absolute or relative to the working directory, with `/`. What
- * root makes belongs to the owner of the directory that it is made in.
+ * File and directory operations. Paths use `/`, and are absolute or relative to the working
+ * directory. If the process runs as root, new files and directories are given to the owner of their
+ * parent directory.
  */
 export interface FileSystem {
   /**
-   * Opens a file. `read` needs it to exist; `write` opens for reading and writing and creates it
-   * if need be; `create` is `write` and fails with `EEXIST` if it exists. A new one that
-   * `staysOwn` belongs to this user, also where that is root. With `isForGroup`, a file that root
-   * creates in its own directory of mode 0770 is readable by the group of that directory.
+   * Opens a file in one of these modes:
+   *
+   * - `read`: the file must exist.
+   * - `write`: opens for reading and writing, and creates the file if necessary.
+   * - `create`: like `write`, but fails with `EEXIST` if the file exists.
+   *
+   * With `staysOwn`, a new file belongs to the current user even if that is root. With
+   * `isForGroup`, a file that root creates in a root-owned directory of mode 0770 is readable by
+   * the directory's group.
    */
   open(
     path: string,
     mode: "read" | "write" | "create",
     options?: { readonly staysOwn?: boolean; readonly isForGroup?: boolean },
   ): Promise<File>;
-  /** The names in a directory, ascending by code unit. */
+  /** Returns the names in a directory, sorted by UTF-16 code unit. */
   readDirectory(path: string): Promise<string[]>;
-  /** Creates a directory and those above it; no error if it exists. */
+  /** Creates a directory and its missing parents. Succeeds if the directory already exists. */
   makeDirectory(path: string): Promise<void>;
-  /** Replaces `to` by `from` in one step. Durable only after {@linkcode syncDirectory}. */
+  /**
+   * Atomically renames `from` to `to`, replacing any existing file. The rename is durable only
+   * after {@linkcode syncDirectory}.
+   */
   rename(from: string, to: string): Promise<void>;
   /** Removes a file. */
   remove(path: string): Promise<void>;
   /**
-   * Removes a directory that is empty. Without this method such directories stay.
+   * Removes an empty directory. If this method is absent, empty directories are left in place.
    *
    * @ignore
    */
   removeDirectory?(path: string): Promise<void>;
-  /** The size of a file in bytes, or null where there is none. */
+  /** Returns the size of a file in bytes, or null if it does not exist. */
   size(path: string): Promise<number | null>;
-  /** How many bytes more the file system of `path` takes; null where it does not say. */
+  /** Returns the free space in bytes on the file system of `path`, or null if it is unknown. */
   freeBytes(path: string): Promise<number | null>;
   /**
-   * Whether the file system of `path` is known to have no free inodes. Never rejects.
+   * Resolves to true if the file system of `path` is known to have no free inodes. Never rejects.
    *
    * @ignore
    */
   lacksInodes?(path: string): Promise<boolean>;
   /**
-   * A text that is another one once the file at `path` was written to or replaced; null where there
-   * is no file, or nobody can say. Never rejects. Without this method the file is read to know.
+   * Returns a token that changes whenever the file is modified or replaced. Returns null if the
+   * file does not exist or no token is available. Never rejects. If this method is absent, changes
+   * are detected by reading the file.
    */
   stamp?(path: string): Promise<string | null>;
-  /** Makes names in a directory durable: fsync of the directory. */
+  /** Calls fsync on a directory, which makes its entries durable. */
   syncDirectory(path: string): Promise<void>;
-  /** Takes an exclusive lock on `path` for this process; see the data directory's lock. */
+  /**
+   * Takes an exclusive lock on `path` for this process, as is done for the data directory. Rejects
+   * with a `LockedError` if the lock is held.
+   */
   lock(path: string): Promise<FileLock>;
-  /** Who holds the lock on `path`, or null where nobody does; takes nothing, changes nothing. */
+  /** Returns the holder of the lock on `path`, or null if it is not locked. Has no side effects. */
   lockHolder(path: string): Promise<LockHolder | null>;
   /**
-   * Whose a directory is, and those names in it that are wanted, with all that is in them. Null
-   * where there is no directory, or files have no owners, as without this method. Never rejects.
+   * Returns the ownership of a directory and, recursively, of the entries that `isWanted` selects.
+   * Returns null if the directory does not exist or the platform has no file owners. An absent
+   * method is treated as returning null. Never rejects.
    *
    * @ignore
    */
   owners?(path: string, isWanted: (name: string) => boolean): Promise<DirectoryOwners | null>;
 }
 
-/** The user id of root. */
 export const ROOT_ID = 0;
 
-/** A user and a group, by their numbers. */
+/** A numeric user id and group id. */
 export interface FileOwner {
   readonly userId: number;
   readonly groupId: number;
 }
 
-/** Whose a directory and the things in it are. */
+/** The ownership and access rights of a directory and its contents. */
 export interface DirectoryOwners {
-  /** Its path from the root, without links. */
+  /** The directory's absolute path, with symbolic links resolved. */
   readonly path: string;
-  /** Null where it cannot be seen. */
+  /** The directory's owner, or null if the directory is inaccessible. */
   readonly owner: FileOwner | null;
-  /** Whose rights are told: those of this process, and for root those of the owner. */
+  /**
+   * The user whose rights `entries` describes: the current user, or the directory's owner if the
+   * process runs as root.
+   */
   readonly user: FileOwner;
-  /** Whether this process is root's. */
+  /** True if the process runs as root. */
   readonly isRoot: boolean;
-  /** The folders on the way to it, from the first one on that the user may not enter. */
+  /**
+   * The ancestor directories, starting at the first one that the user cannot enter. Empty if the
+   * directory is accessible.
+   */
   readonly closedAbove: readonly string[];
-  /** All names in it; null where they cannot be read. */
+  /** The names of all entries in the directory, or null if it cannot be listed. */
   readonly names: readonly string[] | null;
-  /** Itself as `.`, and what was wanted. */
+  /** The directory itself as `.`, followed by the selected entries and their contents. */
   readonly entries: readonly OwnedEntry[];
 }
 
-/** A file or a folder; of a symbolic link, what it leads to. */
+/** The ownership of a file or a directory. For a symbolic link, it describes the target. */
 export interface OwnedEntry {
-  /** Its path within the directory. */
+  /** The path relative to the inspected directory. */
   readonly name: string;
   readonly isFolder: boolean;
-  /** Whose it is; null for a link that leads nowhere. */
+  /** The owner's user id, or null for a dangling symbolic link. */
   readonly userId: number | null;
-  /** Where it really is, if the name is a symbolic link. */
+  /** The resolved target if the entry is a symbolic link, otherwise null. */
   readonly leadsTo: string | null;
-  /** Whether there are hard links to it. */
+  /** True if the file has more than one hard link. */
   readonly hasOtherNames: boolean;
-  /** False only for what is another user's, as with `mayWrite`. */
+  /**
+   * True if the user can read the entry. This and `mayWrite` are always true for the user's own
+   * entries.
+   */
   readonly mayRead: boolean;
   readonly mayWrite: boolean;
 }
 
-/** A live process that holds a lock. */
+/** A running process that holds a lock. */
 export interface LockHolder {
-  /** Its id, or null where that is not known: it runs in another container, say. */
+  /**
+   * The process id, or null if it is unknown, for example because the process runs in another
+   * container.
+   */
   readonly pid: number | null;
 }
 
-/** A held lock. */
+/** A lock held by this process. */
 export interface FileLock {
-  /** Gives the lock back. */
+  /** Releases the lock. */
   release(): Promise<void>;
 }
 
-/** An open file. A method rejects or throws with a {@linkcode FileError}. */
+/** An open file. Its methods throw or reject with a {@linkcode FileError}. */
 export interface File {
-  /** The path it was opened by, for messages. */
+  /** The path with which the file was opened, for error messages. */
   readonly path: string;
   /**
-   * Writes all bytes of `parts`, one after the other, from `position` on. Blocks; not durable.
+   * Writes `parts` consecutively, starting at `position`. The call is synchronous, and the data is
+   * not durable until `sync`.
    *
-   * A process that ends meanwhile, or a disk that is full, leaves the beginning of them, or all but
-   * the first part: so that one may say what the others are, and the last one that all are there.
+   * If the process dies or the disk fills up during the call, the file contains either a prefix of
+   * the data, or everything except the first part. The first part can therefore be a header that
+   * describes the others, and the last part can mark the write as complete.
    */
   write(parts: readonly Uint8Array[], position: number): void;
   /**
-   * Writes without blocking, for a file whose disk must not hold up the loop; not durable. Without
-   * this method `write` does it.
+   * Writes asynchronously, so that a slow disk does not block the event loop. The data is not
+   * durable until `sync`. If this method is absent, `write` is used instead.
    *
    * @ignore
    */
   writeAside?(bytes: Uint8Array, position: number): Promise<void>;
-  /** fdatasync: everything written before the call is durable when `done(null)` is called. */
+  /**
+   * Calls fdatasync. When `done(null)` is called, everything written before this call is durable.
+   */
   sync(done: (error: Error | null) => void): void;
-  /** Reads into `target` from `position`; resolves to the count of bytes, less only at the end. */
+  /**
+   * Reads into `target`, starting at the file offset `position`. Resolves to the number of bytes
+   * read, which is less than requested only at the end of the file.
+   */
   read(target: Uint8Array, position: number): Promise<number>;
-  /** The size in bytes. */
+  /** Returns the file size in bytes. */
   size(): Promise<number>;
-  /** Cuts or extends with zeros to `bytes`. */
+  /** Sets the file size to `bytes`, by truncating the file or extending it with zeros. */
   truncate(bytes: number): Promise<void>;
   /**
-   * Extends an empty file to `bytes` of zeros without writing them, and reserves room on the disk
-   * for all of them. Resolves to false where that is not to be had here, also for want of room;
-   * then the file holds nothing but zeros still, and may have any size up to `bytes`.
+   * Preallocates disk space: extends an empty file to `bytes` zeros without writing them. Resolves
+   * to false if preallocation is unsupported or the disk is full. The file then still contains only
+   * zeros, and may have any size up to `bytes`.
    */
   reserve(bytes: number): Promise<boolean>;
   /**
-   * A hint that `bytes` from `start` on, where they are durable, are not read soon: the system need
-   * not keep them in memory. The file holds what it held.
+   * Hints that the given range will not be read soon, so that the system can drop its synced pages
+   * from the page cache. The file contents do not change.
    */
   forget(start: number, bytes: number): void;
   /**
-   * Whether the path leads to this very file still, and not to another one, or to none; null where
-   * the file system does not say. Without this method it never does.
+   * Resolves to true if `path` still refers to this open file, and to false if the file was deleted
+   * or replaced. Resolves to null if the file system cannot determine this. An absent method is
+   * treated as returning null.
    */
   isInPlace?(): Promise<boolean | null>;
-  /** Closes; no method may follow. */
+  /** Closes the file. No other method may be called afterwards. */
   close(): Promise<void>;
 }
 
-/** The code of a {@linkcode FileError} for a relative path where the working directory is gone. */
+/** The {@linkcode FileError} code for a relative path if the working directory has been deleted. */
 export const NO_WORKING_DIRECTORY = "ENOCWD";
 
-/** A failed file call. `code` is the system's word, such as `ENOSPC`. */
+/** Thrown if a file operation fails. */
 export class FileError extends RaftError {
   /** The class name, stable under minification. */
   override readonly name = "FileError";
-  /** The system's word, such as `ENOSPC`. */
+  /** The system error code, such as `ENOSPC`. */
   override readonly code: string;
-  /** What was to be done was not. */
+  /** Always `no`: the file operation did not succeed. */
   override readonly applied = "no";
-  /** The file or directory. */
+  /** The path of the affected file or directory. */
   readonly path: string;
 
-  /** Creates the error around its cause. */
+  /** Creates the error. Pass the underlying system error as `options.cause`. */
   constructor(code: string, path: string, message: string, options?: RaftErrorOptions) {
     super(message, options);
     this.code = code;
@@ -503,20 +621,20 @@ export class FileError extends RaftError {
   }
 }
 
-/** An `ENOSPC` of a file system that has bytes to spare, and takes no more files. */
+/** An `ENOSPC` error from a file system that has free space but no free inodes. */
 export class NoInodesError extends FileError {}
 
-/** A lock that another live process holds. */
+/** Thrown if a lock is already held by a running process. */
 export class LockedError extends RaftError {
   /** The class name, stable under minification. */
   override readonly name = "LockedError";
-  /** The word for programs. */
+  /** The stable, machine-readable error code. */
   override readonly code = "locked";
-  /** Nothing was touched. */
+  /** Always `no`: nothing was changed. */
   override readonly applied = "no";
-  /** The process that holds it, or null where that is not known. */
+  /** The process id of the lock holder, or null if it is unknown. */
   readonly holderPid: number | null;
-  /** Whether that is the process which asks. */
+  /** True if the current process itself holds the lock. */
   readonly isOwn: boolean;
 
   /** Creates the error for the lock at `path`. */
@@ -527,15 +645,18 @@ export class LockedError extends RaftError {
   }
 }
 
-/** What some engines have. */
+/** Synchronous draining of the microtask queue, which only some JavaScript engines support. */
 export interface MicrotaskDrain {
-  /** Runs all microtasks that wait, those that they queue included, before it returns. */
+  /** Runs all pending microtasks before it returns, including any that they enqueue. */
   readonly drain: () => void;
-  /** Calls back, at once or later, where `drain` works: not within a microtask, on some engines. */
+  /**
+   * Calls `callback`, immediately or later, in a context in which `drain` works. On some engines
+   * `drain` has no effect inside a microtask.
+   */
   readonly enter: (callback: () => void) => void;
 }
 
-/** 16 random bytes as 32 hexadecimal digits. */
+/** Returns a random 128-bit id as 32 hexadecimal digits. */
 export function randomHexId(random: Random): string {
   const bytes = random.fill(new Uint8Array(16));
   return [...bytes].map((byte) => byte.toString(16).padStart(2, "0")).join("");

@@ -70,7 +70,8 @@ function checkVersion(name: RuntimeName, text: string | undefined): void {
  */
 export function checkRuntimeVersion(globals: object = globalThis): void {
   const { Deno: deno, Bun: bun, process } = globals as VersionGlobals;
-  // Deno and Bun also report a Node version, which says nothing about their own features.
+  // Check Deno and Bun first. They also report a Node version, which does not reflect their
+  // features.
   if (deno !== undefined) checkVersion("Deno", deno.version?.deno);
   else if (bun !== undefined) checkVersion("Bun", bun.version);
   else checkVersion("Node", process?.versions?.node);

@@ -1,15 +1,15 @@
 /**
- * Clock and randomness of a real process, by the calls that Node, Deno and Bun share.
+ * The real clock and random number generator. They use only APIs that Node, Deno and Bun all have.
  *
  * @module
  */
 import { clearTimeout, setImmediate, setTimeout } from "node:timers";
 import type { Clock, Random, TimerHandle } from "./runtime.ts";
 
-/** The longest delay that `setTimeout` takes; a longer one would fire at once. */
+/** The longest delay that `setTimeout` accepts. With a longer delay it fires immediately. */
 const TIMEOUT_MS_MAX = 2 ** 31 - 1;
 
-/** One timer, which may need several rounds of `setTimeout` to get where it goes. */
+/** A timer that calls `setTimeout` as many times as needed to reach its deadline. */
 class SystemTimer {
   readonly #callback: () => void;
   readonly #deadlineMs: number;
@@ -38,8 +38,8 @@ class SystemTimer {
   }
 
   #arm(): void {
-    // The runtimes count whole milliseconds from a rounded-down start, so a timer may fire up to
-    // one early: the millisecond on top makes "no earlier than" true.
+    // Add 1 ms so that the timer does not fire early. The runtimes round the start time down to a
+    // whole millisecond.
     const delayMs = Math.max(0, Math.ceil(this.#deadlineMs - performance.now())) + 1;
     this.#timeout = setTimeout(() => this.#fire(), Math.min(delayMs, TIMEOUT_MS_MAX));
     if (!this.#isReferenced) this.#timeout.unref();
@@ -52,14 +52,14 @@ class SystemTimer {
   }
 }
 
-/** Real time. A timer that is set keeps the process alive, unless told otherwise. */
+/** The real clock. A pending timer keeps the process alive unless `unref` is called for it. */
 export class SystemClock implements Clock {
-  /** Milliseconds since the process started, with a fraction. */
+  /** Returns the milliseconds since the process started, with a fractional part. */
   nowMs(): number {
     return performance.now();
   }
 
-  /** Milliseconds since 1970. */
+  /** Returns the milliseconds since the Unix epoch. */
   wallMs(): number {
     return Date.now();
   }
@@ -69,52 +69,57 @@ export class SystemClock implements Clock {
     return new SystemTimer(callback, performance.now() + delayMs);
   }
 
-  /** Cancels a timer. */
   clearTimer(timer: TimerHandle): void {
     if (timer instanceof SystemTimer) timer.clear();
   }
 
-  /** Has the process end without waiting for a timer. */
+  /** Lets the process exit while the timer is pending. */
   unref(timer: TimerHandle): void {
     if (timer instanceof SystemTimer) timer.unref();
   }
 
-  /** Has the process wait for a timer. */
+  /** Makes the pending timer keep the process alive. */
   ref(timer: TimerHandle): void {
     if (timer instanceof SystemTimer) timer.ref();
   }
 
-  /** Calls `callback` after the events that are ready now. */
+  /** Calls `callback` after the event loop has handled the I/O events that are ready. */
   defer(callback: () => void): void {
     setImmediate(callback);
   }
 }
 
-/** The most bytes that one call of `getRandomValues` fills. */
+/** The maximum number of bytes that one `getRandomValues` call can fill. */
 const CALL_BYTES_MAX = 65_536;
 
-/** Bytes drawn in one call for those who want few: the call costs far more than they do. */
+/**
+ * The size of the pool that serves small requests. Pooling spreads the high fixed cost of a
+ * `getRandomValues` call over many requests.
+ */
 const POOL_BYTES = 1024;
 
-/** Random numbers that nobody can predict. */
+/** A cryptographically secure random number generator. */
 export class SystemRandom implements Random {
   readonly #pool = new Uint8Array(POOL_BYTES);
   readonly #integer = new Uint32Array(1);
   readonly #integerBytes = new Uint8Array(this.#integer.buffer);
-  /** Bytes of the pool that were given out. Starts as if all were, so the first call draws. */
+  /**
+   * The number of pool bytes already used. Starts at `POOL_BYTES`, so that the first call fills the
+   * pool.
+   */
   #used = POOL_BYTES;
 
-  /** A uniform integer from 0 to 2^32 − 1. */
+  /** Returns a uniformly distributed integer from 0 to 2^32 − 1. */
   uint32(): number {
     this.#fillFromPool(this.#integerBytes);
     return this.#integer[0]!;
   }
 
-  /** Fills `target` with random bytes and returns it. */
   fill(target: Uint8Array): Uint8Array {
     if (target.length <= POOL_BYTES / 8) return this.#fillFromPool(target);
     for (let start = 0; start < target.length; start += CALL_BYTES_MAX) {
-      // A copy in between, as a target may lie in memory that getRandomValues does not take.
+      // Use a temporary buffer, because `getRandomValues` rejects some memory, such as a shared
+      // buffer.
       const part = new Uint8Array(Math.min(CALL_BYTES_MAX, target.length - start));
       target.set(crypto.getRandomValues(part), start);
     }

@@ -1,13 +1,14 @@
 /**
- * The first bytes of a connection, which tell TLS from plain text on a port that may hear both.
+ * Distinguishes TLS from plaintext by the first byte of a connection, for ports that may receive
+ * both.
  *
  * @module
  */
 
-/** What every connection with TLS begins with. No message of this project does. */
+/** The first byte of every TLS connection. No plaintext message of this project starts with it. */
 const TLS_HANDSHAKE = 0x16;
 
-/** Whether the first bytes of a connection ask for TLS. */
+/** True if the first bytes of a connection start a TLS handshake. */
 export function beginsWithTls(first: Uint8Array): boolean {
   return first[0] === TLS_HANDSHAKE;
 }

@@ -1,12 +1,13 @@
 /**
  * Host name lookup on Bun.
  *
- * Bun 1.5 runs system lookups on four threads of their own. Older releases run them on the pool
- * that syncs the log, which can have as few as two threads. There, only one lookup runs at a time.
+ * Bun 1.5 runs system lookups on four dedicated threads. Older releases use the thread pool that
+ * also fsyncs the log, and that pool can have as few as two threads. On those releases, this module
+ * runs only one lookup at a time.
  *
- * In both cases, names that hang can delay other names. Bun's built-in resolver (c-ares) needs no
- * thread, so it is the fallback. It is not the first choice because it caches each result for its
- * TTL. Before Bun 1.5 it also merges the lines of /etc/hosts that share an alias.
+ * In both cases, a lookup that hangs can delay other lookups. Bun's built-in resolver (c-ares)
+ * needs no thread, so it is the fallback. It is not the first choice because it caches each result
+ * for its TTL. Before Bun 1.5 it also merges the lines of /etc/hosts that share an alias.
  *
  * @module
  */
@@ -14,10 +15,13 @@ import { NameResolver } from "../shared/name_resolver.ts";
 import { type LookUp, lookUpBySystem } from "../shared/system_look_up.ts";
 import { SystemClock } from "../system_clock.ts";
 
-/** The releases in which lookups and file operations share threads. */
+/** The Bun releases in which DNS lookups and file operations share a thread pool. */
 const SHARED_POOL_VERSIONS = /^1\.[0-4]\./;
 
-/** Creates the lookup for a Bun release. A process needs exactly one, as it has one pool. */
+/**
+ * Creates the lookup function for the given Bun version. Create only one per process, because it
+ * limits the use of the process-wide thread pool.
+ */
 export function createBunLookUp(version: string, askSystem: LookUp = lookUpBySystem): LookUp {
   return new NameResolver({
     clock: new SystemClock(),
@@ -35,7 +39,7 @@ function oneAtATime(lookUp: LookUp): LookUp {
   };
 }
 
-/** The part of the global `Bun` that is used here. */
+/** Types for the DNS API of the `Bun` global. */
 interface BunNames {
   readonly dns: {
     /** Rejects if the name has no address. */

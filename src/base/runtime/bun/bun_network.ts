@@ -1,10 +1,13 @@
 /**
- * TCP on Bun: Bun's own listener, which costs 10 to 15 % less processor time a message than
- * node:net, with TLS as well; and node:net for dialling, where, unlike with Bun's own call, a dial
- * that takes too long can be given up. What was dialed without TLS is then taken from node:net.
+ * The `Network` implementation for Bun.
  *
- * The few of Bun's own calls are typed here and in bun_stream.ts, so that the other runtimes' type
- * checkers pass.
+ * Listening uses Bun's native API, which needs 10 to 15% less CPU time per message than node:net,
+ * with or without TLS. Connecting uses node:net, because Bun's native API cannot cancel a slow
+ * connection attempt. After a plaintext connection is established, its native socket is taken over
+ * from node:net.
+ *
+ * The Bun APIs are declared here and in bun_stream.ts, so that the code also type-checks on the
+ * other runtimes.
  *
  * @module
  */
@@ -24,18 +27,21 @@ import { openFilesMax } from "../shared/system_machine.ts";
 import { createBunLookUp } from "./bun_look_up.ts";
 import { type BunSocket, type BunSocketHandler, BunStream, socketHandler } from "./bun_stream.ts";
 
-/** Shared by all networks of this process. */
+/** The DNS lookup function, shared by all `BunNetwork` instances of the process. */
 const lookUp = createBunLookUp(process.versions["bun"] ?? "");
 
-/** The versions of Bun in which a socket was seen to leave node:net for other callbacks. */
+/** The Bun versions on which taking over a native socket from node:net has been tested. */
 const TRIED_VERSIONS = /^1\.[45]\./;
 
-/** A socket of node:net as Bun makes it; nobody has promised that. */
+/** The undocumented internals of a node:net socket on Bun. */
 interface WrappedSocket {
   readonly _handle?: BunSocket & { reload?(options: { readonly socket: BunSocketHandler }): void };
 }
 
-/** The connection of a socket that node:net has dialed: Bun's own below it, where that is known. */
+/**
+ * Wraps an outbound node:net socket as a stream. Uses the underlying native socket on tested Bun
+ * versions, and node:net otherwise.
+ */
 function streamOfDialed(socket: net.Socket): ByteStream {
   const own = (socket as WrappedSocket)._handle;
   const isTried = TRIED_VERSIONS.test(process.versions["bun"] ?? "");
@@ -44,19 +50,17 @@ function streamOfDialed(socket: net.Socket): ByteStream {
   return new BunStream(own, { isDialed: true });
 }
 
-/** The network of this machine, seen from Bun. */
 export class BunNetwork implements Network {
   readonly #sockets = new SocketNetwork(lookUp, streamOfDialed);
   readonly examineTls = examineTls;
   readonly routes: Routes = this.#sockets.routes;
 
-  /** Listens. */
   async listen(options: ListenOptions): Promise<Listener> {
     const { host, port, tls, onConnection } = options;
     const filesMax = await openFilesMax();
     const { Bun } = globalThis as unknown as { Bun: BunSockets };
     try {
-      // What TLS takes is loaded where it is used.
+      // Load the TLS code lazily, only for listeners that use it.
       const acceptor = tls === undefined
         ? null
         : new (await import("./bun_tls.ts")).BunTlsAcceptor({ ...options, tls });
@@ -78,24 +82,23 @@ export class BunNetwork implements Network {
     }
   }
 
-  /** Dials. */
   connect(options: ConnectOptions): Promise<ByteStream> {
     return this.#sockets.connect(options);
   }
 }
 
-/** The part of the global `Bun` that is used here. */
+/** Types for the TCP listener API of the `Bun` global. */
 interface BunSockets {
   listen(options: {
     readonly hostname: string;
     readonly port: number;
     readonly exclusive: boolean;
-    /** Whether the other side's FIN leaves this side open. */
+    /** If true, the socket stays writable after the remote side's FIN. */
     readonly allowHalfOpen: boolean;
     readonly socket: BunSocketHandler;
   }): {
     readonly port: number;
-    /** Stops listening; connections live on. */
+    /** Stops listening. Existing connections stay open. */
     stop(): void;
   };
 }

@@ -1,5 +1,5 @@
 /**
- * The runtime seam on Bun, and in the compiled binary.
+ * The `Runtime` implementation for Bun, which the compiled binary also uses.
  *
  * @module
  */
@@ -14,7 +14,6 @@ import {
   reserveRoomOnBun,
 } from "../shared/bun_system_calls.ts";
 
-/** The world as Bun shows it. */
 export async function createBunRuntime(): Promise<Runtime> {
   return {
     name: "bun",

@@ -1,6 +1,6 @@
 /**
- * A connection over a socket of Bun's own. It ends as socket_stream.ts describes; the two share no
- * code but keep one contract.
+ * A `ByteStream` over a native Bun socket. It shares no code with socket_stream.ts, but follows the
+ * rules for closing a connection that are described there.
  *
  * @module
  */
@@ -14,9 +14,12 @@ import { watchSocket } from "../shared/stalled_connections.ts";
 import { networkError } from "../shared/system_error.ts";
 
 interface BunStreamOptions {
-  /** Who the other side is, where the socket encrypts. */
+  /** The peer's certificate, if the socket uses TLS. */
   readonly certificate?: PeerCertificate | null;
-  /** Only one that was accepted is ever reset, or ends where the other side takes nothing more. */
+  /**
+   * True for an outbound connection. Only inbound connections are closed with a TCP reset, and are
+   * monitored for a peer that has stopped reading.
+   */
   readonly isDialed?: boolean;
 }
 
@@ -25,28 +28,34 @@ export class BunStream implements ByteStream, BunSocketEvents {
   readonly certificate: PeerCertificate | null;
   readonly #socket: BunSocket;
   readonly #isDialed: boolean;
-  /** What the kernel did not take yet, in order; `drain` says when it does. */
+  /**
+   * The chunks that the kernel has not accepted yet. They are written on the next `drain` event.
+   */
   readonly #queue: Uint8Array[] = [];
-  /** The sum of the lengths in the queue. */
   #queuedBytes = 0;
   #handler: ByteStreamHandler | null = null;
-  /** Whether the handler was told of the end, after which it hears nothing. */
+  /** True after `handler.closed` was called. The handler gets no further calls. */
   #ended = false;
-  /** Whether `close` or `destroy` was called, after which nothing is written or delivered. */
+  /** True after `close` or `destroy` was called. No more data is written or delivered. */
   #closing = false;
-  /** Whether the socket is gone. */
+  /** True after the underlying socket has closed. */
   #gone = false;
-  /** Whether the FIN is sent, or due as soon as the queue is empty. */
+  /** True if the FIN has been sent, or will be sent as soon as the write queue is empty. */
   #finishing = false;
   #lingerTimer: ReturnType<typeof setTimeout> | null = null;
-  /** Ends the watch over a stalled connection. */
+  /** Stops monitoring the connection for stalls. */
   readonly #unwatch: () => void;
-  /** What came before anybody listened; reading pauses then. */
+  /**
+   * The chunks that arrived before `start` was called. Reading is paused until they are delivered.
+   */
   readonly #early: Uint8Array[] = [];
-  /** Set once the stream ended by itself; kept until there is a handler to tell. */
+  /** Set when the stream ends. It stores the result in case no handler is attached yet. */
   #ending: { readonly error: Error | null } | null = null;
 
-  /** Takes over an open socket, and hears its events; see {@linkcode BunSocket.data}. */
+  /**
+   * Takes ownership of an open socket, and registers for its events through
+   * {@linkcode BunSocket.data}.
+   */
   constructor(socket: BunSocket, { certificate = null, isDialed = false }: BunStreamOptions = {}) {
     this.#socket = socket;
     this.#isDialed = isDialed;
@@ -58,15 +67,13 @@ export class BunStream implements ByteStream, BunSocketEvents {
     this.#unwatch = isDialed ? () => {} : watchSocket(socket, () => this.destroy());
   }
 
-  /** Bytes that the kernel has not taken yet. */
   get writeBufferedBytes(): number {
     return this.#queuedBytes;
   }
 
-  /** Starts delivery. */
   start(handler: ByteStreamHandler): void {
     if (this.#early.length === 0 && this.#ending === null) return void (this.#handler = handler);
-    // Not from within start, which its caller has to finish.
+    // Deliver asynchronously, so that the handler is not called before `start` returns.
     queueMicrotask(() => {
       this.#handler = handler;
       this.resume();
@@ -75,7 +82,6 @@ export class BunStream implements ByteStream, BunSocketEvents {
     });
   }
 
-  /** Sends bytes; ignored after the end. */
   write(bytes: Uint8Array): boolean {
     if (this.#closing || this.#ending !== null || bytes.length === 0) return true;
     this.#queue.push(bytes);
@@ -84,42 +90,38 @@ export class BunStream implements ByteStream, BunSocketEvents {
     return this.#queue.length === 0;
   }
 
-  /** Has the process end without waiting for the connection. */
   unref(): void {
     if (!this.#closing) this.#socket.unref();
   }
 
-  /** Stops reading. */
   pause(): void {
     if (!this.#closing) this.#socket.pause();
   }
 
-  /** Reads again. */
+  /** Resumes reading after `pause`. */
   resume(): void {
     if (!this.#closing) this.#socket.resume();
   }
 
-  /** Sends what was written, then closes. */
   close(): void {
     if (this.#closing) return;
     this.#closing = true;
-    // What was written is still to be sent.
+    // Keep the process alive until the queued data has been sent.
     this.#socket.ref();
     this.#socket.resume();
     this.#linger();
     this.#finish();
   }
 
-  /** Closes at once. */
   destroy(): void {
     this.#closing = true;
     if (this.#gone) return;
-    // As on node:net. A reset would drop what the kernel has taken, and be a failure over there.
+    // Close an outbound connection normally, as node:net does. A reset would discard the kernel's
+    // send buffer, and the peer would see an error.
     if (this.#isDialed) this.#socket.close();
     else this.#socket.terminate();
   }
 
-  /** Bytes have come. */
   received(chunk: Uint8Array): void {
     if (this.#closing || this.#ended) return;
     if (this.#handler !== null) return this.#handler.data(plainBytes(chunk));
@@ -127,10 +129,10 @@ export class BunStream implements ByteStream, BunSocketEvents {
     this.pause();
   }
 
-  /** The kernel takes bytes again. */
+  /** Writes as much of the queue as the kernel accepts. */
   drained(): void {
     for (let bytes = this.#queue[0]; bytes !== undefined; bytes = this.#queue[0]) {
-      // The socket may be closed, which its own callback tells; nothing is taken then.
+      // `write` returns -1 if the socket is closed. The `close` callback reports that separately.
       const taken = Math.max(0, this.#socket.write(bytes));
       this.#queuedBytes -= taken;
       if (taken < bytes.length) {
@@ -142,14 +144,14 @@ export class BunStream implements ByteStream, BunSocketEvents {
     if (this.#finishing) this.#socket.shutdown();
   }
 
-  /** The other side sends no more. */
+  /** Called when the remote side's FIN arrives. */
   otherSideEnded(): void {
     this.#linger();
     this.#end(null);
     this.#finish();
   }
 
-  /** Sends the FIN once everything written is sent. */
+  /** Sends the FIN after all queued data has been written. */
   #finish(): void {
     if (this.#finishing || this.#gone) return;
     this.#finishing = true;
@@ -157,8 +159,9 @@ export class BunStream implements ByteStream, BunSocketEvents {
   }
 
   /**
-   * Gives the other side a while to end its half, and this side's rest a while to be sent. What the
-   * kernel has by then it goes on to send to a slow reader, as on node:net: a reset would drop it.
+   * Starts the linger timeout, which limits the time for flushing the queue and for the peer to
+   * close its side. If the queue is empty by then, the socket is closed without a reset, as in
+   * node:net. The kernel can then still deliver its send buffer to a slow reader.
    */
   #linger(): void {
     if (this.#lingerTimer !== null || this.#gone) return;
@@ -169,7 +172,6 @@ export class BunStream implements ByteStream, BunSocketEvents {
     }, LINGER_MS);
   }
 
-  /** The socket is gone. */
   closed(error: Error | null): void {
     this.#unwatch();
     this.#gone = true;
@@ -177,7 +179,8 @@ export class BunStream implements ByteStream, BunSocketEvents {
     const failure = error === null
       ? null
       : networkError(`Connection to "${this.remoteAddress}" failed`, error);
-    // Bun calls this from within terminate, which the handler may have called itself.
+    // Defer, because Bun calls this synchronously from `terminate`, which the handler may have
+    // called.
     queueMicrotask(() => this.#end(this.#closing ? null : failure));
   }
 
@@ -189,14 +192,15 @@ export class BunStream implements ByteStream, BunSocketEvents {
   }
 }
 
-/** `HOST:PORT` of the other side, which may have reset the connection before anybody asked. */
+/** Returns the remote `HOST:PORT`, or `?:0` if the peer has already reset the connection. */
 export function remoteAddressOf(socket: BunSocket): string {
   return joinAddress({ host: socket.remoteAddress ?? "?", port: socket.remotePort ?? 0 });
 }
 
 /**
- * Runs a callback of the program. What it throws is a defect and must stop the program, as it does
- * on node:net; Bun would hand it to the socket's `error` callback.
+ * Runs a callback, and rethrows any exception as an uncaught error. Such an exception is a bug and
+ * must stop the process, as it does with node:net. Bun would otherwise pass it to the socket's
+ * `error` callback.
  */
 function guard(callback: () => void): void {
   try {
@@ -208,7 +212,7 @@ function guard(callback: () => void): void {
   }
 }
 
-/** Hears what happens on a socket. */
+/** The receiver of the events of one socket. */
 export interface BunSocketEvents {
   received(chunk: Uint8Array): void;
   drained(): void;
@@ -216,7 +220,10 @@ export interface BunSocketEvents {
   closed(error: Error | null): void;
 }
 
-/** The callbacks of all sockets of a listener: `enter` says who hears of a new one. */
+/**
+ * Creates Bun's socket callbacks, which forward each event to `socket.data`. `enter` is called for
+ * each new socket, and must set `socket.data`.
+ */
 export function socketHandler(enter: (socket: BunSocket) => void): BunSocketHandler {
   return {
     binaryType: "uint8array",
@@ -225,48 +232,50 @@ export function socketHandler(enter: (socket: BunSocket) => void): BunSocketHand
     drain: (socket) => socket.data.drained(),
     end: (socket) => guard(() => socket.data.otherSideEnded()),
     close: (socket, error) => socket.data.closed(error ?? null),
-    // System errors come with `close`, and what the handler throws does not get here.
+    // Nothing to do: system errors are reported through `close`, and `guard` catches exceptions.
     error: () => {},
   };
 }
 
-/** A connection of Bun. */
+/** A native Bun TCP socket. */
 export interface BunSocket {
-  /** Who hears of it; set before anything can happen on it. */
+  /** The receiver of this socket's events. It is set before the first event can occur. */
   data: BunSocketEvents;
   readonly localPort: number;
-  /** Neither is known of a connection that was reset. */
+  /** The remote address and port are undefined after the connection was reset. */
   readonly remoteAddress: string | undefined;
   readonly remotePort: number | undefined;
-  /** What the kernel has taken. */
+  /** The total number of bytes that the kernel has accepted. */
   readonly bytesWritten: number;
   setNoDelay(on: boolean): void;
-  /** Has the kernel probe a connection that was at rest for `delayMs`. */
+  /** Enables TCP keepalive probes after `delayMs` of idle time. */
   setKeepAlive(on: boolean, delayMs: number): void;
-  /** Gives bytes to the kernel; returns how many it took, −1 where the socket is closed. */
+  /** Returns the number of bytes that the kernel accepted, or -1 if the socket is closed. */
   write(bytes: Uint8Array): number;
   pause(): void;
   resume(): void;
   ref(): void;
   unref(): void;
-  /** Sends the FIN. Where the other side's was seen, this closes. */
+  /** Sends the FIN. If the peer's FIN has already arrived, this closes the socket. */
   shutdown(): void;
-  /** Closes, and leaves what the kernel has taken to it. */
+  /** Closes the socket. The kernel still sends the data in its buffer. */
   close(): void;
-  /** Closes with a reset. Calls `close` before it returns. */
+  /** Closes the socket with a TCP reset. Calls the `close` callback synchronously. */
   terminate(): void;
 }
 
-/** The callbacks of all connections of a listener. */
+/** The callbacks that Bun shares between all sockets of a listener. */
 export interface BunSocketHandler {
-  /** A Buffer would have to be made a plain array, which costs more than the copy. */
+  /**
+   * Requests plain Uint8Arrays. Converting a Buffer to one would cost more than Bun's copy does.
+   */
   readonly binaryType: "uint8array";
   open(socket: BunSocket): void;
-  /** The chunk is a copy of its own. What this throws goes to `error`. */
+  /** Receives a private copy of the data. Bun passes exceptions from this callback to `error`. */
   data(socket: BunSocket, chunk: Uint8Array): void;
-  /** The kernel takes bytes again. */
+  /** Called when the kernel's send buffer has free space again. */
   drain(socket: BunSocket): void;
-  /** The other side's FIN. */
+  /** Called when the remote side's FIN arrives. */
   end(socket: BunSocket): void;
   close(socket: BunSocket, error?: Error): void;
   error(socket: BunSocket, error: Error): void;

@@ -1,6 +1,6 @@
 /**
- * TLS on the connections of Bun's own listener, which costs a tenth less processor time a message
- * than node:tls does there.
+ * TLS for connections accepted by Bun's native listener. It needs about 10% less CPU time per
+ * message than node:tls on Bun.
  *
  * @module
  */
@@ -22,10 +22,10 @@ import {
   socketHandler,
 } from "./bun_stream.ts";
 
-/** TLS 1.3, as Bun's own calls write it. */
+/** The protocol version number of TLS 1.3. */
 const MIN_VERSION = 0x0304;
 
-/** What a listener proves, and whom it trusts. */
+/** A listener's own certificate and key, and the CAs that it trusts. */
 interface Security {
   readonly secure: SecureOptions;
   readonly authorities: Handshake["authorities"];
@@ -35,40 +35,45 @@ function securityOf(options: TlsOptions): Security {
   return { secure: secureOptions(options), authorities: readAuthorities(options.ca) };
 }
 
-/** Takes the connections of a listener that wants TLS. */
+/** Performs the TLS handshake on the connections that a listener accepts. */
 export class BunTlsAcceptor {
   readonly #options: ListenOptions;
   #security: Security;
 
-  /** Throws where certificate and key cannot be used. */
+  /** Throws if the certificate or the key is unusable. */
   constructor(options: ListenOptions & { readonly tls: TlsOptions }) {
     this.#options = options;
     this.#security = securityOf(options.tls);
   }
 
-  /** Has connections from now on meet another certificate. */
+  /** Replaces the certificates for new connections. */
   setTls(options: TlsOptions): void {
     this.#security = securityOf(options);
   }
 
-  /** Takes a connection. */
   accept(socket: BunSocket): void {
     const entrance = new Entrance(socket as UpgradableSocket, this.#options, () => this.#security);
     this.#options.onConnection(entrance.opening);
   }
 }
 
-/** Hears of a connection until it is known who is there. */
+/**
+ * Handles the events of an accepted socket until it is known to be plaintext or its TLS handshake
+ * has finished.
+ */
 class Entrance implements BunSocketEvents {
   readonly opening: OpeningStream;
   readonly #socket: UpgradableSocket;
-  /** What ends the connection: once TLS has begun, the first socket ends nothing any more. */
+  /**
+   * The socket through which to close the connection. After the TLS upgrade, closing the raw socket
+   * has no effect.
+   */
   #last: BunSocket;
   readonly #options: ListenOptions;
   readonly #security: () => Security;
-  /** Why the handshake has failed. */
+  /** The first handshake error, if any. */
   #error: Error | null = null;
-  /** What has come while the handshake waits; null where it does not. */
+  /** The chunks received while waiting for `beforeHandshake`, or null if not waiting. */
   #hello: Uint8Array[] | null = null;
   #isEncrypted = false;
 
@@ -84,7 +89,7 @@ class Entrance implements BunSocketEvents {
   }
 
   received(first: Uint8Array): void {
-    // What follows is for the encrypted socket, which reads it itself.
+    // After the upgrade, the TLS socket reads the data itself.
     if (this.#isEncrypted) return;
     if (this.#hello !== null) return void this.#hello.push(first);
     if (beginsWithTls(first)) return this.#prepare(first);
@@ -103,7 +108,8 @@ class Entrance implements BunSocketEvents {
   closed(error: Error | null): void {
     this.#hello = null;
     const reason = this.#error ?? error;
-    // Bun calls this from within terminate, which the program may have called itself.
+    // Defer, because Bun calls this synchronously from `terminate`, which the handler may have
+    // called.
     queueMicrotask(() =>
       this.opening.lost(
         reason === null
@@ -113,7 +119,7 @@ class Entrance implements BunSocketEvents {
     );
   }
 
-  /** What Bun is told to speak, as TLS writes it. */
+  /** The ALPN option for Bun: the protocol names in the length-prefixed TLS wire format. */
   get #protocols(): { readonly ALPNProtocols?: string } {
     const { protocols } = this.#options;
     if (protocols === undefined) return {};
@@ -127,7 +133,7 @@ class Entrance implements BunSocketEvents {
     this.#hello = [first];
     this.#socket.pause();
     void beforeHandshake().then(() => {
-      // It has ended meanwhile.
+      // The connection was closed during the wait.
       if (this.#hello === null) return;
       const hello = joinBytes(this.#hello);
       this.#hello = null;
@@ -171,12 +177,12 @@ class Entrance implements BunSocketEvents {
 }
 
 /**
- * An encrypted connection. Bun reads many records at once, and hands all of them over, whoever
- * pauses it meanwhile: they wait here.
+ * A TLS connection. Bun decrypts many records at once, and delivers all of them even if the stream
+ * is paused in between. This class buffers those events until the stream is resumed.
  */
 class BunTlsStream extends BunStream {
   #isPaused = false;
-  /** What has happened since, in order. */
+  /** The events deferred while the stream is paused, in order. */
   readonly #held: (() => void)[] = [];
 
   override pause(): void {
@@ -187,7 +193,7 @@ class BunTlsStream extends BunStream {
   override resume(): void {
     super.resume();
     this.#isPaused = false;
-    // Not from within: whoever resumes may be hearing of something.
+    // Deliver asynchronously, because `resume` may be called from inside a handler callback.
     if (this.#held.length > 0) queueMicrotask(() => this.#release());
   }
 
@@ -221,27 +227,36 @@ class BunTlsStream extends BunStream {
   }
 }
 
-/** An encrypted connection of Bun. */
+/** A native Bun TLS socket. */
 interface SecureSocket extends BunSocket {
-  /** Null or empty where none was shown. Unlike in node:tls, false asks for the chain. */
+  /**
+   * Returns null or an empty object if the peer presented no certificate. Unlike in node:tls, pass
+   * false to get the whole chain.
+   */
   getPeerCertificate(isAbbreviated: boolean): Partial<RawCertificate> | null;
   isSessionReused(): boolean;
 }
 
-/** A connection of Bun on which TLS can begin. */
+/** A native Bun socket that can be upgraded to TLS. */
 interface UpgradableSocket extends BunSocket {
-  /** Goes on with TLS, on the second that it returns. This socket hears of the encrypted bytes. */
+  /**
+   * Starts TLS, and returns the raw socket and the TLS socket. The raw socket continues to receive
+   * the encrypted bytes.
+   */
   upgradeTLS(options: {
     readonly data: BunSocketEvents;
     readonly isServer: boolean;
-    /** What was read already. */
+    /** The handshake bytes that were already read from the socket. */
     readonly initialData: Uint8Array;
     readonly tls: SecureOptions & {
       readonly ALPNProtocols?: string;
       readonly minVersion: number;
     };
     readonly socket: Omit<BunSocketHandler, "error"> & {
-      /** Called once; `error` is also what is wrong with the other side's certificate. */
+      /**
+       * Called once. `error` also reports a verification error of the peer's certificate, even if
+       * `isDone` is true.
+       */
       handshake(socket: SecureSocket, isDone: boolean, error: Error | null): void;
       error(socket: BunSocket, error: Error): void;
     };

@@ -1,6 +1,6 @@
 /**
- * Threads that call fcntl(2) with a command that takes long. Bun's foreign functions run on the
- * thread that calls them, and a disk that stalls must not stop the timers of the loop.
+ * Worker threads for slow fcntl(2) commands, such as F_FULLFSYNC. Bun's FFI calls block the calling
+ * thread, and a stalled disk must not block the timers of the event loop.
  *
  * @module
  */
@@ -8,17 +8,23 @@ import { constants } from "node:os";
 import { Worker } from "node:worker_threads";
 import { SYNC_THREADS_MAX } from "../../limits.ts";
 
-/** A C library, and its function that tells where a thread's `errno` is. */
+/**
+ * The path of a C library, and the name of its function that returns the address of the thread's
+ * `errno`.
+ */
 export interface CLibrary {
   readonly path: string;
   readonly errnoFunction: string;
 }
 
 /**
- * What a thread runs: it answers a call with 0, or with `errno`. It is text, so that it gets into
- * the binary and through every bundler as it is. The view of `errno` is made beforehand, for
- * whatever runs between the call and the look may change it. fcntl takes further arguments in
- * another way than its first two, and gets none.
+ * The source code of a worker thread. The worker responds to each call with 0 or with `errno`.
+ *
+ * - The code is a string, so that bundlers and the binary include it unchanged.
+ * - The view of `errno` is created in advance, because any code that runs between the call and the
+ *   read could overwrite `errno`.
+ * - No third argument is passed to fcntl, because variadic arguments use a different calling
+ *   convention.
  */
 const THREAD = `
   const { parentPort, workerData } = process.getBuiltinModule("node:worker_threads");
@@ -39,26 +45,32 @@ interface Call {
   reject(error: Error): void;
 }
 
-/** Threads are started for the first call; those at rest do not keep the process alive. */
+/**
+ * A thread pool for fcntl calls. The threads start on the first call. Idle threads do not keep the
+ * process alive.
+ */
 export class ControlThreads {
   readonly #library: CLibrary;
-  /** Each thread, and what it is doing. */
+  /** Maps each thread to its current call, or to null if it is idle. */
   readonly #threads = new Map<Worker, Call | null>();
-  /** No longer than the files are many: each has one sync under way. */
+  /**
+   * The calls waiting for a thread. The queue is bounded by the number of open files, because each
+   * file has at most one sync in progress.
+   */
   readonly #waiting: Call[] = [];
 
-  /** Starts nothing yet. */
   constructor(library: CLibrary) {
     this.#library = library;
   }
 
   /**
-   * Resolves to null where the call succeeded, else to the system's word, such as `EIO`. Rejects
-   * where it could not be made.
+   * Runs fcntl on a worker thread. Resolves to null on success, or to an error code such as `EIO`.
+   * Rejects if the call could not be made.
    */
   control(descriptor: number, command: number): Promise<string | null> {
     return new Promise((resolve, reject) => {
-      // All at once: Bun ends a process that starts one when its clients have all descriptors.
+      // Start all threads now. Bun crashes if it starts a thread later, when clients may have used
+      // up all file descriptors.
       if (this.#threads.size === 0) {
         for (let count = 0; count < SYNC_THREADS_MAX; count += 1) this.#start();
       }

@@ -1,11 +1,11 @@
 /**
- * The full sync of files, for Bun on macOS. There fsync and fdatasync hand the bytes to the drive,
- * which may keep them in its cache through a loss of power. Node and Deno ask for F_FULLFSYNC in
- * their place, and Bun does not.
+ * Durable file sync for Bun on macOS. On macOS, fsync and fdatasync only pass the data to the
+ * drive, whose cache may be lost in a power failure. Node and Deno use F_FULLFSYNC instead, but Bun
+ * does not.
  *
- * Where a file system has no such command, the next best is tried, as by Node: F_BARRIERFSYNC, then
- * fsync. Unlike there, any other failure is that of the sync: the system may have dropped what it
- * could not write, and a second call would succeed.
+ * If the file system does not support F_FULLFSYNC, this module falls back to F_BARRIERFSYNC and
+ * then to fsync, as Node does. Unlike in Node, any other error fails the sync. The kernel may have
+ * dropped the pages that it could not write, so a second call would falsely report success.
  *
  * @module
  */
@@ -16,17 +16,23 @@ import { ControlThreads } from "./control_threads.ts";
 const F_FULLFSYNC = 51;
 const F_BARRIERFSYNC = 85;
 
-/** What file systems say of a command that they lack. A descriptor that is bad is so for fsync. */
+/**
+ * The error codes with which file systems reject an unsupported command. EBADF is safe to include,
+ * because a really bad descriptor also fails the fallback fsync.
+ */
 const UNSUPPORTED: readonly string[] = [
   ...["ENOTSUP", "EOPNOTSUPP", "ENOTTY", "EINVAL", "ENOSYS", "ENODEV", "EBADF"],
 ];
 
-/** The sync for files and directories; `last` is for file systems without the commands. */
+/**
+ * Creates the sync function for files and directories. `last` is the fallback for file systems that
+ * support neither fcntl command.
+ */
 export function fullSync(
   threads: Pick<ControlThreads, "control">,
   last: SyncCall = fsync,
 ): SyncCall {
-  /** Whether one of the commands has done it. */
+  /** Resolves to true if the file was synced, or to false if neither command is supported. */
   const flush = async (descriptor: number): Promise<boolean> => {
     for (const command of [F_FULLFSYNC, F_BARRIERFSYNC]) {
       let code: string | null;
@@ -37,13 +43,13 @@ export function fullSync(
     return false;
   };
   return (descriptor, done) => {
-    // Outside the promise: what `done` throws is no rejection.
+    // Call `done` outside the promise chain, so that its exceptions do not become rejections.
     const end = (error: Error | null): void => queueMicrotask(() => done(error));
     flush(descriptor).then((isDone) => isDone ? end(null) : last(descriptor, done)).catch(end);
   };
 }
 
-/** That of macOS, with the same threads for all runtimes of a process. */
+/** The sync function for macOS. All `Runtime` instances of a process share its threads. */
 export const macosSync: SyncCall = fullSync(
   new ControlThreads({ path: "libSystem.B.dylib", errnoFunction: "__error" }),
 );

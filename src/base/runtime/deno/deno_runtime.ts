@@ -1,5 +1,5 @@
 /**
- * The runtime seam on Deno.
+ * The `Runtime` implementation for Deno.
  *
  * @module
  */
@@ -9,12 +9,12 @@ import { SocketNetwork } from "../shared/socket_network.ts";
 import { SystemClock, SystemRandom } from "../system_clock.ts";
 import { SystemFileSystem, writeEach } from "../shared/system_files.ts";
 
-/** The few of Deno's own calls that are made here, for the other runtimes' type checkers. */
+/** Types for the Deno APIs used here, so that this file also type-checks on the other runtimes. */
 interface DenoNamespace {
   readonly version: { readonly deno: string };
   readonly FsFile: { readonly prototype: object };
   openSync(path: string, options: { read?: boolean; write?: boolean }): {
-    /** flock(2) without waiting; false where somebody else holds the file. */
+    /** Non-blocking flock(2). Returns false if the file is already locked. */
     tryLockSync(exclusive: boolean): boolean;
     close(): void;
   };
@@ -24,12 +24,14 @@ function denoNamespace(): DenoNamespace {
   return (globalThis as unknown as { Deno: DenoNamespace }).Deno;
 }
 
-/** Deno 2.6 has no non-blocking file lock. The lock file's process id is used there instead. */
+/**
+ * Deno 2.6 has no non-blocking file lock. On that version, the process id in the lock file is
+ * checked instead.
+ */
 function hasTryLock(): boolean {
   return "tryLockSync" in denoNamespace().FsFile.prototype;
 }
 
-/** The world as Deno shows it. */
 export async function createDenoRuntime(): Promise<Runtime> {
   return {
     name: "deno",
@@ -44,14 +46,14 @@ export async function createDenoRuntime(): Promise<Runtime> {
   };
 }
 
-/** The kernel's lock by Deno's own file calls. */
+/** flock(2) through Deno's file API. */
 const denoKernelLock: KernelLock = {
   hold(path) {
     const file = denoNamespace().openSync(path, { read: true, write: true });
     try {
       if (file.tryLockSync(true)) return () => file.close();
     } catch {
-      // This file system has no locks.
+      // This file system does not support locks.
     }
     file.close();
     return null;
@@ -60,7 +62,8 @@ const denoKernelLock: KernelLock = {
   isHeld(path) {
     const file = denoNamespace().openSync(path, { read: true });
     try {
-      // Shared, so that two processes that look at once do not take each other for the holder.
+      // Probe with a shared lock, so that two concurrent probes do not mistake each other for the
+      // holder.
       return !file.tryLockSync(false);
     } finally {
       file.close();

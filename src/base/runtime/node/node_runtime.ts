@@ -1,5 +1,5 @@
 /**
- * The runtime seam on Node.
+ * The `Runtime` implementation for Node.
  *
  * @module
  */
@@ -11,7 +11,6 @@ import { SocketNetwork } from "../shared/socket_network.ts";
 import { SystemClock, SystemRandom } from "../system_clock.ts";
 import { SystemFileSystem, writeVectored } from "../shared/system_files.ts";
 
-/** The world as Node shows it. */
 export async function createNodeRuntime(): Promise<Runtime> {
   return {
     name: "node",
@@ -26,21 +25,21 @@ export async function createNodeRuntime(): Promise<Runtime> {
   };
 }
 
-/** What the command exits with where somebody else holds the file. */
+/** The exit code of `flock` if the file is already locked. */
 const HELD = 1;
 
-/** Where the command finds the file. */
+/** The file descriptor number under which `flock` inherits the file. */
 const INHERITED = 3;
 
 /**
- * flock(2), which Node has no call for: the command `flock` of util-linux and busybox locks a file
- * that it inherits. Such a lock belongs to the open file, not to a process, so it stays with this
- * one when the command has ended, and is like that of the other runtimes.
+ * flock(2) for Node, which has no API for it. Runs the `flock` command of util-linux or BusyBox on
+ * an inherited descriptor. The lock belongs to the open file and not to a process, so this process
+ * still holds it after the command has exited. It behaves like the lock on the other runtimes.
  */
 const nodeKernelLock = lockByDescriptor((descriptor, kind) => {
   const words = [kind === "exclusive" ? "-x" : "-s", "-n", String(INHERITED)];
   const stdio = ["ignore", "ignore", "ignore", descriptor] as const;
   const { status } = spawnSync("flock", words, { stdio: [...stdio] });
-  // Another one, or null, where there is no such command.
+  // Any other status, including null, means that the `flock` command is not available.
   return status === 0 ? true : status === HELD ? false : null;
 });

@@ -1,16 +1,16 @@
 /**
- * The system calls that Node has no names for, by Bun's foreign function interface, which the
- * compiled binary has too.
+ * System calls that the Node APIs do not expose, made through Bun's foreign function interface
+ * (FFI). They also work in the compiled binary.
  *
  * @module
  */
 import process from "node:process";
 import { type KernelLock, lockByDescriptor } from "./file_lock.ts";
 
-/** A function of the C library; bytes are handed over as a pointer to them. */
+/** A C library function. A Uint8Array argument is passed as a pointer. */
 export type ForeignFunction = (...args: (number | Uint8Array)[]) => number;
 
-/** The part of the module `bun:ffi` that is used here. */
+/** Types for the part of `bun:ffi` that is used here. */
 interface ForeignFunctions {
   dlopen(
     library: string,
@@ -18,7 +18,7 @@ interface ForeignFunctions {
   ): { readonly symbols: Record<string, ForeignFunction> };
 }
 
-/** The C libraries of Linux and macOS: glibc, musl on two processors, and the system's. */
+/** The C libraries to try: glibc, musl on x86-64 and ARM64, and the macOS system library. */
 const LIBRARIES = [
   "libc.so.6",
   "libc.musl-x86_64.so.1",
@@ -27,10 +27,9 @@ const LIBRARIES = [
 ];
 
 /**
- * A function of the C library that takes numbers or bytes and returns an int; null where there is
- * none of that name.
+ * Loads a C library function that returns an int. Resolves to null if it is not available.
  *
- * @param args The types of the arguments as Bun calls them.
+ * @param args The argument types, in the notation of `bun:ffi`.
  */
 export async function loadBunFunction(
   name: string,
@@ -39,17 +38,17 @@ export async function loadBunFunction(
   return findBunFunction(name, args);
 }
 
-/** The same at once. */
+/** The synchronous version of `loadBunFunction`. */
 export function findBunFunction(name: string, args: readonly string[]): ForeignFunction | null {
-  // No import, as neither bundlers nor the other runtimes' type checkers know such a module. The
-  // function is missing before Node 20.16.
+  // Avoid `import`, because bundlers and the other runtimes' type checkers cannot resolve
+  // `bun:ffi`. `getBuiltinModule` does not exist before Node 20.16.
   const foreign = process.getBuiltinModule?.("bun:ffi") as ForeignFunctions | undefined;
   if (foreign === undefined) return null;
   for (const library of LIBRARIES) {
     try {
       return foreign.dlopen(library, { [name]: { args, returns: "int" } }).symbols[name] ?? null;
     } catch {
-      // This machine has another C library, or one without that function.
+      // This library is not installed or lacks the function, so try the next one.
     }
   }
   return null;
@@ -59,12 +58,15 @@ const LOCK_SHARED = 1;
 const LOCK_EXCLUSIVE = 2;
 const LOCK_WITHOUT_WAITING = 4;
 
-/** `int flock(int fd, int operation)`: 0, or −1 where the file is held or cannot be locked. */
+/**
+ * `int flock(int fd, int operation)`. Returns 0 on success, or -1 if the file is already locked or
+ * cannot be locked.
+ */
 let flock: ReturnType<typeof loadBunFunction> | null = null;
 
-/** The kernel's lock on Bun, or null where no C library is found. */
+/** Returns the flock(2) implementation for Bun, or null if no C library is found. */
 export async function loadBunKernelLock(): Promise<KernelLock | null> {
-  // At the first use: a client locks nothing.
+  // Load lazily, because clients never take locks.
   flock ??= loadBunFunction("flock", ["int", "int"]);
   const lock = await flock;
   if (lock === null) return null;
@@ -74,46 +76,63 @@ export async function loadBunKernelLock(): Promise<KernelLock | null> {
   });
 }
 
-/** What `poll` says unasked: POLLERR of a pipe without a reader, POLLHUP of a connection. */
+/**
+ * POLLERR (a pipe without a reader) and POLLHUP (a closed connection). `poll` reports both without
+ * being asked for them.
+ */
 const READER_GONE = 0x8 | 0x10;
 
-/** Tells whether nobody reads any more what a descriptor writes; null where there is no `poll`. */
+/**
+ * Returns a function that checks whether the reader of a descriptor has closed its end. Returns
+ * null if `poll` is not available.
+ */
 export async function loadBunReaderCheck(): Promise<((descriptor: number) => boolean) | null> {
-  // `int poll(struct pollfd *fds, nfds_t nfds, int timeout)`: how many have something to tell.
+  // `int poll(struct pollfd *fds, nfds_t nfds, int timeout)` returns the number of descriptors with
+  // events.
   const poll = await loadBunFunction("poll", ["ptr", "u64", "int"]);
   if (poll === null) return null;
   return (descriptor) => {
-    // `struct pollfd`: the descriptor, 16 bits of what is asked for, and 16 of the answer.
+    // `struct pollfd` is a 32-bit `fd`, followed by the 16-bit fields `events` and `revents`.
     const asked = new Int16Array(4);
     new Int32Array(asked.buffer, 0, 1)[0] = descriptor;
     return poll(new Uint8Array(asked.buffer), 1, 0) > 0 && (asked[3]! & READER_GONE) !== 0;
   };
 }
 
-/** Extends the file as well. */
+/** The default mode of fallocate, which also extends the file size. */
 const MODE_EXTEND = 0;
 
-/** `int fallocate(int fd, int mode, off_t offset, off_t len)`: 0, or −1. */
+/** `int fallocate(int fd, int mode, off_t offset, off_t len)`. Returns 0 on success, or -1. */
 let fallocate: ReturnType<typeof loadBunFunction> | null = null;
 
-/** Reserves the first `bytes` of a file on Linux; false elsewhere. */
+/**
+ * Preallocates the first `bytes` of a file. Returns false if that fails, or on a platform other
+ * than Linux.
+ */
 export async function reserveRoomOnBun(descriptor: number, bytes: number): Promise<boolean> {
-  // At the first use: most processes write no segment.
+  // Load lazily, because most processes never write a log segment.
   fallocate ??= loadBunFunction("fallocate", ["int", "int", "i64", "i64"]);
   const reserve = await fallocate;
   return reserve !== null && reserve(descriptor, MODE_EXTEND, 0, bytes) === 0;
 }
 
-/** POSIX_FADV_DONTNEED on Linux, for all processors that Bun runs on. */
+/** The value of POSIX_FADV_DONTNEED on Linux, on all architectures that Bun supports. */
 const ADVICE_NOT_NEEDED = 4;
 
-/** `int posix_fadvise(int fd, off_t offset, off_t len, int advice)`; undefined at first. */
+/**
+ * `int posix_fadvise(int fd, off_t offset, off_t len, int advice)`. Undefined before the first use,
+ * and null while loading or if it is unavailable.
+ */
 let advise: ForeignFunction | null | undefined;
 
-/** Lets the system drop its copy of a range of a file; does nothing where that is not to be had. */
+/**
+ * Advises the kernel to drop a range of a file from the page cache. Does nothing if posix_fadvise
+ * is unavailable.
+ */
 export function forgetPagesOnBun(descriptor: number, start: number, bytes: number): void {
   if (advise === undefined) {
-    // Most processes have no use for it. A hint may be lost while it loads.
+    // Load lazily, because most processes never need it. Dropping hints during the load is
+    // harmless.
     advise = null;
     void loadBunFunction("posix_fadvise", ["int", "i64", "i64", "int"]).then((found) => {
       advise = found;

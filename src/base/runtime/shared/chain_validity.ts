@@ -1,42 +1,44 @@
 /**
- * The validity period of the other side's certificate chain: it is vouched for while its
- * certificate is valid, and each one between that and an authority that this side trusts, and the
- * authority's own. No runtime tells the way that it has found, and Deno does not look at the dates
- * of an authority.
+ * Computes the validity period of a peer's certificate chain. The chain is valid only while the
+ * leaf, every intermediate and the trusted CA certificate are all valid. The chain is rebuilt here
+ * because no runtime exposes the path that it verified, and Deno ignores the dates of CA
+ * certificates.
  *
- * There may be several ways, as where an authority was renewed: the one that lasts longest counts.
+ * If there are several paths, for example after a CA was renewed, the path that expires last is
+ * used.
  *
  * @module
  */
 import { X509Certificate } from "node:crypto";
 import { orElse } from "../../or_else.ts";
 
-/** Both in milliseconds since 1970. */
+/** A validity period, in milliseconds since the Unix epoch. */
 export interface Validity {
   readonly startsAtMs: number;
   readonly expiresAtMs: number;
 }
 
-/** That of a chain. */
 export interface ChainValidity extends Validity {
-  /** The authorities on the way that counts, from the lowest up. */
+  /** The CA certificates of the selected path, from the direct issuer up to the root. */
   readonly signers: readonly X509Certificate[];
 }
 
-/** What a chain is judged by. */
 export interface ChainOptions {
   readonly authorities: readonly X509Certificate[];
   readonly nowMs: number;
 }
 
-/** The validity of the first of these certificates, DER; null where no authority vouches. */
+/**
+ * Returns the validity period of `chain`, which holds DER certificates with the leaf first. Returns
+ * null if the leaf does not chain to a trusted CA.
+ */
 export function chainValidity(
   chain: readonly Uint8Array[],
   { authorities, nowMs }: ChainOptions,
 ): ChainValidity | null {
   const [own] = chain.slice(0, 1).flatMap(readable);
   const between = chain.slice(1).flatMap(readable).filter(({ ca }) => ca);
-  /** Null while it is looked at, so that no way goes in a circle. */
+  /** Memoized results. An entry is null while it is being computed, which breaks cycles. */
   const known = new Map<X509Certificate, ChainValidity | null>();
   const validityOf = (certificate: X509Certificate): ChainValidity | null => {
     if (known.has(certificate)) return known.get(certificate)!;
@@ -62,22 +64,25 @@ export function chainValidity(
   return own === undefined ? null : validityOf(own);
 }
 
-/** Whether it names itself as its issuer. */
+/** True if the certificate is self-issued: its subject and issuer are the same. */
 export function isRoot({ subject, issuer }: X509Certificate): boolean {
   return subject === issuer;
 }
 
-/** These are bytes of the other side: an error here would end the process. */
+/**
+ * Parses a certificate, or returns an empty array if it is malformed. The bytes come from the peer,
+ * so an exception must not crash the process.
+ */
 function readable(raw: Uint8Array): X509Certificate[] {
   return orElse(() => [new X509Certificate(raw)], []);
 }
 
-/** Whether the key of `issuer` has signed it. */
+/** True if `certificate` was issued and signed by `issuer`. */
 export function hasSigned(issuer: X509Certificate, certificate: X509Certificate): boolean {
   try {
     return certificate.checkIssued(issuer) && certificate.verify(issuer.publicKey);
   } catch {
-    // A key of a kind that this runtime does not know.
+    // This runtime does not support the key type.
     return false;
   }
 }

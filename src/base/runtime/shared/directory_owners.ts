@@ -1,9 +1,9 @@
 /**
- * The owners of the things in a directory, and the users who can use them.
+ * Inspects the owners and access rights of the entries of a directory.
  *
- * Modes do not tell what this process may do, for there are groups, access lists and capabilities:
- * so it tries. Root may do everything; for it the question is what the directory's owner may, and
- * that the modes have to answer.
+ * Mode bits alone do not determine what this process can do, because of supplementary groups, ACLs
+ * and capabilities. Access is therefore tested by attempting it. Root can access everything, so a
+ * root process reports the rights of the directory's owner instead, derived from the mode bits.
  *
  * @module
  */
@@ -18,10 +18,10 @@ import { thisUser } from "./this_user.ts";
 
 const READ = 0o4;
 const WRITE = 0o2;
-/** The bits of a mode by which others than the owner write. */
+/** The write permission bits for group and others. */
 const SHARED = 0o022;
 
-/** See `FileSystem.owners`. */
+/** Implements `FileSystem.owners`. */
 export async function readOwners(
   path: string,
   isWanted: (name: string) => boolean,
@@ -45,7 +45,7 @@ export async function readOwners(
   return { path: walk.path, owner, user, isRoot, closedAbove: [], names, entries: walk.entries };
 }
 
-/** The folder above `path` that may not be entered, and those below it, which cannot be seen. */
+/** Returns the ancestors of `path`, starting at the first one that this process cannot enter. */
 async function findClosed(path: string): Promise<string[]> {
   if (dirname(path) === path || !await isDenied(lstat(path))) return [];
   return [...await findClosed(dirname(path)), dirname(path)];
@@ -55,7 +55,7 @@ function isDenied(call: Promise<unknown>): Promise<boolean> {
   return call.then(() => false, (error) => systemErrorCode(error) === "EACCES");
 }
 
-/** Who is asked about, and whether root asks. */
+/** The user whose rights are checked, and whether this process runs as root. */
 type Asker = Pick<DirectoryOwners, "user" | "isRoot">;
 
 /** Collects the entries of one directory. */
@@ -69,7 +69,10 @@ class Walk {
     this.#asker = asker;
   }
 
-  /** Adds an entry and what is in it; what is gone meanwhile, or cannot be seen, is left out. */
+  /**
+   * Adds an entry and, for a subdirectory, its contents. Skips entries that have been deleted or
+   * are inaccessible.
+   */
   async add(name: string, depth: number): Promise<void> {
     const path = join(this.path, name);
     const own = await lstat(path).catch(() => null);
@@ -101,7 +104,8 @@ class Walk {
         !await isDenied(open(path, flags).then((file) => file.close()));
       return { mayRead: await mayOpen("r"), mayWrite: await mayOpen("r+") };
     }
-    // Deno's access() knows of one group only, and wants the permission to ask for the user.
+    // Check the mode bits first, because Deno's access() ignores supplementary groups and needs
+    // permission to read the user id.
     const mayWrite = (status.mode & SHARED) !== 0 || thisUser() === null ||
       !await isDenied(access(path, fs.constants.W_OK));
     return { mayRead: !await isDenied(readdir(path)), mayWrite };
@@ -112,7 +116,7 @@ type Rights = Pick<OwnedEntry, "mayRead" | "mayWrite">;
 
 const ALL_RIGHTS: Rights = { mayRead: true, mayWrite: true };
 
-/** What a user may do with something that is another one's. */
+/** Derives from the mode bits the rights of `user` to an entry that another user owns. */
 function rightsByMode({ gid, mode }: fs.Stats, user: FileOwner): Rights {
   const bits = gid === user.groupId ? mode >> 3 : mode;
   return { mayRead: (bits & READ) !== 0, mayWrite: (bits & WRITE) !== 0 };

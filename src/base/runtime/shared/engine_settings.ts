@@ -1,12 +1,13 @@
 /**
- * Settings of Bun's allocator and compiler for a process that lasts: a node, or a benchmark.
+ * Tunes Bun's allocator and JIT compiler for long-running processes: nodes and benchmarks. It does
+ * not apply to Node or Deno, which use a different engine.
  *
- * Both read them from the environment before the program's first line, so the program is executed
- * once more in its own process, with the settings. cli.ts loads this before the rest of the
- * program, which would else be loaded twice. Node and Deno have other engines.
+ * Bun reads these settings from the environment before any JavaScript runs, so the process
+ * re-executes itself with the variables set. cli.ts loads this module first, to avoid loading the
+ * rest of the code twice.
  *
- * Buffers that are used again would save the same page faults, but somebody has to know when the
- * last view of one is gone. Of what is sent that is known: see `ByteBuilder.sendTo`.
+ * Pooling buffers would avoid the same page faults, but it requires knowing when the last view of a
+ * buffer is dropped. That is known only for outgoing data (see `ByteBuilder.sendTo`).
  *
  * @module
  */
@@ -15,40 +16,41 @@ import { setTimeout } from "node:timers";
 import { hasUnreadableWords } from "./exact_words.ts";
 import { heapSettings } from "./heap_settings.ts";
 
-/** Whoever sets one of them has decided. */
+/** Default values for engine environment variables. A value set by the user takes precedence. */
 export const ENGINE_SETTINGS: Readonly<Record<string, string>> = Object.fromEntries([
-  // Memory that the program has freed goes back to the system when nobody has used it for so many
-  // milliseconds. Usually that takes a tenth of a second, and a busy node takes it anew after each
-  // collection of garbage: a page fault for every 4 KiB.
+  // Return freed memory to the OS only after it has been unused for this many milliseconds. With
+  // the default of 100 ms, a busy node reacquires the memory after each garbage collection, at the
+  // cost of one page fault per 4 KiB.
   ["MIMALLOC_PURGE_DELAY", "10000"],
-  // But not the gaps between what is still in use: those go back without that delay.
+  // Do not return the gaps between live allocations, because they would be returned without the
+  // delay above.
   ["MIMALLOC_PURGE_HOLES", "0"],
-  // After how many runs a compiled function is compiled well: a tenth of what is usual. A node at
-  // rest calls a function ten times a second, and would run the worse code for minutes. (Fewer
-  // heartbeats would save more, and find a leader that is gone later.) That it is compiled at all
-  // takes twice as many runs as usual, so that a start does not wait for it.
+  // Optimize a function after a tenth of the default number of calls. An idle node calls a function
+  // only ten times per second, and would otherwise run slow code for minutes. (Fewer heartbeats
+  // would save more CPU, but would delay failure detection.) The threshold for the baseline JIT is
+  // twice the default, so that compilation does not slow down startup.
   ["BUN_JSC_thresholdForJITAfterWarmUp", "1000"],
   ["BUN_JSC_thresholdForOptimizeAfterWarmUp", "100"],
   ["BUN_JSC_thresholdForOptimizeSoon", "100"],
-  // The best compiler takes seconds of a node's first minute under load. It takes a sixth less,
-  // for code that is as fast, where it copies fewer callees into each caller, and does not compile
-  // a function a second time for a loop that runs: ours come back after some milliseconds.
+  // The top JIT tier (FTL) uses seconds of CPU in a node's first minute under load. Inlining less
+  // and disabling on-stack replacement cut that by a sixth, and the code is just as fast. On-stack
+  // replacement is not needed, because our loops return after a few milliseconds.
   ["BUN_JSC_globalInliningPlanBudgetForFTL", "1500"],
   ["BUN_JSC_maximumFunctionForCallInlineCandidateBytecodeCostForFTL", "100"],
   ["BUN_JSC_useOSREntryToFTL", "0"],
 ]);
 
 /**
- * How long the binary compiles hardly anything, in milliseconds. Most commands end sooner, and
- * would compile for nothing what they run a few hundred times; see `--compile-jit-policy` in
+ * How long after startup the binary keeps its JIT thresholds raised, in milliseconds. Most CLI
+ * commands exit sooner, so compiling their code would be wasted work. See `--compile-jit-policy` in
  * scripts/release/compile_binary.ts.
  */
 const RELUCTANCE_MS = 1_000;
 
-/** Where the modules of a compiled binary pretend to be. */
+/** The virtual directories from which a compiled Bun binary loads its modules. */
 const BINARY_ROOTS = ["/$bunfs/", "B:/~BUN/", "B:\\~BUN\\"];
 
-/** A call of Bun's process object that its types do not tell of everywhere. */
+/** Declares Bun's `process.execve`, which some type definitions lack. */
 interface Executing {
   execve(
     file: string,
@@ -57,32 +59,38 @@ interface Executing {
   ): void;
 }
 
-/** The part of the global `Bun` that is used here. */
+/** Types for the JIT API of the `Bun` global. */
 interface Compiling {
   readonly unsafe: {
-    /** How many times as often as usual a function must run before it is compiled. */
+    /** Multiplies by `scale` the number of calls after which a function is compiled. */
     setJITPolicy(scale: number): void;
   };
 }
 
-/** Whether this is the compiled binary. */
+/** True if this process is the compiled binary. */
 export function isCompiled(): boolean {
   return BINARY_ROOTS.some((root) => process.argv[1]?.startsWith(root) === true);
 }
 
-/** Whether a word is among those of this program. */
+/** True if the command line contains the given argument. */
 function hasWord(word: string): boolean {
-  // What stands behind `--` is another program's business.
+  // Arguments after `--` belong to a child command.
   const end = process.argv.indexOf("--");
   return (end < 0 ? process.argv : process.argv.slice(0, end)).includes(word);
 }
 
-/** Whether this may be a node or a benchmark: its command may stand behind flags. */
+/**
+ * True if this process may be a node or a benchmark. All arguments are searched, because flags can
+ * precede the subcommand.
+ */
 function mayLast(): boolean {
   return hasWord("start") || hasWord("bench");
 }
 
-/** A program that this one starts may be another Bun, which ends at a setting that it lacks. */
+/**
+ * Removes the settings from the environment, so that child processes do not inherit them. A child
+ * may be another Bun version, which exits on an unknown setting.
+ */
 function forget(settings: Readonly<Record<string, string>>): void {
   for (const [name, value] of Object.entries(settings)) {
     if (process.env[name] === value) delete process.env[name];
@@ -90,22 +98,26 @@ function forget(settings: Readonly<Record<string, string>>): void {
 }
 
 /**
- * Executes a compiled binary on Linux once more where it may last. For a key that is named like
- * such a command it costs a client some milliseconds. Returns only if nothing was done: also where
- * the settings are there, or the system refuses.
+ * Re-executes the compiled binary on Linux with the engine settings, if it may be a long-running
+ * process. A false positive, such as a key named `start`, costs a client only a few milliseconds.
+ *
+ * Returns only if the process was not re-executed, for example because the settings are already
+ * present or execve failed.
  */
 export function applyEngineSettings(): void {
   if (!mayLast() || !isCompiled() || process.platform !== "linux") return;
-  // They buy speed with memory, and a witness is to be small. Its data directory is not known yet.
+  // The settings trade memory for speed, and a witness should stay small. Check the flag and the
+  // variable, because the data directory is not known yet.
   if (hasWord("--witness") || ["1", "true"].includes(process.env["RAFT_WITNESS"] ?? "")) return;
   const heap = hasWord("start") ? heapSettings(process.constrainedMemory()) : {};
   const settings = { ...ENGINE_SETTINGS, ...heap };
   if (Object.keys(settings).every((name) => process.env[name] !== undefined)) {
     return forget(settings);
   }
-  // What is not UTF-8 would not survive: the next process could not tell it from what was meant.
+  // Invalid UTF-8 in the arguments or the environment would be silently corrupted by the
+  // re-execution.
   if (hasUnreadableWords()) return;
-  // Bun warns that the call is experimental.
+  // Suppress Bun's warning that execve is experimental.
   const unheard = (): void => {};
   process.on("warning", unheard);
   try {
@@ -113,14 +125,16 @@ export function applyEngineSettings(): void {
     const environment = { ...settings, ...process.env };
     (process as unknown as Executing).execve(process.execPath, command, environment);
   } catch {
-    // The binary was moved, say; the program works without as well.
+    // The binary may have been moved. Continue without the settings, which are only an
+    // optimization.
     process.off("warning", unheard);
   }
 }
 
 /**
- * Has a compiled binary compile as usual once it has run for longer than most commands do, and a
- * node or a benchmark at once: what it ran reluctantly it would go on to compile late.
+ * Restores the normal JIT thresholds in the compiled binary after `RELUCTANCE_MS`. A node or a
+ * benchmark restores them immediately, because a function that first runs with raised thresholds
+ * would keep them.
  */
 export function endReluctanceToCompile(): void {
   if (!isCompiled()) return;

@@ -1,6 +1,6 @@
 /**
- * The arguments and the environment of this process as they were given. The runtimes put U+FFFD in
- * the place of what is not UTF-8, so that different words become the same one.
+ * Recovers the exact bytes of this process's arguments and environment. The runtimes replace
+ * invalid UTF-8 with U+FFFD, so different arguments could otherwise become the same string.
  *
  * @module
  */
@@ -12,7 +12,10 @@ import { escapeBytes, LOST_BYTES, REPLACEMENT } from "../escaped_text.ts";
 
 type Environment = Readonly<Record<string, string | undefined>>;
 
-/** The words of a file that Linux ends with a zero byte each; null where there is no such file. */
+/**
+ * Reads a file of NUL-terminated strings, such as /proc/self/cmdline. Returns null if the file
+ * cannot be read.
+ */
 function readWords(path: string): string[] | null {
   const bytes = orElse(() => plainBytes(readFileSync(path)), null);
   if (bytes === null) return null;
@@ -26,12 +29,17 @@ function readWords(path: string): string[] | null {
   return words;
 }
 
-/** What stands for a word that only the runtime's reading is known of. */
+/**
+ * Replaces each U+FFFD with `LOST_BYTES`, for a string whose original bytes cannot be recovered.
+ */
 function lost(word: string): string {
   return word.replaceAll(REPLACEMENT, LOST_BYTES);
 }
 
-/** Whether the runtime may have read this process's words wrongly. */
+/**
+ * True if an argument or a `RAFT_*` variable contains U+FFFD, so the runtime may have replaced
+ * invalid UTF-8.
+ */
 export function hasUnreadableWords(): boolean {
   return process.argv.some((word) => word.includes(REPLACEMENT)) ||
     unreadableVariables().length > 0;
@@ -43,7 +51,9 @@ function unreadableVariables(): string[] {
   );
 }
 
-/** What follows the program's name, byte for byte: see escaped_text.ts. */
+/**
+ * Returns the command-line arguments, with invalid UTF-8 escaped losslessly (see escaped_text.ts).
+ */
 export function exactArguments(): readonly string[] {
   const words = process.argv.slice(2);
   if (!words.some((word) => word.includes(REPLACEMENT))) return words;
@@ -53,7 +63,7 @@ export function exactArguments(): readonly string[] {
   );
 }
 
-/** The environment; the variables of this program byte for byte. */
+/** Returns the environment, with invalid UTF-8 in `RAFT_*` variables escaped losslessly. */
 export function exactEnvironment(): Environment {
   const names = unreadableVariables();
   if (names.length === 0) return process.env;

@@ -1,41 +1,45 @@
 /**
- * The lock of a data directory: one live process at a time, and no lock that outlives its process.
+ * The lock on a data directory. At most one running process holds it, and it never outlives that
+ * process.
  *
- * The lock at `DATA/LOCK` is a row of files `DATA/LOCK.1`, `DATA/LOCK.2` and so on, its
- * *generations*. The newest one, the highest number, is the one that counts. It names the process
- * that made it: pid, start time, boot id, pid namespace. Whoever wants the lock looks at the newest
- * generation. If its process lives and has not given it back, the answer is a LockedError. If not,
- * the next generation is made, and who makes it has the lock.
+ * The lock `DATA/LOCK` is a sequence of files `DATA/LOCK.1`, `DATA/LOCK.2` and so on, called
+ * *generations*. Only the newest generation, which has the highest number, is valid. It identifies
+ * its creator by pid, start time, boot id and pid namespace. To acquire the lock, a process reads
+ * the newest generation. If the creator is running and has not released it, the attempt fails with
+ * a LockedError. Otherwise the process creates the next generation, and thereby holds the lock.
  *
- * A generation appears complete or not at all: its content is written to `DATA/LOCK.new-…`, synced,
- * and then given its name by link(2), which fails where the name exists.
+ * A generation is created atomically. Its content is written to `DATA/LOCK.new-…` and fsynced.
+ * link(2) then gives it its final name, and fails if that name exists.
  *
- * **Two starters at once.** Both see generation 4 stale, both link generation 5; link lets one of
- * them through. The other looks again, sees a live process and is refused.
+ * **Two concurrent processes.** Both find generation 4 stale, and both try to link generation 5.
+ * Only one link succeeds. The other process retries, finds a running holder and fails.
  *
- * **A slow starter.** It saw 4 stale and fell asleep; meanwhile 5 was made, went stale, 6 was made,
- * and 5 was cleaned away. It wakes up and links 5. So after its link everybody looks once more:
- * only the newest holds. It sees 6, removes its 5 and begins anew.
+ * **A slow process.** A process finds generation 4 stale and is then paused. Meanwhile 5 is created
+ * and becomes stale, 6 is created, and 5 is deleted. The slow process resumes and links 5
+ * successfully. To handle this, every process lists the generations again after its link. The slow
+ * process finds 6, removes its 5 and retries.
  *
- * **Why nobody is wrong.** The newest generation is never removed, only outnumbered, so the highest
- * number never falls. Who made n and then saw n newest knows that nothing higher ever was. Later
- * n + 1 takes somebody who saw n newest and its process gone. Somebody who looked before n was made
- * can only make a number up to n: that name is taken, or it is lower and its maker finds out.
+ * **Correctness.** The newest generation is never removed, so the highest number never decreases.
+ * If a process creates n and then finds that n is the newest, no higher generation has ever
+ * existed. Creating n + 1 requires a process that finds n to be the newest and stale. A process
+ * that listed the files before n existed can only try a number up to n. Either that name exists, or
+ * the number is lower than n and the second listing detects it.
  *
- * **Giving back** therefore does not remove the file but replaces it, by rename, by one that says
- * so. One file of that kind stays behind in the directory.
+ * **Release.** The file is not removed, because the highest number must not decrease. It is
+ * atomically replaced by a record that is marked as released. One such file remains in the
+ * directory.
  *
- * **Crashes.** Before the link: a `LOCK.new-…` file stays, which a later holder removes. After it:
- * a generation whose process is gone. After a loss of power names may be missing, or a generation
- * that was given back may be unreadable: then no process lives that could hold it, so unreadable
- * counts as gone.
+ * **Crashes.** A crash before the link leaves a `LOCK.new-…` file, which a later holder removes. A
+ * crash after the link leaves a stale generation. After a power loss, files may be missing, or a
+ * released generation may be unreadable. No holder can have survived a power loss, so an unreadable
+ * generation counts as stale.
  *
- * **Who lives** is decided by lock_record.ts, and better, where this runtime reaches it, by
- * the kernel: a holder keeps its generation locked by flock(2). That also finds a process in
- * another container, whose pid means nothing here. Where there is no such lock, a holder keeps a
- * socket beside its generation, which its record names (lock_record.ts as well). Nobody else ever
- * holds a socket of that name: one that was found to be gone stays so. A file that the holder
- * touches now and then would not do: nobody could tell a paused holder from a dead one.
+ * **Liveness of the holder.** If flock(2) is available, the holder keeps its generation locked with
+ * it. This also detects a holder in another container, whose pid is meaningless here. Otherwise,
+ * lock_record.ts checks the pid, and the holder listens on a Unix socket that its record names.
+ * Socket names are never reused, so a socket that was found closed stays closed. A periodically
+ * touched heartbeat file would not work, because it cannot distinguish a paused holder from a dead
+ * one.
  *
  * @module
  */
@@ -57,36 +61,42 @@ import { createFileSync } from "./owned_folder.ts";
 import { SystemRandom } from "../system_clock.ts";
 import { fileError, systemErrorCode } from "./system_error.ts";
 
-/** How often a starter tries again when another one was faster; that one lives, as a rule. */
+/**
+ * The maximum number of attempts after losing a race for the next generation. Usually the second
+ * attempt finds the winner running, and fails.
+ */
 const ATTEMPTS_MAX = 16;
 
 const FILE_MODE = 0o600;
 
-/** No error if it does not exist. */
+/** Makes `rmSync` ignore a missing file. */
 const FORCE = { force: true };
 
 /**
- * The kernel's lock on files, where a runtime reaches it: flock(2). All calls are synchronous and
- * throw what the system says.
+ * Access to flock(2), on runtimes that can call it. All methods are synchronous, and throw system
+ * errors unchanged.
  *
- * The kernel drops such a lock when its holder dies, however it dies, and sees it from every
- * container on the machine; a process id means nothing outside its own container.
+ * The kernel releases such a lock when its holder dies for any reason. The lock is also visible
+ * from every container on the host, whereas a pid is meaningful only inside its own container.
  */
 export interface KernelLock {
   /**
-   * Opens the file at `path` and locks it exclusively, as nobody else has seen it yet.
+   * Opens the file at `path` and locks it exclusively. The file must be new, so that no other
+   * process can have locked it.
    *
-   * @returns What closes the file and so drops the lock; null where this file system has no locks.
+   * @returns A function that closes the file and so releases the lock, or null if the file system
+   *   does not support locks.
    */
   hold(path: string): (() => void) | null;
-  /** Whether somebody holds the file at `path`; null where that cannot be told here. */
+  /** True if the file at `path` is locked. Null if that cannot be determined. */
   isHeld(path: string): boolean | null;
 }
 
 /**
- * The kernel's lock by a call on open files, which does not wait.
+ * Builds a `KernelLock` from a non-blocking flock call on a file descriptor.
  *
- * @param lock Whether it is held now; null where that cannot be told.
+ * @param lock Returns true if it acquired the lock, false if the file is already locked, and null
+ *   if the result is unknown.
  */
 export function lockByDescriptor(
   lock: (descriptor: number, kind: "exclusive" | "shared") => boolean | null,
@@ -102,7 +112,8 @@ export function lockByDescriptor(
     isHeld(path) {
       const descriptor = fs.openSync(path, fs.constants.O_RDONLY);
       try {
-        // Shared, so that two processes that look at once do not take each other for the holder.
+        // Probe with a shared lock, so that two concurrent probes do not mistake each other for the
+        // holder.
         const isFree = lock(descriptor, "shared");
         return isFree === null ? null : !isFree;
       } finally {
@@ -112,20 +123,22 @@ export function lockByDescriptor(
   };
 }
 
-/** Who wants a lock, and what it sees of the world. */
+/**
+ * The identity of a process that tries to acquire the lock, and the system operations that it uses.
+ */
 export interface LockStarter {
   readonly kernelLock: KernelLock | null;
   readonly own: ProcessIdentity;
   readonly files: LockFiles;
-  /** Whether another process runs. */
+  /** True if the given process is still running. */
   isAlive(other: ProcessIdentity): boolean;
-  /** Holds a socket; see lock_record.ts. */
+  /** Listens on a Unix socket as proof that this process is alive. See lock_record.ts. */
   holdSocket(path: string): (() => void) | null;
-  /** The name of a socket that nobody holds any more, or null. */
+  /** The name of the previous holder's socket if it was found closed, otherwise null. */
   readonly goneSocket: string | null;
 }
 
-/** The calls to the file system that a lock is made of. */
+/** The file system calls that the lock uses. */
 export type LockFiles =
   & Pick<
     typeof fs,
@@ -134,13 +147,12 @@ export type LockFiles =
   >
   & { readonly createFileSync: typeof createFileSync };
 
-/** A lock that was taken; giving it back more than once does nothing. */
+/** An acquired lock. `release` is idempotent. */
 export interface HeldFileLock {
-  /** Gives it back. */
   release(): void;
 }
 
-/** Takes the lock at `path`, or rejects with a LockedError or a FileError. */
+/** Acquires the lock at `path` for this process. Rejects with a `LockedError` or a `FileError`. */
 export async function acquireFileLock(
   path: string,
   kernelLock: KernelLock | null,
@@ -149,7 +161,9 @@ export async function acquireFileLock(
   return { release: async () => held.release() };
 }
 
-/** The same at once, for any process; throws a LockedError or a FileError. */
+/**
+ * Acquires the lock synchronously on behalf of `starter`. Throws a `LockedError` or a `FileError`.
+ */
 export function takeFileLock(path: string, starter: LockStarter): HeldFileLock {
   try {
     return new LockAttempt(path, starter).acquire();
@@ -159,7 +173,10 @@ export function takeFileLock(path: string, starter: LockStarter): HeldFileLock {
   }
 }
 
-/** This process as a starter that has looked at the socket of the newest generation. */
+/**
+ * Builds the `LockStarter` for this process. Probes the socket of the newest generation in advance,
+ * because the probe is asynchronous and acquiring the lock is not.
+ */
 async function thisProcess(path: string, kernelLock: KernelLock | null): Promise<LockStarter> {
   const own = ownIdentity();
   const isOtherAlive = (other: ProcessIdentity) => isAlive(other, own);
@@ -171,7 +188,10 @@ async function thisProcess(path: string, kernelLock: KernelLock | null): Promise
   return { ...starter, goneSocket: socket };
 }
 
-/** Who holds the lock at `path`, or null; takes nothing. Rejects with a FileError. */
+/**
+ * Returns the holder of the lock at `path`, or null if it is free. Does not acquire the lock.
+ * Rejects with a `FileError`.
+ */
 export async function findLockHolder(
   path: string,
   kernelLock: KernelLock | null,
@@ -184,11 +204,11 @@ export async function findLockHolder(
   }
 }
 
-/** One starter's way to the lock. */
+/** One attempt of a process to acquire or inspect the lock. */
 class LockAttempt {
   readonly #path: string;
   readonly #directory: string;
-  /** What the names of all files of this lock start with. */
+  /** The common prefix of the lock's file names, such as `LOCK.`. */
   readonly #prefix: string;
   readonly #starter: LockStarter;
 
@@ -208,14 +228,14 @@ class LockAttempt {
       try {
         this.#cleanUp(newest + 1);
       } catch {
-        // Leftovers harm nobody, and the next holder tries again.
+        // Leftover files are harmless, and the next holder will retry the cleanup.
       }
       return lock;
     }
     throw new LockedError(this.#path, null);
   }
 
-  /** Who holds the newest generation, or null. */
+  /** Returns the holder of the newest generation, or null if the lock is free. */
   holder(): LockHolder | null {
     const newest = this.#newestGeneration();
     if (newest === 0) return null;
@@ -228,12 +248,12 @@ class LockAttempt {
     }
   }
 
-  /** The name of the socket that the newest generation tells of, or null. */
+  /** Returns the socket name recorded in the newest generation, or null. */
   newestSocket(): string | null {
     try {
       return this.#read(this.#newestGeneration())?.socket ?? null;
     } catch {
-      // There is none, or whoever looks next says what is wrong.
+      // Either no generation exists, or the next read of it will report the error.
       return null;
     }
   }
@@ -242,7 +262,7 @@ class LockAttempt {
     return parseLockRecord(this.#starter.files.readFileSync(this.#pathOf(generation), "utf8"));
   }
 
-  /** The highest number, or 0 where there is none. */
+  /** Returns the highest generation number, or 0 if no generation exists. */
   #newestGeneration(): number {
     return Math.max(0, ...this.#names().map((name) => this.#generationOf(name) ?? 0));
   }
@@ -274,7 +294,8 @@ class LockAttempt {
         throw new LockedError(this.#path, record?.pid ?? null, { isOwn: this.#isOwn(path) });
       }
     } catch (error) {
-      // Outnumbered and cleaned away since it was listed: the claim below finds that out.
+      // Ignore ENOENT: a newer holder has deleted this generation since the listing. `#claim`
+      // detects that case.
       if (error instanceof LockedError) throw error;
       if (systemErrorCode(error) !== "ENOENT") throw fileError({ verb: "read", path, error });
     }
@@ -288,21 +309,27 @@ class LockAttempt {
     return record !== null && (this.#starter.isAlive(record) || this.#holdsSocket(record));
   }
 
-  /** Whether a process that cannot be looked at from here may hold its socket still. */
+  /**
+   * True if the holder is in another pid namespace, so its pid cannot be checked, and its socket
+   * was not found closed.
+   */
   #holdsSocket({ socket, bootId, pidNamespace }: LockRecord): boolean {
     const { own, goneSocket } = this.#starter;
     if (socket === null || bootId !== own.bootId || pidNamespace === own.pidNamespace) return false;
     return socket !== goneSocket;
   }
 
-  /** Makes `generation`; null where somebody else made it, or a higher one. */
+  /**
+   * Tries to create `generation`. Returns null if another process created the same or a higher
+   * generation.
+   */
   #claim(generation: number): HeldFileLock | null {
     const path = this.#pathOf(generation);
     const { temporary, drop } = this.#writeTemporary();
     try {
       if (this.#link(temporary, path)) {
         if (this.#newestGeneration() === generation) return this.#held(path, drop);
-        // The newest one's holder may have cleaned it away already.
+        // The holder of the newest generation may already have deleted this file.
         this.#starter.files.rmSync(path, { force: true });
       }
     } catch (error) {
@@ -315,7 +342,10 @@ class LockAttempt {
     return null;
   }
 
-  /** A complete generation without its name, already under the kernel's lock. */
+  /**
+   * Writes a complete lock record to a temporary file, and acquires the flock or the socket for it.
+   * `drop` releases the flock or the socket.
+   */
   #writeTemporary(): { temporary: string; drop: (() => void) | null } {
     const temporary = this.#temporaryPath();
     const descriptor = this.#starter.files.createFileSync(temporary, FILE_MODE);
@@ -350,7 +380,7 @@ class LockAttempt {
       const record = { ...this.#starter.own, kernelLock: false, socket: null, released: true };
       const temporary = this.#temporaryPath();
       try {
-        // The directory may have been replaced meanwhile, by one that somebody else holds.
+        // The data directory may have been replaced by one that another process has locked.
         if (!this.#isOwn(path)) return;
         const descriptor = this.#starter.files.createFileSync(temporary, FILE_MODE);
         try {
@@ -360,7 +390,7 @@ class LockAttempt {
         }
         this.#starter.files.renameSync(temporary, path);
       } catch (error) {
-        // The directory was removed, and the lock with it.
+        // Ignore ENOENT: the directory was deleted together with the lock.
         if (systemErrorCode(error) !== "ENOENT") {
           throw fileError({ verb: "release the lock", path, error });
         }
@@ -371,7 +401,10 @@ class LockAttempt {
     return { release };
   }
 
-  /** Whether this process holds the generation at `path`, and not that which it is a copy of. */
+  /**
+   * True if this process holds the generation at `path`. If flock is in use, a mere copy of this
+   * process's lock file gives false.
+   */
   #isOwn(path: string): boolean {
     const record = parseLockRecord(this.#starter.files.readFileSync(path, "utf8"));
     const { own: { pid, startTime }, kernelLock } = this.#starter;
@@ -379,7 +412,7 @@ class LockAttempt {
     return !record.kernelLock || kernelLock?.isHeld(path) !== false;
   }
 
-  /** Removes what earlier holders and crashed starters left behind. */
+  /** Removes older generations, and temporary files left by crashed processes. */
   #cleanUp(newest: number): void {
     for (const name of this.#names()) {
       const path = join(this.#directory, name);
@@ -392,18 +425,19 @@ class LockAttempt {
     }
   }
 
-  /** Whether an unnamed generation was left by a process that can be seen to be gone. */
+  /** True if `path` is a temporary lock file whose creator is known to have exited. */
   #isAbandoned(path: string): boolean {
     if (!path.startsWith(`${this.#path}.new-`)) return false;
-    // The file may be gone or unreadable. An empty text parses as no record.
+    // The file may be missing or unreadable. An empty string parses as null.
     const text = orElse(() => this.#starter.files.readFileSync(path, "utf8"), "");
     const record = parseLockRecord(text);
-    // Another container's starter may be at work right now: only those that can be seen.
+    // Keep files from another pid namespace, because their creator cannot be checked and may still
+    // be running.
     if (record === null || record.pidNamespace !== this.#starter.own.pidNamespace) return false;
     return !this.#starter.isAlive(record);
   }
 
-  /** Gives the file at `from` a second name; false where the name is taken. */
+  /** Creates the hard link `to`. Returns false if that name already exists. */
   #link(from: string, to: string): boolean {
     try {
       this.#starter.files.linkSync(from, to);

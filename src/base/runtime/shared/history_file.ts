@@ -1,46 +1,49 @@
 /**
- * The lines that were typed in a shell, kept for the next one in a file of its user's alone.
+ * The command history of the interactive shell, stored in a file that only its owner can read.
  *
- * Each line is appended as it is typed, so shells that run side by side lose none. Where the file
- * cannot be read or written, the history is that of the one shell: nobody types commands to be told
- * of that.
+ * Each line is appended as soon as it is entered, so concurrent shells lose no lines. File errors
+ * are ignored, because a warning would only distract the user. The history then lasts only for the
+ * current session.
  *
  * @module
  */
 import * as fs from "node:fs";
 import process from "node:process";
 
-/** How many lines are kept. */
 export const HISTORY_LINES_MAX = 1000;
 
-/** A file much longer than what is kept is written anew; others only grow. */
+/**
+ * The file is trimmed to `HISTORY_LINES_MAX` lines only after it exceeds this length. Until then it
+ * is append-only.
+ */
 const FILE_LINES_MAX = 2 * HISTORY_LINES_MAX;
 
-/** Longer lines, such as a value that was pasted, are for the one shell. */
+/** Longer lines, such as pasted values, are not saved to the file. */
 const LINE_CHARACTERS_MAX = 4096;
 
-/** Only its user reads it, for it holds what was written. */
+/** Owner-only access, because the history contains the values that the user wrote. */
 const MODE = 0o600;
 
-/** The history of earlier shells, and of this one. */
 export class HistoryFile {
   readonly #path: string;
-  /** The lines of earlier shells, the latest first. */
+  /** The lines from earlier sessions, newest first. */
   readonly lines: readonly string[];
 
-  /** Reads what there is; a file that others could read is closed to them. */
+  /** Loads the history file, and restricts its permissions if other users can access it. */
   constructor(path: string) {
     this.#path = path;
     this.lines = this.#read();
   }
 
-  /** Keeps a line, unless it begins with a space: so a secret is typed. */
+  /**
+   * Saves a line. A line that starts with a space is not saved, so that users can enter secrets.
+   */
   add(line: string): void {
     if (/^\s|^$/.test(line) || line.length > LINE_CHARACTERS_MAX) return;
     try {
       fs.appendFileSync(this.#path, `${line}\n`, { mode: MODE });
     } catch {
-      // The history is then that of this shell alone.
+      // The line then stays only in the history of the current session.
     }
   }
 

@@ -1,6 +1,6 @@
 /**
- * Requests to the HTTP server of another program, by node:http and node:https, which the runtimes
- * share: `fetch` takes certificates in another way on each.
+ * A minimal HTTP client based on node:http and node:https. It does not use `fetch`, because each
+ * runtime has a different way to pass certificates to `fetch`.
  *
  * @module
  */
@@ -12,10 +12,10 @@ import { NetworkError } from "../runtime.ts";
 import { networkError } from "./system_error.ts";
 
 /**
- * Asks.
+ * Sends a request and returns the complete response.
  *
- * @throws {NetworkError} If no whole answer comes in time; with the code `EMSGSIZE` if it is longer
- * than was wanted.
+ * @throws {NetworkError} If no complete response arrives in time. The code is `EMSGSIZE` if the
+ *   body exceeds `bytesMax`.
  */
 export function requestHttp(options: HttpRequestOptions): Promise<HttpReply> {
   const { host, port, path, body, headers = {}, tls, timeoutMs, bytesMax } = options;

@@ -1,7 +1,8 @@
 /**
- * The stream of standard input. Bun cannot make that of a terminal without a working directory, so
- * the process steps into another one for that moment. It comes back, which only the system's own
- * call can: the programs that it starts must not find themselves elsewhere.
+ * Access to standard input, with a workaround for Bun. Bun cannot create the stream for a terminal
+ * if the working directory has been deleted, so the process briefly changes to `/`. It then returns
+ * to the deleted directory, which only fchdir(2) can do, so that child processes do not start in an
+ * unexpected directory.
  *
  * @module
  */
@@ -13,7 +14,7 @@ import { isWorkingDirectoryGone } from "./working_directory.ts";
 
 let isInputOpen = false;
 
-/** The same stream each time. */
+/** Returns `process.stdin`, applying the workaround on first use if necessary. */
 export function inputStream(): typeof process.stdin {
   const isStuck = !isInputOpen && isatty(0) && isWorkingDirectoryGone();
   isInputOpen = true;

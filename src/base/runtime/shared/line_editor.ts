@@ -1,6 +1,6 @@
 /**
- * The line editor of a shell, which reads from a terminal by node:readline, or from a pipe inside
- * this process.
+ * Line input for the interactive shell: a terminal line editor based on node:readline, and an
+ * in-process pipe.
  *
  * @module
  */
@@ -14,10 +14,10 @@ import type { LineEditor, LineEditorOptions, LinePipe } from "../process.ts";
 import { HISTORY_LINES_MAX, HistoryFile } from "./history_file.ts";
 import { inputStream } from "./input_stream.ts";
 
-/** Where the lines of earlier shells are, in the home directory. */
+/** The name of the history file in the user's home directory. */
 const HISTORY_NAME = ".raft_history";
 
-/** Opens a line editor on the terminal that standard input and output are. */
+/** Opens a line editor on standard input and standard output, which must be a terminal. */
 export function openSystemLineEditor(options: LineEditorOptions): LineEditor {
   let isClosed = false;
   const history = new HistoryFile(join(homedir(), HISTORY_NAME));
@@ -40,7 +40,8 @@ export function openSystemLineEditor(options: LineEditorOptions): LineEditor {
     history.add(line);
     options.onLine(line);
   });
-  // It is a list to be changed.
+  // Keep lines that start with a space out of the history. readline lets this listener modify the
+  // array.
   editor.on("history", (lines: string[]) => {
     if (lines[0]?.startsWith(" ") === true) lines.shift();
   });
@@ -61,20 +62,19 @@ export function openSystemLineEditor(options: LineEditorOptions): LineEditor {
   };
   editor.on("close", end);
   return {
-    // Deno and Bun throw where a prompt follows the end of input.
+    // Deno and Bun throw if `prompt` is called after the end of input.
     prompt: () => isClosed ? undefined : editor.prompt(),
     close(): void {
       try {
         if (!isClosed) editor.close();
       } catch {
-        // The terminal is gone, and cannot be given back.
+        // The terminal has been disconnected, so its mode cannot be restored.
         end();
       }
     },
   };
 }
 
-/** Opens a pipe. */
 export function openSystemLinePipe(): LinePipe {
   const readable = new PassThrough();
   const sink = new PassThrough();

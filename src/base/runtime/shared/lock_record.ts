@@ -1,17 +1,16 @@
 /**
- * The record of a lock file's holder, and the check that this process still lives.
+ * The content of a lock file, and checks for whether its holder is still running.
  *
- * The file is one line of JSON, readable by people. It names its process beyond a pid, which the
- * system gives to another one later: on Linux /proc tells the boot id of the machine, the pid
- * namespace (in short: which container), and when a process started, in clock ticks since boot;
- * together they name one process for ever. Elsewhere the pid is all there is, and the time at which
- * this process itself started.
+ * The file is one line of JSON. A pid alone does not identify the holder, because pids are reused.
+ * On Linux, the record therefore adds three values from /proc: the host's boot id, the pid
+ * namespace (in effect, the container), and the process start time in clock ticks since boot.
+ * Together they identify a process uniquely. On other platforms, only the pid and the holder's own
+ * start time are available.
  *
- * For machines without the kernel's lock on files, a process also shows that it lives by a Unix
- * socket that it holds open beside the file: to others in their own containers too, which share the
- * directory and neither process ids nor networks. The kernel takes connections for a process that
- * is paused, and refuses them when it is gone, however it ended. A file system may have no sockets;
- * then there is nothing to hold.
+ * If flock is unavailable, the holder also listens on a Unix socket next to the lock file. This
+ * proves that it is alive even to other containers, which share only the directory. The kernel
+ * accepts connections for a paused process, and refuses them after the process has exited for any
+ * reason. If the file system does not support sockets, this check is skipped.
  *
  * @module
  */
@@ -22,24 +21,26 @@ import process from "node:process";
 import { orElse } from "../../or_else.ts";
 import { systemErrorCode } from "./system_error.ts";
 
-/** Who took a lock. */
+/** The content of a lock file. */
 export interface LockRecord extends ProcessIdentity {
-  /** Whether the holder also holds the kernel's lock on this file, so that the kernel knows. */
+  /**
+   * True if the holder also has an flock on this file, so the kernel can report whether it is
+   * alive.
+   */
   readonly kernelLock: boolean;
-  /** The name of the socket that it holds beside the file in place of that lock, or null. */
+  /** The name of the Unix socket on which the holder listens instead of using flock, or null. */
   readonly socket: string | null;
-  /** Whether it was given back. */
+  /** True if the holder has released the lock. */
   readonly released: boolean;
 }
 
-/** The record as text. */
 export function formatLockRecord(record: LockRecord): string {
   const { pid, startTime, bootId, pidNamespace, kernelLock, socket, released } = record;
   const fields = { pid, startTime, bootId, pidNamespace, kernelLock, socket, released };
   return JSON.stringify(fields) + "\n";
 }
 
-/** The record in `text`, or null where there is none. */
+/** Parses a lock record. Returns null if `text` is malformed. */
 export function parseLockRecord(text: string): LockRecord | null {
   const value: unknown = orElse(() => JSON.parse(text), null);
   if (typeof value !== "object" || value === null) return null;
@@ -49,7 +50,7 @@ export function parseLockRecord(text: string): LockRecord | null {
   if (typeof pid !== "number" || !Number.isInteger(pid) || pid <= 0) return null;
   if (typeof startTime !== "string") return null;
   if (!isStringOrNull(bootId) || !isStringOrNull(pidNamespace)) return null;
-  // Records of 0.1.0 have none.
+  // Records written by version 0.1.0 have no `socket` field, so it defaults to null above.
   if (!isStringOrNull(socket) || socket?.includes("/") === true) return null;
   if (typeof kernelLock !== "boolean" || typeof released !== "boolean") return null;
   return { pid, startTime, bootId, pidNamespace, kernelLock, socket, released };
@@ -59,18 +60,19 @@ function isStringOrNull(value: unknown): value is string | null {
   return value === null || typeof value === "string";
 }
 
-/** One process. */
+/** Identifies a process, even if its pid is reused later. */
 export interface ProcessIdentity {
   readonly pid: number;
-  /** When it started: field 22 of /proc/PID/stat, or a time where there is no /proc. */
+  /**
+   * The start time of the process: field 22 of /proc/PID/stat, or a timestamp if there is no /proc.
+   */
   readonly startTime: string;
-  /** The machine's boot, or null where it is not known. */
+  /** The host's boot id, or null if it is unknown. */
   readonly bootId: string | null;
-  /** The namespace in which the pid means something, or null where it is not known. */
+  /** The pid namespace to which `pid` belongs, or null if it is unknown. */
   readonly pidNamespace: string | null;
 }
 
-/** The identity of this process. */
 export function ownIdentity(): ProcessIdentity {
   const pid = process.pid;
   const stat = readStat(pid);
@@ -83,11 +85,11 @@ export function ownIdentity(): ProcessIdentity {
 }
 
 /**
- * Whether the process `other` still runs, as seen from the process `own`.
+ * True if the process `other` is still running, as far as the process `own` can determine.
  *
- * A process of an earlier boot does not. A process of another pid namespace cannot be looked at;
- * it counts as gone, as it is far more often a container that was replaced than one that runs
- * beside this one. (The kernel's lock, where there is one, is asked first and knows better.)
+ * A process from an earlier boot has exited. A process in another pid namespace cannot be
+ * inspected, and counts as exited, because a replaced container is far more common than a
+ * concurrent one. Callers check flock first if it is available, because it is more reliable.
  */
 export function isAlive(other: ProcessIdentity, own: ProcessIdentity): boolean {
   if (differ(other.bootId, own.bootId)) return false;
@@ -96,54 +98,57 @@ export function isAlive(other: ProcessIdentity, own: ProcessIdentity): boolean {
   if (readStat(own.pid) === null) return answersSignals(other.pid);
   const stat = readStat(other.pid);
   if (stat === null) return false;
-  // A zombie is dead; its parent has merely not asked yet.
+  // A zombie has exited, although its parent has not reaped it yet.
   if (stat.state === "Z" || stat.state === "X") return false;
   return stat.startTime === other.startTime;
 }
 
-/** Whether both values are known and not the same. */
+/** True if both values are known and different. */
 function differ(left: string | null, right: string | null): boolean {
   return left !== null && right !== null && left !== right;
 }
 
-/** State and start time of a process, or null where /proc does not know it. */
+/** Reads the state and start time of a process from /proc. Returns null if they are unavailable. */
 function readStat(pid: number): { state: string; startTime: string } | null {
   const text = orElse(() => fs.readFileSync(`/proc/${pid}/stat`, "utf8"), null);
   if (text === null) return null;
-  // Field 2 is the program's name in parentheses and may hold spaces and parentheses itself.
+  // Field 2 is the command name in parentheses. It can itself contain spaces and parentheses.
   const fields = text.slice(text.lastIndexOf(")") + 2).split(" ");
   const [state, startTime] = [fields[0], fields[19]];
   return state === undefined || startTime === undefined ? null : { state, startTime };
 }
 
-/** Whether there is a process `pid`, where there is no /proc to ask who it is. */
+/** True if a process with this pid exists. This is the fallback for systems without /proc. */
 function answersSignals(pid: number): boolean {
   try {
     process.kill(pid, 0);
     return true;
   } catch (error) {
-    // Any other refusal, such as EPERM, comes from a process that exists.
+    // Any other error, such as EPERM, means that the process exists.
     return systemErrorCode(error) !== "ESRCH";
   }
 }
 
-/** A socket's path may have so many bytes on every system. */
+/** The maximum Unix socket path length that works on every platform. */
 const PATH_BYTES_MAX = 100;
 
-/** What the system says where nobody holds the socket any more. */
+/** The connection errors that prove that no process is listening on the socket. */
 const GONE: readonly string[] = ["ECONNREFUSED", "ENOENT", "ENOTSOCK"];
 
-/** Holds a new socket at `path`; returns what lets it go, or null where there can be none. */
+/**
+ * Listens on a new Unix socket at `path`. Returns a function that closes and removes it, or null if
+ * the socket cannot be created.
+ */
 export function holdSocket(path: string): (() => void) | null {
   const place = reach(path);
   if (place === null) return null;
   const server = net.createServer((socket) => socket.destroy());
   server.on("error", () => {});
   try {
-    // The system is asked before this returns; only the event comes later.
+    // `listen` binds the socket synchronously. Only its event is deferred.
     server.listen({ path: place.path });
   } catch {
-    // It says so below.
+    // The check of `server.listening` below handles the failure.
   }
   if (!server.listening) {
     place.leave();
@@ -157,7 +162,10 @@ export function holdSocket(path: string): (() => void) | null {
   };
 }
 
-/** Whether a process holds the socket at `path`; true as well where that cannot be told. */
+/**
+ * Resolves to true if a process is listening on the socket at `path`, or if that cannot be
+ * determined.
+ */
 export function isSocketHeld(path: string): Promise<boolean> {
   const place = reach(path);
   if (place === null) return Promise.resolve(true);
@@ -170,7 +178,10 @@ export function isSocketHeld(path: string): Promise<boolean> {
   }).finally(() => place.leave());
 }
 
-/** A path to the same place that is short enough, or null where there is none. */
+/**
+ * Returns an equivalent path that is short enough for a Unix socket, through /proc/self/fd if
+ * necessary. Returns null if there is none. Call `leave` after using the path.
+ */
 function reach(path: string): { readonly path: string; readonly leave: () => void } | null {
   if (new TextEncoder().encode(path).length <= PATH_BYTES_MAX) return { path, leave: () => {} };
   if (!fs.existsSync("/proc/self/fd")) return null;

@@ -1,6 +1,6 @@
 /**
- * The checksum of a module of the user's own with all that it imports, but for this library: the
- * same on each machine, wherever the folder lies and whatever its line ends.
+ * Computes a checksum of a user's module and its imports, excluding this library. The checksum is
+ * the same on every host, regardless of the module's directory and line endings.
  *
  * @module
  */
@@ -9,25 +9,25 @@ import { dirname, resolve } from "node:path";
 import { crc32 } from "../checksum.ts";
 import type { ModuleSum, UserModuleOptions } from "../process.ts";
 
-/** The part of the global `Bun` that is used here. */
+/** Types for the bundler API of the `Bun` global. */
 interface BunBundler {
   readonly version: string;
   build(options: object): Promise<{ readonly outputs: readonly { text(): Promise<string> }[] }>;
 }
 
-/** What a bundler would replace by its value on this machine. */
+/** Names that the bundler would otherwise replace with host-specific values. */
 const LOCAL_NAMES = ["__dirname", "__filename", "process.env.NODE_ENV", "process.env.BUN_ENV"];
 
-/** The comments that it keeps: those of licences. */
+/** Matches the license comments that the bundler preserves. */
 const KEPT_COMMENTS = /\/\*![^]*?\*\/|\/\/!.*\n/g;
 
-/** The files that a text imports by their paths. */
+/** Matches imports with a relative path, and captures the path. */
 const RELATIVE_IMPORTS = /\b(?:from|import|require)\s*\(?\s*["'](\.\.?\/[^"'\n]+)["']/g;
 
 /**
- * On Bun, and so in the binary, it is that of the bundle, which has no comments, types or white
- * space; another Bun may bundle in another way. Elsewhere, and of what cannot be bundled, it is
- * that of the texts.
+ * Returns the checksum of a module. On Bun, including the binary, it covers the bundled code
+ * without comments, types or whitespace, and may differ between Bun versions. On other runtimes, or
+ * if bundling fails, it covers the source text.
  */
 export async function sumModule({ path, libraryName }: UserModuleOptions): Promise<ModuleSum> {
   const { Bun } = globalThis as unknown as { Bun?: BunBundler };
@@ -51,7 +51,8 @@ async function bundleOf(
   });
   const texts = await Promise.all(outputs.map((output) => output.text()));
   const bundle = texts.join("").replace(KEPT_COMMENTS, "");
-  // A default export without a name is named for its file.
+  // The bundler names an anonymous default export after its file. Remove that dependence on the
+  // file name.
   const named = /([\w$]+_default) as default\b[^{}]*};\s*$/.exec(texts[0]!)?.[1];
   return named === undefined ? bundle : bundle.replaceAll(named, "default");
 }
@@ -59,7 +60,8 @@ async function bundleOf(
 async function textsOf(file: string, seen: Set<string>): Promise<string> {
   if (seen.has(file)) return "";
   seen.add(file);
-  // An import may stand in a comment, or leave out the ending.
+  // The file may not exist, because the matched import can be in a comment or omit the file
+  // extension.
   const read = await readFile(file, "utf8").catch(() => "");
   let texts = read.replace(/^\ufeff/, "").replace(/\r\n?/g, "\n");
   for (const [, path] of read.matchAll(RELATIVE_IMPORTS)) {

@@ -1,10 +1,11 @@
 /**
- * The dialer of a host by its name: it looks the name up, and tries its addresses a little after
- * each other until one answers (RFC 8305), each for as long as the whole dial has. So an address
- * that takes no packets costs a moment, and a slow one is not given up for it.
+ * Connects to a host by name, using Happy Eyeballs (RFC 8305). The resolved addresses are tried
+ * concurrently with staggered starts, and each attempt may run until the overall timeout. An
+ * address that drops packets therefore causes only a short delay, and a slow address is not
+ * abandoned.
  *
- * Names may fail while the hosts are well. Then the address that answered last is dialed: what a
- * node or a client hears there says who it is.
+ * DNS can fail while the hosts are healthy. In that case, the address of the last successful
+ * connection is used. This is safe because the handshake verifies the identity of the remote node.
  *
  * @module
  */
@@ -14,34 +15,36 @@ import { type ByteStream, type ConnectOptions, NetworkError } from "../runtime.t
 import { networkError, systemErrorCode } from "./system_error.ts";
 import type { LookUp } from "./system_look_up.ts";
 
-/** Dials one address; rejects with a {@linkcode NetworkError}. */
+/** Connects to one IP address. Rejects with a {@linkcode NetworkError}. */
 export type DialAddress = (options: ConnectOptions) => Promise<ByteStream>;
 
-/** How long one address is alone before the next one is tried beside it, in milliseconds. */
+/** The delay before the next address is tried concurrently with the earlier ones. */
 const NEXT_ADDRESS_MS = 250;
 
-/** How long a name may take before the address that answered last is dialed, in milliseconds. */
+/** How long to wait for DNS before falling back to the last successful address. */
 const LOOK_UP_PATIENCE_MS = 1_000;
 
-/** How many names' addresses are remembered. */
+/** The maximum number of host names whose last successful address is cached. */
 const NAMES_MAX = 256;
 
-/** What a dial ends with that has not left this machine. */
+/** The error codes of a connection attempt that failed locally, without sending a packet. */
 const NO_WAY_CODES = ["EADDRNOTAVAIL", "EAFNOSUPPORT", "ENETUNREACH"];
 
 export class NameDialer {
   readonly #lookUp: LookUp;
   readonly #dialAddress: DialAddress;
-  /** The address that answered last, by name; the one that answered longest ago comes first. */
+  /** The last successful address of each host name, ordered from least to most recently used. */
   readonly #answered = new Map<string, string>();
 
-  /** Dials by `dialAddress` what `lookUp` finds. */
   constructor(lookUp: LookUp, dialAddress: DialAddress) {
     this.#lookUp = lookUp;
     this.#dialAddress = dialAddress;
   }
 
-  /** Dials; rejects with a {@linkcode NetworkError}, at the latest after `timeoutMs`. */
+  /**
+   * Connects to `options.host`. Rejects with a {@linkcode NetworkError} if that fails or takes
+   * longer than `timeoutMs`.
+   */
   async dial(options: ConnectOptions): Promise<ByteStream> {
     const { host, port, timeoutMs, signal } = options;
     const what = `Cannot connect to "${joinAddress({ host, port })}"`;
@@ -55,7 +58,7 @@ export class NameDialer {
     } catch (error) {
       if (signal?.aborted === true) throw new NetworkError("ECANCELED", `${what}: canceled`);
       if (!ending.signal.aborted) {
-        // In the words of whoever gave the name, not of its addresses.
+        // Rewrap the error, so that the message shows the host name instead of an IP address.
         throw networkError(what, error instanceof NetworkError ? error.cause ?? error : error);
       }
       const reason = error instanceof NameError ? "the host name was not resolved" : "no response";
@@ -63,7 +66,7 @@ export class NameDialer {
     } finally {
       clearTimeout(timer);
       signal?.removeEventListener("abort", end);
-      // Ends the dials that lost.
+      // Cancel the attempts that are still in progress.
       end();
     }
   }
@@ -85,12 +88,14 @@ export class NameDialer {
     try {
       return await this.#dialFirst(options, { addresses, ending });
     } catch (error) {
-      // That an old address does not answer says less than that the name has none.
+      // Prefer the DNS error, which is more informative than a failure to reach the old address.
       throw failure ?? error;
     }
   }
 
-  /** Dials addresses one after the other until one of them answers. */
+  /**
+   * Starts staggered connection attempts to `addresses`, and resolves to the first that succeeds.
+   */
   #dialFirst(
     options: ConnectOptions,
     { addresses, ending }: {
@@ -119,7 +124,7 @@ export class NameDialer {
           resolve(stream);
         }, (error) => {
           underWay -= 1;
-          // That this machine has no IPv6 says less than what another address has answered.
+          // Prefer another address's error to a local one, such as missing IPv6 support.
           if (failure === null || !NO_WAY_CODES.includes(systemErrorCode(error))) failure = error;
           if (underWay === 0 && next === addresses.length) reject(failure);
           else dialNext();
@@ -140,10 +145,13 @@ export class NameDialer {
   }
 }
 
-/** Thrown where nobody waits for a name any longer. */
+/** Thrown if the wait for a DNS lookup times out or is cancelled. */
 class NameError extends Error {}
 
-/** What `looking` resolves to, unless it takes too long or the dial ends. */
+/**
+ * Waits for the lookup `looking`. Rejects with a `NameError` after `patienceMs`, or if `ending` is
+ * aborted.
+ */
 function within<Result>(
   looking: Promise<Result>,
   { ending, patienceMs }: { readonly ending: AbortSignal; readonly patienceMs: number },

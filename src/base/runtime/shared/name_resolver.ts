@@ -1,23 +1,26 @@
 /**
- * Host name resolution without a cache. Docker's name server reports a TTL of 600 seconds, but
- * changes a container's address at once. So every lookup asks the system, and an older result is
- * used only while the system is slow.
+ * Host name resolution without a cache. Docker's name server reports a TTL of 600 seconds, but a
+ * container's address can change at any time. Every lookup therefore queries the system resolver,
+ * and an older result is used only while that resolver is slow.
  *
  * @module
  */
 import type { Clock } from "../runtime.ts";
 import type { LookUp } from "./system_look_up.ts";
 
-/** How long a caller waits for the system alone, in milliseconds. A dial waits twice as long. */
+/**
+ * How long a lookup waits for the system resolver before it tries an older result or the fallback
+ * resolver. name_dialer.ts waits twice as long before its own fallback.
+ */
 export const SLOW_LOOKUP_MS = 500;
 
-/** How long the result of a slow lookup can be used, in milliseconds. */
+/** How long the result of a slow lookup stays usable for later callers. */
 export const LATE_RESULT_MS = 60_000;
 
 export interface NameResolverOptions {
   readonly clock: Clock;
   readonly askSystem: LookUp;
-  /** A second resolver, used while the system is slow. Its results may be cached. */
+  /** A second resolver, used while the system resolver is slow. Its results may be cached. */
   readonly askFallback?: LookUp;
 }
 
@@ -28,11 +31,14 @@ interface LateResult {
 
 export class NameResolver {
   readonly #options: NameResolverOptions;
-  /** Callers share a running lookup, so a name that hangs occupies only one thread. */
+  /**
+   * The lookups in progress. Concurrent callers share one lookup, so a name that hangs occupies
+   * only one thread.
+   */
   readonly #running = new Map<string, Promise<readonly string[]>>();
   /**
    * Results that arrived too late for their caller. If the first name server is down, every lookup
-   * takes seconds, and only the next caller can use the new address.
+   * takes seconds, so only a later caller can use the new address.
    */
   readonly #late = new Map<string, LateResult>();
 
@@ -47,7 +53,7 @@ export class NameResolver {
       const timer = clock.setTimer(() => {
         const late = this.#late.get(host);
         if (late !== undefined && late.expiresAtMs > clock.nowMs()) return resolve(late.addresses);
-        // If the fallback fails, the caller keeps waiting for the system.
+        // If the fallback fails, the caller keeps waiting for the system resolver.
         askFallback?.(host).then((found) => found.length > 0 && resolve(found), () => {});
       }, SLOW_LOOKUP_MS);
       const running = this.#running.get(host) ?? this.#start(host);

@@ -1,11 +1,11 @@
 /**
- * A connection that a listener with TLS has accepted, from its first moment. What it is shows with
- * the first byte that comes, and who is there with the end of the handshake. Until then it takes
- * part in whatever counts and ends connections: one that hangs costs no more than a plain one.
+ * The stream for a connection that a TLS listener has just accepted. The first byte shows whether
+ * the peer uses TLS, and the handshake then establishes its identity. The stream exists before
+ * that, so connection limits and timeouts also apply to a stalled handshake.
  *
- * A side that is refused is told why in the protocol of the program, as that is the only one that
- * it is sure to read: neither a plain program nor an alert of TLS knows the reason. Where a reason
- * can only be an answer, the program hears the question.
+ * A rejected peer is sent the reason in the application protocol. A plaintext peer cannot read a
+ * TLS alert, and an alert cannot carry a detailed reason. If the protocol can send a reason only as
+ * a response, the `hearsRefused` option passes the peer's request to the handler.
  *
  * @module
  */
@@ -22,7 +22,7 @@ import {
 import type { TlsFailure } from "./tls_reasons.ts";
 import { LINGER_MS } from "./socket_stream.ts";
 
-/** Why a listener with TLS refuses those who speak something else. */
+/** The failure with which a TLS listener rejects a plaintext connection. */
 export const SPEAKS_NO_TLS: TlsFailure = {
   code: "ETLSPLAIN",
   reason: TLS_ONLY,
@@ -34,43 +34,42 @@ export class OpeningStream implements ByteStream {
   readonly #options: ListenOptions;
   readonly #destroy: () => void;
   #handler: ByteStreamHandler | null = null;
-  /** What it has become. */
+  /** The underlying stream, or null until the connection has been accepted or rejected. */
   #stream: ByteStream | null = null;
-  /** What was written before that. */
+  /** The chunks written before the underlying stream existed. */
   #early: Uint8Array[] = [];
   #isPaused = false;
-  /** Whether the program has ended it before that. */
+  /** True if `close` or `destroy` was called before the underlying stream existed. */
   #isClosing = false;
   #lingerTimer: ReturnType<typeof setTimeout> | null = null;
-  /** See {@linkcode ByteStream}. */
   refusal: string | null = null;
-  /** See {@linkcode ByteStream}. */
   refusalCode: ReasonCode | undefined;
 
-  /** Stands for a socket that `destroy` ends, whose end is told by {@linkcode lost}. */
+  /**
+   * `destroy` must close the raw socket. The socket's owner must call {@linkcode lost} after it has
+   * closed.
+   */
   constructor(remoteAddress: string, options: ListenOptions, destroy: () => void) {
     this.remoteAddress = remoteAddress;
     this.#options = options;
     this.#destroy = destroy;
   }
 
-  /** Who the other side is. */
   get certificate(): PeerCertificate | null {
     return this.#stream?.certificate ?? null;
   }
 
-  /** Bytes that the operating system has not taken yet. */
   get writeBufferedBytes(): number {
     const early = this.#early.reduce((sum, { length }) => sum + length, 0);
     return this.#stream?.writeBufferedBytes ?? early;
   }
 
-  /** Starts delivery, once it is known who is there. */
+  /** Sets the handler. Delivery starts after the handshake. */
   start(handler: ByteStreamHandler): void {
     this.#handler = handler;
   }
 
-  /** Sends bytes, once it is known who is there. */
+  /** Sends bytes, or buffers them until the handshake has finished. */
   write(bytes: Uint8Array): boolean {
     if (this.#stream !== null) return this.#stream.write(bytes);
     if (this.#isClosing || bytes.length === 0) return true;
@@ -78,33 +77,33 @@ export class OpeningStream implements ByteStream {
     return false;
   }
 
-  /** Stops reading. */
   pause(): void {
     this.#isPaused = true;
     this.#stream?.pause();
   }
 
-  /** Reads again. */
+  /** Resumes reading. If the handshake is still in progress, this takes effect after it. */
   resume(): void {
     this.#isPaused = false;
     this.#stream?.resume();
   }
 
-  /** Sends what was written, then closes. */
   close(): void {
     if (this.#stream !== null) return this.#stream.close();
     this.#isClosing = true;
     this.#lingerTimer ??= setTimeout(() => this.#destroy(), LINGER_MS);
   }
 
-  /** Closes at once. */
   destroy(): void {
     if (this.#stream !== null) return this.#stream.destroy();
     this.#isClosing = true;
     this.#destroy();
   }
 
-  /** It is what `stream` is, and whoever is there may come in. */
+  /**
+   * Accepts the connection: flushes the buffered writes to `stream`, and delegates to it from now
+   * on.
+   */
   become(stream: ByteStream): void {
     this.#settle(stream, this.#handler!);
     for (const bytes of this.#early) stream.write(bytes);
@@ -112,7 +111,11 @@ export class OpeningStream implements ByteStream {
     if (this.#isClosing) stream.close();
   }
 
-  /** Whoever is there on `stream` may not come in; hears why, as the program does. */
+  /**
+   * Rejects the connection: sends the reason to the peer, closes `stream`, and reports the error to
+   * the handler. With `hearsRefused`, it only records the reason and leaves the response to the
+   * handler.
+   */
   refuse(stream: ByteStream, { code, reason, reasonCode }: TlsFailure): void {
     if (this.#options.hearsRefused === true) {
       this.refusal = reason;
@@ -126,7 +129,10 @@ export class OpeningStream implements ByteStream {
     stream.close();
   }
 
-  /** The socket has ended. That is told here unless a stream on it tells it. */
+  /**
+   * Called after the raw socket has closed. Notifies the handler, unless an underlying stream
+   * exists and does so itself.
+   */
   lost(error: NetworkError | null): void {
     if (this.#stream === null) this.#end(error);
   }

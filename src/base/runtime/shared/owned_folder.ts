@@ -1,15 +1,17 @@
 /**
- * A folder of somebody else's in which root makes something: that belongs to the folder's owner, so
- * that a service can go on with what was repaired by sudo.
+ * Creates files and folders so that, if the process runs as root, they belong to the owner of the
+ * parent folder. A service can then still use its data after a repair with sudo.
  *
- * That owner is less trusted than root, and may put links in the place of any name, at any time. So
- * nothing changes hands by its path, but by its descriptor, and only a file that O_EXCL has just
- * made, or a folder that was just made and is still empty. It goes to the owner of the folder that
- * it is really in: what a link leads into a folder of root's stays root's.
+ * That owner is less trusted than root, and can replace any name with a link at any time. Ownership
+ * is therefore changed through a file descriptor and never by path. It is changed only for a file
+ * just created with O_EXCL, or for a newly created folder that is still empty. The new owner is
+ * taken from the actual parent folder, so a file that a link redirects into one of root's folders
+ * stays owned by root.
  *
- * For that the folder is held open, and on Linux the new name is reached through its descriptor.
- * Where there is no /proc, or Deno has no permission for it, paths are compared with descriptors
- * afterwards. That finds every link, but for one that is swapped back and forth between two calls.
+ * To ensure this, the parent folder is held open, and on Linux the new entry is created through
+ * /proc/self/fd. If /proc is missing or Deno lacks the permission for it, the paths are compared
+ * with the descriptors afterwards. That detects every link, except one that is swapped in and out
+ * again between two calls.
  *
  * @module
  */
@@ -24,33 +26,38 @@ import { mayGiveAway, thisUser } from "./this_user.ts";
 const { O_CREAT, O_DIRECTORY, O_EXCL, O_NOFOLLOW, O_RDONLY, O_RDWR } = fs.constants;
 const NEW_FILE = O_RDWR | O_CREAT | O_EXCL;
 
-/** What is said where root cannot give: on FAT or NFS, or to a user whom its container lacks. */
+/**
+ * The error codes if root cannot change the owner, for example on FAT or NFS, or for a user id that
+ * is not mapped in the container.
+ */
 const NO_OWNERS: readonly string[] = ["EPERM", "EACCES", "EINVAL", "ENOTSUP", "ENOSYS"];
 
-/** The bits of a mode by which others than the owner write. */
+/** The write permission bits for group and others. */
 const SHARED = 0o022;
-/** Those by which they get to a name in a folder. */
+/** The execute bits for group and others, which allow them to traverse a folder. */
 const PASSABLE = 0o011;
 const MODE_BITS = 0o777;
-/** All but what everybody may. */
+/** The permission bits for owner and group. */
 const PRIVATE_BITS = 0o770;
 
-/** Device and inode may have 64 bits. */
+/** Makes `stat` return bigints, because device and inode numbers can have 64 bits. */
 const EXACT = { bigint: true } as const;
 
 const openFile = promisify(fs.open);
 
 /**
- * Makes a file that is not there, for the owner of its folder; returns its descriptor.
+ * Creates a new file and returns its descriptor. If the process runs as root, the file is given to
+ * the owner of its folder.
  *
- * @param options With `isForGroup`, the group can read the file if root shares the folder with it.
+ * @param options With `isForGroup`, a file in a root-owned folder of mode 0770 is made readable by
+ *   the folder's group.
  */
 export async function createFile(
   path: string,
   mode: number,
   { isForGroup = false } = {},
 ): Promise<number> {
-  // A name with a slash at its end is that of no file, as the system will say.
+  // A path with a trailing slash cannot be a file. Let `open` report the error.
   const folder = path.endsWith("/") ? null : OwnedFolder.around(path);
   if (folder === null) return await openFile(path, NEW_FILE, mode);
   try {
@@ -61,7 +68,7 @@ export async function createFile(
   }
 }
 
-/** The same at once. */
+/** The synchronous version of `createFile`. */
 export function createFileSync(path: string, mode: number): number {
   const folder = OwnedFolder.around(path);
   if (folder === null) return fs.openSync(path, NEW_FILE, mode);
@@ -73,9 +80,11 @@ export function createFileSync(path: string, mode: number): number {
 }
 
 /**
- * Makes a file that is to take the place of another one. In a folder that only root writes to, root
- * has chosen who reads the old one, a service its key for one: the new one gets owner and mode of
- * that. Elsewhere it is for the owner of the folder.
+ * Creates a file that will replace the file `of`, and returns its descriptor.
+ *
+ * If only root can write to the folder, the new file gets the owner and mode of the old one. Root
+ * chose those deliberately, for example so that a service can read its key. Otherwise the new file
+ * is given to the owner of the folder.
  */
 export async function createSuccessor(
   path: string,
@@ -94,20 +103,24 @@ export async function createSuccessor(
   }
 }
 
-/** Makes a folder and those above it, each for the owner of the one above; it may be there. */
+/**
+ * Creates a folder and its missing parents, like `mkdir -p`. If the process runs as root, each new
+ * folder is given to the owner of its parent.
+ */
 export async function createFolders(path: string, mode: number): Promise<void> {
   if (mayGiveAway()) {
-    // Those above may stay root's, and must not keep out a user who is given the last one.
+    // The parents may stay owned by root. Make them traversable, so that a user who is later given
+    // the last folder can reach it.
     const above = thisUser() === null ? mode : mode | PASSABLE;
     for (const missing of missingFolders(path)) {
       await createFolder(missing, missing === path ? mode : above);
     }
   }
-  // It also says what is wrong with the path.
+  // Call mkdir in every case, because it also reports an invalid path.
   await fs.promises.mkdir(path, { recursive: true, mode });
 }
 
-/** Those on the way to `path` that are known not to be there, the outermost first. */
+/** Returns `path` and its ancestors that do not exist, outermost first. */
 function missingFolders(path: string): string[] {
   try {
     fs.lstatSync(path);
@@ -130,20 +143,20 @@ async function createFolder(path: string, mode: number): Promise<void> {
   }
 }
 
-/** Whom something is given to, and with which mode where that is to change. */
+/** The new owner of a file or folder, and optionally its new mode. */
 interface Heir {
   readonly uid: number;
   readonly gid: number;
   readonly mode?: number;
 }
 
-/** The open folder around one new name. */
+/** The open parent folder of one file or folder that root is about to create. */
 export class OwnedFolder {
-  /** By what the new name is reached. */
+  /** The path through which to create the new entry. */
   readonly newPath: string;
   readonly #descriptor: number;
   readonly #status: fs.Stats;
-  /** By what the folder is reached. */
+  /** The path of this folder, through /proc/self/fd if possible. */
   readonly #path: string;
 
   private constructor(descriptor: number, path: string) {
@@ -153,7 +166,10 @@ export class OwnedFolder {
     this.newPath = `${this.#path}/${basename(path)}`;
   }
 
-  /** Null for others than root, and where the folder cannot be opened: the next call says why. */
+  /**
+   * Opens the parent folder of `path`. Returns null if the process is not root, or if the folder
+   * cannot be opened. In the second case, the caller's next operation reports the error.
+   */
   static around(path: string): OwnedFolder | null {
     if (!mayGiveAway()) return null;
     return orElse(
@@ -162,21 +178,30 @@ export class OwnedFolder {
     );
   }
 
-  /** Owner and mode of the file `name`, where nobody but root can have put it here; else null. */
+  /**
+   * Returns the owner and mode of the file `name` if only root can write to this folder. Returns
+   * null otherwise, or if there is no such file.
+   */
   chosenByRoot(name: string): Required<Heir> | null {
     if (this.#status.uid !== ROOT_ID || (this.#status.mode & SHARED) !== 0) return null;
     const found = fs.lstatSync(`${this.#path}/${name}`, { throwIfNoEntry: false });
     return found?.isFile() === true ? { uid: found.uid, gid: found.gid, mode: found.mode } : null;
   }
 
-  /** Read access for the group, if root owns the folder and only that group can also use it. */
+  /**
+   * Returns an ownership that lets the folder's group read the file. Returns undefined unless the
+   * folder is owned by root, has mode 0770 and has a group other than root.
+   */
   groupHeir(fileMode: number): Heir | undefined {
     const { uid, gid, mode } = this.#status;
     const isShared = uid === ROOT_ID && gid !== ROOT_ID && (mode & MODE_BITS) === PRIVATE_BITS;
     return isShared ? { uid, gid, mode: fileMode | fs.constants.S_IRGRP } : undefined;
   }
 
-  /** Gives the new file away, and returns its descriptor; where that fails it is gone. */
+  /**
+   * Changes the owner of the new file to `heir`, or by default to the folder's owner, and returns
+   * `descriptor`. On failure, closes and deletes the file.
+   */
   giveFile(descriptor: number, heir?: Heir): number {
     try {
       this.#give(descriptor, heir ?? { uid: this.#status.uid, gid: this.#status.gid });
@@ -188,12 +213,16 @@ export class OwnedFolder {
     }
   }
 
-  /** Gives the new folder away. No call makes one and opens it: another may be in its place. */
+  /**
+   * Gives the newly created subfolder to the owner of this folder. No system call creates and opens
+   * a folder atomically, so it may have been swapped for another one.
+   */
   giveFolder(): void {
     const { uid, gid } = this.#status;
     const descriptor = fs.openSync(this.newPath, O_RDONLY | O_DIRECTORY | O_NOFOLLOW);
     try {
-      // An empty one is worth no more than the new one: the owner could make such a one itself.
+      // Giving away an empty folder is safe even if it was swapped in, because the owner could
+      // create an empty folder anyway.
       const isEmpty = fs.readdirSync(pathOfOpen(descriptor) ?? this.newPath).length === 0;
       if (isEmpty) this.#give(descriptor, { uid, gid });
     } finally {
@@ -209,7 +238,7 @@ export class OwnedFolder {
     const made = fs.fstatSync(descriptor);
     if (made.uid !== ROOT_ID) return;
     if (uid === made.uid && gid === made.gid && mode === undefined) return;
-    // Deno follows a link in spite of O_NOFOLLOW, unless it has all permissions.
+    // Check for symbolic links, because Deno ignores O_NOFOLLOW unless it has all permissions.
     if (!leadsTo(this.newPath, descriptor) || !leadsTo(`${this.#path}/.`, this.#descriptor)) return;
     try {
       if (mode !== undefined) fs.fchmodSync(descriptor, mode);
@@ -220,14 +249,17 @@ export class OwnedFolder {
   }
 }
 
-/** A path to an open folder that nobody can lead elsewhere; null where there is none. */
+/**
+ * Returns the /proc/self/fd path of an open folder, which cannot be redirected by a link. Returns
+ * null if it is unavailable.
+ */
 function pathOfOpen(descriptor: number): string | null {
   const path = `/proc/self/fd/${descriptor}`;
-  // Deno would ask for the permission.
+  // Skip /proc if Deno runs with restricted permissions, because it would prompt the user.
   return thisUser() !== null && leadsTo(`${path}/.`, descriptor) ? path : null;
 }
 
-/** Whether `path` names the very thing that is open, and no link to it. */
+/** True if `path` refers directly to the open file, and is not a symbolic link to it. */
 function leadsTo(path: string, descriptor: number): boolean {
   try {
     const [named, open] = [fs.lstatSync(path, EXACT), fs.fstatSync(descriptor, EXACT)];

@@ -1,46 +1,59 @@
 /**
- * The names in a peer's certificate. The names of the subject come from the runtime; the extensions
- * are read from the bytes (DER), as Deno does not tell all of them, and as a list of names in one
- * text can be read in more than one way.
+ * Extracts the identity from a peer's certificate. The subject fields come from the runtime. The
+ * extensions are parsed from the DER bytes, because Deno does not expose all of them, and because
+ * the runtimes' single-string list of alternative names is ambiguous.
  *
  * @module
  */
 import { CHAIN_CERTIFICATES_MAX } from "../../limits.ts";
 import type { PeerCertificate } from "../runtime.ts";
 
-/** The parts of a name, by their short words; several of a kind are a list. */
+/**
+ * The attributes of an X.509 name, keyed by abbreviation such as `CN`. A repeated attribute is an
+ * array.
+ */
 export type DistinguishedName = Readonly<Record<string, string | readonly string[] | undefined>>;
 
-/** The parts that node:tls on Node and Deno, and Bun's own sockets, all tell. */
+/**
+ * The certificate fields that are available both from node:tls on Node and Deno, and from Bun's
+ * native sockets.
+ */
 export interface RawCertificate {
   readonly subject: DistinguishedName;
   readonly issuer: DistinguishedName;
   readonly "valid_from": string;
   readonly "valid_to": string;
-  /** The certificate itself, DER. */
+  /** The certificate in DER encoding. */
   readonly raw: Uint8Array;
-  /** The next one of its chain, where that was asked for. */
+  /** The next certificate in the chain, if the chain was requested. */
   readonly issuerCertificate?: Partial<RawCertificate>;
 }
 
-/** The ids of two extensions, 2.5.29.17 and 2.5.29.37, as DER writes them. */
+/** The extension OIDs 2.5.29.17 and 2.5.29.37, as comma-separated DER bytes. */
 const SUBJECT_ALTERNATIVE_NAME = "85,29,17";
 const EXTENDED_KEY_USAGE = "85,29,37";
 
-/** The kinds of names in a subject alternative name that are read here. */
+/** The DER tags of the supported types of subject alternative name. */
 const DNS_NAME = 0x82;
 const IP_ADDRESS = 0x87;
-/** The lengths of addresses: any other may stand in a certificate as well. */
+/**
+ * The valid lengths of an IP address. A certificate can contain other lengths, which are ignored.
+ */
 const ADDRESS_BYTES: readonly number[] = [4, 16];
 
-/** The uses of a key: serverAuth and clientAuth, 1.3.6.1.5.5.7.3.1 and .2, and any, 2.5.29.37.0. */
+/**
+ * The extended key usage OIDs, as comma-separated DER bytes: serverAuth (1.3.6.1.5.5.7.3.1),
+ * clientAuth (1.3.6.1.5.5.7.3.2) and, below, any usage (2.5.29.37.0).
+ */
 export const USES = { listener: "43,6,1,5,5,7,3,1", dialer: "43,6,1,5,5,7,3,2" } as const;
 const ANY_USE = "85,29,37,0";
 
-/** The side of a connection that somebody is on. */
+/** The role in a TLS connection: `listener` is the server, and `dialer` is the client. */
 export type Side = keyof typeof USES;
 
-/** What the certificate says of its holder. What cannot be read of it is left out: see below. */
+/**
+ * Returns the identity in a certificate. Malformed extension values are skipped (see `valuesIn`).
+ */
 export function readPeerCertificate(
   certificate: Pick<RawCertificate, "subject" | "valid_to" | "raw">,
 ): PeerCertificate {
@@ -61,11 +74,11 @@ export function readPeerCertificate(
   };
 }
 
-/** A certificate and those that the runtime tells behind it. */
+/** Returns `first` followed by the issuer certificates that the runtime has linked to it. */
 export function chainOf(first: Partial<RawCertificate> | null | undefined): RawCertificate[] {
   const chain: RawCertificate[] = [];
   for (let next = first; isShown(next); next = next.issuerCertificate) {
-    // A root is its own issuer.
+    // Stop at a root certificate, which links to itself as its issuer.
     if (chain.includes(next) || chain.length === CHAIN_CERTIFICATES_MAX) break;
     chain.push(next);
   }
@@ -76,18 +89,23 @@ function isShown(shown: Partial<RawCertificate> | null | undefined): shown is Ra
   return shown?.raw !== undefined;
 }
 
-/** The common name, the last one where there are several; "" for none. */
+/**
+ * Returns the common name (CN). It is the last one if there are several, and "" if there is none.
+ */
 export function commonNameOf(name: DistinguishedName): string {
   return listOf(name["CN"]).at(-1) ?? "";
 }
 
-/** Whether a certificate, DER, may be shown on that side of a connection. */
+/**
+ * True if the extended key usage of a DER certificate allows its use on the given side of a
+ * connection.
+ */
 export function isFor(side: Side, certificate: Uint8Array): boolean {
   const uses = readExtension(certificate, EXTENDED_KEY_USAGE)?.map(({ content }) => content.join());
   return uses === undefined || uses.includes(USES[side]) || uses.includes(ANY_USE);
 }
 
-/** Whether a certificate, DER, is of a version that has extensions. */
+/** True if a DER certificate has extensions, which version 1 certificates lack. */
 export function hasExtensions(certificate: Uint8Array): boolean {
   return partsOf(certificate).some(({ tag }) => tag === EXTENSIONS);
 }
@@ -102,32 +120,34 @@ function ipAddress(bytes: Uint8Array): string {
     { length: bytes.length / 2 },
     (_, i) => (bytes[2 * i]! * 256 + bytes[2 * i + 1]!).toString(16),
   );
-  // The one short way to write it.
+  // Let `URL` produce the canonical compressed IPv6 form.
   return new URL(`http://[${groups.join(":")}]`).hostname.slice(1, -1);
 }
 
-/** A value in DER: what kind it is of, and its bytes. */
 interface Value {
   readonly tag: number;
   readonly content: Uint8Array;
 }
 
-/** The tag of the extensions among the parts of a certificate. */
+/** The DER tag of the extensions field in a certificate. */
 const EXTENSIONS = 0xa3;
 
-/** What is signed in a certificate. */
+/** Returns the fields of the signed part of a certificate (TBSCertificate). */
 function partsOf(certificate: Uint8Array): readonly Value[] {
   const [whole] = valuesIn(certificate);
   const [signed] = valuesIn(whole?.content);
   return valuesIn(signed?.content);
 }
 
-/** What the extension lists, both that are read being lists; null where there is none. */
+/**
+ * Returns the items of the list-valued extension with the OID `id`, or null if the certificate does
+ * not have it.
+ */
 function readExtension(certificate: Uint8Array, id: string): readonly Value[] | null {
   const part = partsOf(certificate).find(({ tag }) => tag === EXTENSIONS);
   const [extensions] = valuesIn(part?.content);
   for (const { content } of valuesIn(extensions?.content)) {
-    // Between the two may stand whether it is critical.
+    // The value is the last field, because an optional `critical` flag may follow the OID.
     const [name, ...rest] = valuesIn(content);
     if (name?.content.join() === id) return valuesIn(valuesIn(rest.at(-1)?.content)[0]?.content);
   }
@@ -135,9 +155,9 @@ function readExtension(certificate: Uint8Array, id: string): readonly Value[] | 
 }
 
 /**
- * The values that lie one behind the other in `bytes`; none where there is nothing. The handshake
- * has looked at the certificate, but not at what each extension holds: any authority's bytes must
- * be borne, as an error here would end the process.
+ * Parses the consecutive DER values in `bytes`. It must never throw on malformed input, because
+ * that would crash the process. The TLS handshake has verified the certificate, but not the content
+ * of each extension.
  */
 function valuesIn(bytes: Uint8Array | undefined): readonly Value[] {
   const values: Value[] = [];

@@ -1,24 +1,23 @@
 /**
- * A private key of any kind, RSA or elliptic, in any of its forms.
+ * Parses an RSA or elliptic-curve private key in any PEM format.
  *
  * @module
  */
 import { createPrivateKey, createPublicKey } from "node:crypto";
 import { plainBytes } from "../../bytes.ts";
 
-/** A private key in the forms that Web Cryptography and certificates have. */
+/** A key pair in the encodings that WebCrypto and X.509 certificates use. */
 export interface PrivateKeyForms {
-  /** The key as PKCS #8. */
+  /** The private key in PKCS #8 DER encoding. */
   readonly pkcs8: Uint8Array;
-  /** Its public key, as it stands in a certificate (SPKI). */
+  /** The public key in SPKI DER encoding, as it appears in a certificate. */
   readonly publicKey: Uint8Array;
 }
 
 /**
- * Reads a key.
+ * Parses an unencrypted PEM private key.
  *
- * @param pem PEM, not encrypted.
- * @throws Whatever the runtime says where it cannot read the key.
+ * @throws The runtime's own error if the key cannot be parsed.
  */
 export function readPrivateKey(pem: string): PrivateKeyForms {
   const key = createPrivateKey(pem);

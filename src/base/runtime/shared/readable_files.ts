@@ -1,5 +1,5 @@
 /**
- * Files that are read as a whole, for a client that needs nothing else of the file system.
+ * Read-only file access for clients, which do not need the full file system adapter.
  *
  * @module
  */
@@ -8,7 +8,6 @@ import { plainBytes } from "../../bytes.ts";
 import type { ReadableFiles } from "../runtime.ts";
 import { explain } from "./system_error.ts";
 
-/** The files of this machine. */
 export const readableFiles: ReadableFiles = {
   read: (path) => explain({ verb: "read", path }, async () => plainBytes(await readFile(path))),
   readDirectory: (path) => explain({ verb: "read", path }, () => readdir(path)),

@@ -1,5 +1,5 @@
 /**
- * The certificates that a server shows to whoever dials it, trusted or not.
+ * Fetches the certificate chain that a TLS server presents, whether or not it is trusted.
  *
  * @module
  */
@@ -10,19 +10,22 @@ import type { TlsOptions } from "../runtime.ts";
 import { chainOf } from "./peer_certificate.ts";
 import { networkError } from "./system_error.ts";
 
-/** Whom to look at, and as whom. */
 export interface LookOptions {
   readonly host: string;
   readonly port: number;
   readonly timeoutMs: number;
-  /** What this side shows; a server logs whoever shows nothing. */
+  /**
+   * The client certificate to present, or null. A server logs connections that present no
+   * certificate.
+   */
   readonly own: TlsOptions | null;
 }
 
 /**
- * The certificates that a server shows, its own first, in DER. Nothing is judged, nothing is sent.
+ * Returns the server's certificates in DER encoding, leaf first. It does not verify them, and sends
+ * no application data.
  *
- * @throws {NetworkError} Where it cannot be reached, or speaks no TLS.
+ * @throws {NetworkError} If the server is unreachable or does not use TLS.
  */
 export function servedCertificates(options: LookOptions): Promise<Uint8Array[]> {
   const { host, port, timeoutMs, own } = options;

@@ -1,21 +1,21 @@
 /**
- * Notifications to a service manager: systemd waits for the `READY=1` of a unit with `Type=notify`,
- * on a datagram socket that `NOTIFY_SOCKET` names. No runtime has a call for those; Bun reaches the
- * system's own.
+ * Sends sd_notify messages to systemd. For a unit with `Type=notify`, systemd waits for `READY=1`
+ * on the Unix datagram socket named by `NOTIFY_SOCKET`. No runtime has an API for such sockets, but
+ * Bun can make the system calls through FFI.
  *
  * @module
  */
 import { execFile } from "node:child_process";
 import { loadBunFunction } from "./bun_system_calls.ts";
 
-/** How long the program that speaks for this one may take, in milliseconds. */
+/** The timeout for running the `systemd-notify` command. */
 const PROGRAM_TIMEOUT_MS = 2_000;
 
-/** Sends `state` to the socket at `socketPath`; one that is gone is no error. */
+/** Sends `state` to the socket at `socketPath`. Failures, such as a missing socket, are ignored. */
 export async function notifyServiceManager(socketPath: string, state: string): Promise<void> {
   if ("Bun" in globalThis && await sendDatagramOnBun(socketPath, state)) return;
-  // Node and Deno have no such sockets: the manager's own program, which is there where it is,
-  // speaks for its parent.
+  // Node and Deno lack Unix datagram sockets. Run `systemd-notify`, which is installed with systemd
+  // and notifies on behalf of its parent process.
   await new Promise<void>((resolve) => {
     const words = state.split("\n");
     execFile("systemd-notify", words, { timeout: PROGRAM_TIMEOUT_MS }, () => resolve());
@@ -25,14 +25,12 @@ export async function notifyServiceManager(socketPath: string, state: string): P
 const AF_UNIX = 1;
 const SOCK_DGRAM = 2;
 
-/** `sun_path` of `sockaddr_un` on Linux, its final zero apart. */
+/** The size of `sun_path` in `sockaddr_un` on Linux, excluding the terminating NUL. */
 const PATH_BYTES_MAX = 107;
 
 /**
- * Sends one datagram.
- *
- * @param path The socket; an `@` in front means Linux's abstract names.
- * @returns Whether it was taken.
+ * Sends one datagram to a Unix socket, and resolves to true on success. A leading `@` in `path`
+ * selects the Linux abstract namespace.
  */
 async function sendDatagramOnBun(path: string, text: string): Promise<boolean> {
   const [socket, sendTo, close] = await Promise.all([
@@ -50,7 +48,10 @@ async function sendDatagramOnBun(path: string, text: string): Promise<boolean> {
   return sentBytes === bytes.length;
 }
 
-/** `sockaddr_un` of Linux: the family in the machine's order, then the path; null if too long. */
+/**
+ * Encodes a Linux `sockaddr_un`: the address family in host byte order, followed by the path.
+ * Returns null if the path is too long.
+ */
 export function unixAddress(path: string): Uint8Array | null {
   const name = new TextEncoder().encode(path);
   if (name.length > PATH_BYTES_MAX) return null;

@@ -1,6 +1,7 @@
 /**
- * TCP by node:net, and TLS by node:tls, for Node, Deno and Bun alike. Deno's native calls take more
- * processor time a message and carry a quarter fewer.
+ * The `Network` implementation based on node:net and node:tls, which works on Node, Deno and Bun.
+ * Deno's native API is not used, because it needs more CPU time per message and has about 25% lower
+ * throughput.
  *
  * @module
  */
@@ -29,20 +30,19 @@ import { openFilesMax } from "./system_machine.ts";
 import { systemRoutes } from "./system_routes.ts";
 import type { TlsAcceptor } from "./tls.ts";
 
-/** Connections that wait in the kernel to be accepted. */
+/** The length of the kernel's accept queue. */
 const BACKLOG = 511;
 
-/** Makes the connection of a socket that has connected just now. */
+/** Wraps a newly connected socket as a `ByteStream`. */
 type StreamOf = (socket: net.Socket) => ByteStream;
 
-/** The network of this machine. */
 export class SocketNetwork implements Network {
   readonly #names: NameDialer;
   readonly #streamOf: StreamOf;
   readonly examineTls = examineTls;
   readonly routes: Routes;
 
-  /** Finds hosts by `lookUp`; `streamOf` takes over what was dialed without TLS. */
+  /** `lookUp` resolves host names. `streamOf` wraps each outbound plaintext socket. */
   constructor(
     lookUp: LookUp =
       new NameResolver({ clock: new SystemClock(), askSystem: lookUpBySystem }).lookUp,
@@ -53,7 +53,6 @@ export class SocketNetwork implements Network {
     this.#names = new NameDialer(this.routes.lookUp, (options) => dialAddress(options, streamOf));
   }
 
-  /** Listens; connections are given to `onConnection` with TCP_NODELAY on. */
   async listen(options: ListenOptions): Promise<Listener> {
     const filesMax = await openFilesMax();
     const { host, port, onConnection } = options;
@@ -64,8 +63,9 @@ export class SocketNetwork implements Network {
         watchAccepted(socket);
         onConnection(new SocketStream(socket));
       });
-      // Later errors come from connections that cannot be accepted, as too many files are open.
-      // Those end; the dialling side sees it, and listening goes on.
+      // After listening has started, errors come from connections that cannot be accepted, for
+      // example because too many files are open. They can be ignored: the remote side sees the
+      // failure, and the server keeps listening.
       server.on("error", (error) => reject(cannotListen(options, error)));
       server.listen({ host, port, backlog: BACKLOG, exclusive: true }, () => {
         const close = (): Promise<void> => stop(server);
@@ -75,36 +75,37 @@ export class SocketNetwork implements Network {
     });
   }
 
-  /** Dials an address, or a host by its name. */
   connect(options: ConnectOptions): Promise<ByteStream> {
     const { host, tls } = options;
     if (net.isIP(host) !== 0) return dialAddress(options, this.#streamOf);
-    // Whichever address answers, its certificate is that of the name.
+    // Verify the certificate against the host name, whichever of its addresses responds.
     return this.#names.dial(
       tls === undefined ? options : { ...options, tls: { serverName: host, ...tls } },
     );
   }
 }
 
-/** What the certificates of this side say; see {@linkcode Network.examineTls}. */
+/** Implements {@linkcode Network.examineTls}, loading the TLS code lazily. */
 export async function examineTls(tls: TlsOptions): Promise<TlsFacts> {
   const { readTlsFacts } = await import("./tls_facts.ts");
   return readTlsFacts(tls);
 }
 
-/** The port that a server listens on. */
 function portOf(server: net.Server): number {
   const address = server.address();
   return typeof address === "object" && address !== null ? address.port : 0;
 }
 
-/** Stops to listen. The server's own "close" event waits for every connection to end. */
+/**
+ * Stops listening. It does not wait for the server's "close" event, which fires only after all
+ * connections have ended.
+ */
 function stop(server: net.Server): Promise<void> {
   server.close();
   return new Promise((resolve) => setImmediate(resolve));
 }
 
-/** Dials an address. */
+/** Connects to a single IP address. */
 async function dialAddress(options: ConnectOptions, streamOf: StreamOf): Promise<ByteStream> {
   const { host, port, timeoutMs, signal } = options;
   const what = `Cannot connect to "${joinAddress({ host, port })}"`;
@@ -118,13 +119,14 @@ async function dialAddress(options: ConnectOptions, streamOf: StreamOf): Promise
       reject(new NetworkError("ETIMEDOUT", `${what}: no response within ${timeoutMs} ms`));
       socket.destroy();
     }, timeoutMs);
-    // Once the connection stands, its stream ends it.
+    // The signal applies only until the connection is established.
     const abort = (): void => {
       reject(new NetworkError("ECANCELED", `${what}: canceled`));
       socket.destroy();
     };
     signal?.addEventListener("abort", abort, { once: true });
-    // Stays, as a socket without it throws what follows a failure; a promise is settled once.
+    // Never remove this listener, because a socket without one throws on later errors. Calling
+    // `reject` again is harmless.
     socket.on("error", (error) => {
       clearTimeout(timer);
       reject(networkError(what, error));
@@ -151,7 +153,10 @@ async function dialAddress(options: ConnectOptions, streamOf: StreamOf): Promise
   });
 }
 
-/** How to dial. What TLS takes is loaded where it is used: a command would wait for it. */
+/**
+ * Returns a function that starts a plaintext or TLS connection. The TLS code is loaded lazily,
+ * because loading it slows down CLI startup.
+ */
 async function dialler(
   { tls, ...options }: ConnectOptions,
   streamOf: StreamOf,
@@ -164,7 +169,7 @@ async function dialler(
   };
 }
 
-/** What takes the connections of a listener with TLS; null for one without. */
+/** Returns the handshake handler for a TLS listener, or null for a plaintext listener. */
 async function tlsAcceptor(options: ListenOptions): Promise<TlsAcceptor | null> {
   const { tls } = options;
   if (tls === undefined) return null;
@@ -176,7 +181,7 @@ async function tlsAcceptor(options: ListenOptions): Promise<TlsAcceptor | null> 
   }
 }
 
-/** Why there is no listener. */
+/** Converts a failure to listen into a `NetworkError` with advice. */
 export function cannotListen(
   { host, port }: Pick<ListenOptions, "host" | "port">,
   error: unknown,

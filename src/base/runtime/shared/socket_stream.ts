@@ -1,12 +1,16 @@
 /**
- * A connection over a socket of node:net or node:tls.
+ * A `ByteStream` over a node:net or node:tls socket.
  *
- * How a stream ends. The other side's FIN ends the stream at once: `closed(null)`; what was written
- * before is still sent, then this side sends its FIN. A local `close` sends what was written and
- * the FIN, and reads and drops what still arrives until the other side's FIN: closing a socket with
- * unread bytes would make the kernel send a reset, which destroys what the other side has not read
- * yet. All that has {@linkcode LINGER_MS}, then the socket is destroyed: a side that has stopped
- * reading must not keep this process from ending.
+ * A stream ends in one of two ways:
+ *
+ * - If the peer's FIN arrives, the handler gets `closed(null)` immediately. Data that was already
+ *   written is still sent, followed by this side's FIN.
+ * - A local `close` sends the written data and a FIN, then discards incoming data until the peer's
+ *   FIN arrives. Closing a socket with unread data would make the kernel send a reset, which
+ *   destroys data that the peer has not read yet.
+ *
+ * In both cases the socket is destroyed after {@linkcode LINGER_MS}, so that a peer that has
+ * stopped reading cannot keep this process alive.
  *
  * @module
  */
@@ -19,41 +23,42 @@ import type { ByteStream, ByteStreamHandler, PeerCertificate } from "../runtime.
 import { watchSocket } from "./stalled_connections.ts";
 import { networkError } from "./system_error.ts";
 
-/** How long a socket that is to close has for what is unsent and for the other side's FIN. */
+/** How long a closing socket may take to flush its data and receive the peer's FIN. */
 export const LINGER_MS = 2_000;
 
-/** A dial that has begun. */
+/** A connection attempt in progress. */
 export interface Dialing {
   readonly socket: net.Socket;
-  /** The socket's event when the connection stands. */
+  /** The socket event that signals that the connection is established. */
   readonly opened: "connect" | "secureConnect";
-  /** The connection, once it stands. Throws where the other side cannot be trusted. */
+  /**
+   * Creates the stream after the connection is established. Throws if the peer's certificate is
+   * rejected.
+   */
   readonly open: () => ByteStream;
 }
 
-/** Ends an accepted socket where the other side takes nothing any more. */
+/** Monitors an accepted socket, and destroys it if it stalls (see stalled_connections.ts). */
 export function watchAccepted(socket: net.Socket): void {
   socket.once("close", watchSocket(socket, () => void socket.destroy()));
 }
 
-/** A connection over a socket of node:net or node:tls. */
 export class SocketStream implements ByteStream {
   readonly remoteAddress: string;
   readonly certificate: PeerCertificate | null;
   readonly #socket: net.Socket;
   #handler: ByteStreamHandler | null = null;
-  /** Set once the stream ended by itself; kept until there is a handler to tell. */
+  /** Set when the stream ends. It stores the result in case no handler is attached yet. */
   #ending: { readonly error: Error | null } | null = null;
-  /** Whether the handler was told, after which it hears nothing. */
+  /** True after `handler.closed` was called. The handler gets no further calls. */
   #ended = false;
-  /** Whether `close` or `destroy` was called, after which nothing is written or delivered. */
+  /** True after `close` or `destroy` was called. No more data is written or delivered. */
   #closing = false;
   #lingerTimer: ReturnType<typeof setTimeout> | null = null;
 
   /**
-   * Takes over a connected socket.
-   *
-   * @param certificate Who the other side is, where the socket encrypts.
+   * Takes ownership of a connected socket. `certificate` is the peer's certificate if the socket
+   * uses TLS.
    */
   constructor(socket: net.Socket, certificate: PeerCertificate | null = null) {
     this.#socket = socket;
@@ -77,17 +82,16 @@ export class SocketStream implements ByteStream {
     });
   }
 
-  /** Bytes that the operating system has not taken yet. */
   get writeBufferedBytes(): number {
     return this.#socket.writableLength;
   }
 
-  /** Starts delivery. */
   start(handler: ByteStreamHandler): void {
     this.#handler = handler;
     const ending = this.#ending;
     if (ending !== null) {
-      // It ended before anybody listened; not from within start, which its caller has to finish.
+      // The stream has already ended. Report that asynchronously, so that the handler is not called
+      // before `start` returns.
       queueMicrotask(() => this.#end(ending.error));
       return;
     }
@@ -96,41 +100,38 @@ export class SocketStream implements ByteStream {
     });
   }
 
-  /** Sends bytes; ignored after the end. */
   write(bytes: Uint8Array): boolean {
     if (this.#closing || this.#ended || this.#ending !== null || bytes.length === 0) return true;
     this.#socket.write(bytes);
-    // Counted until the system has taken all of them.
+    // `writableLength` is zero only after the kernel has accepted all the bytes.
     return this.#socket.writableLength === 0;
   }
 
-  /** Has the process end without waiting for the connection. */
   unref(): void {
     if (!this.#closing) this.#socket.unref();
   }
 
-  /** Stops reading. */
   pause(): void {
     if (!this.#closing) this.#socket.pause();
   }
 
-  /** Reads again. */
+  /**
+   * Resumes reading. Does nothing before `start`, because the data would be lost without a handler.
+   */
   resume(): void {
     if (!this.#closing && this.#handler !== null) this.#socket.resume();
   }
 
-  /** Sends what was written, then closes. */
   close(): void {
     if (this.#closing) return;
     this.#closing = true;
-    // What was written is still to be sent.
+    // Keep the process alive until the buffered data has been sent.
     this.#socket.ref();
     this.#socket.resume();
     this.#linger();
     this.#socket.end();
   }
 
-  /** Closes at once. */
   destroy(): void {
     this.#closing = true;
     this.#socket.destroy();
@@ -144,7 +145,10 @@ export class SocketStream implements ByteStream {
     this.#handler.closed(this.#closing ? null : this.#ending.error);
   }
 
-  /** Gives the other side a while to end its half, and this side's rest a while to be sent. */
+  /**
+   * Starts the linger timeout, which limits the time for flushing buffered data and for the peer to
+   * close its side.
+   */
   #linger(): void {
     if (this.#lingerTimer !== null || this.#socket.destroyed) return;
     this.#lingerTimer = setTimeout(() => this.#socket.destroy(), LINGER_MS);

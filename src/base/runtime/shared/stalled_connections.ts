@@ -1,11 +1,13 @@
 /**
- * The watchdog that ends accepted connections whose other side takes nothing any more.
+ * A watchdog that closes accepted connections whose peer has stopped accepting data.
  *
- * The kernel probes a connection at rest, but not one with bytes under way: where the other machine
- * has vanished it sends those again for a quarter of an hour, and where a reader has stopped it
- * waits for ever. An answer fits into the kernel's buffer, so the program sees nothing of it. Linux
- * tells in a table, which is read from time to time for all connections together. On another system
- * such a connection stays until the kernel gives it up.
+ * TCP keepalive covers only idle connections. If data is pending, the kernel retransmits for about
+ * 15 minutes to a dead host, and waits forever for a peer that has stopped reading. The process
+ * does not notice, because a response usually fits into the kernel's send buffer.
+ *
+ * Linux exposes this state in /proc/self/net/tcp, which the watchdog reads periodically for all
+ * connections at once. On other systems, a stalled connection stays open until the kernel times it
+ * out.
  *
  * @module
  */
@@ -14,49 +16,54 @@ import type { Socket } from "node:net";
 import { clearInterval, setInterval } from "node:timers";
 import { UNANSWERED_MS_MAX, UNREAD_MS_MAX } from "../../limits.ts";
 
-/** How often the table is read; a connection is given up late by as much. */
+/**
+ * How often the kernel's connection tables are read. A stalled connection may be closed up to this
+ * much later than its timeout.
+ */
 const CHECK_MS = UNANSWERED_MS_MAX / 3;
 
-/** The tables, for both kinds of addresses. */
+/** The kernel's connection tables for IPv4 and IPv6. */
 const TABLES = ["/proc/self/net/tcp", "/proc/self/net/tcp6"];
 
 /**
- * A line of a connection with unacknowledged bytes: its local port, the other side's address and
- * port, those bytes, how often they were sent again, and how often a side that took no more was
- * asked in vain whether it does. An answer sets the last two to 0.
+ * Matches the table row of a connection with unacknowledged data. The groups are: local port,
+ * remote address, remote port, unacknowledged bytes, retransmission count, and count of unanswered
+ * zero-window probes. Any response from the peer resets both counts to 0.
  */
 const UNACKNOWLEDGED =
   /^ *\d+: \S+:(\S{4}) (\S+):(\S{4}) \S\S (?!0{8}:)(\S{8}):\S{8} \S\S:\S{8} (\S{8}) +\d+ +(\d+)/gm;
 
-/** A connection that may be ended. */
+/** An accepted connection that the watchdog monitors. */
 export interface AcceptedConnection {
   readonly localPort: number;
-  /** The other side's address, as the runtime writes it. */
+  /** The remote IP address, as formatted by the runtime. */
   readonly remoteHost: string;
   readonly remotePort: number;
-  /** The sum of what the program has written, more or less: it stands still while nothing is. */
+  /**
+   * The approximate total of bytes written. It is used only to detect whether more data has been
+   * written.
+   */
   readonly writtenBytes: number;
-  /** Ends it at once. */
+  /** Closes the connection immediately. */
   destroy(): void;
 }
 
-/** How a connection with unacknowledged bytes was found. */
+/** The state of a connection with unacknowledged data, as seen in the latest check. */
 interface Finding {
   readonly unacknowledgedBytes: number;
   readonly writtenBytes: number;
-  /** How often the other machine was tried again in vain. */
+  /** The number of retransmissions and probes to which the remote host has not responded. */
   readonly unansweredTries: number;
-  /** Since when that is so, or since when it answers and takes nothing. */
+  /** The time since which the connection has made no progress. */
   readonly sinceMs: number;
 }
 
-/** Connections that are watched together. */
+/** Monitors a set of connections with one shared timer. */
 export class StalledConnections {
   readonly #connections = new Set<AcceptedConnection>();
   #findings = new Map<AcceptedConnection, Finding>();
   #timer: ReturnType<typeof setInterval> | null = null;
 
-  /** Watches a connection until it is removed. */
   add(connection: AcceptedConnection): void {
     this.#connections.add(connection);
     if (this.#timer !== null) return;
@@ -66,7 +73,6 @@ export class StalledConnections {
     this.#timer.unref();
   }
 
-  /** Forgets a connection that has ended. */
   remove(connection: AcceptedConnection): void {
     this.#connections.delete(connection);
     this.#findings.delete(connection);
@@ -76,15 +82,14 @@ export class StalledConnections {
   }
 
   /**
-   * Ends what has stood still for too long, by what the kernel's tables say now.
-   *
-   * @returns How many were ended.
+   * Closes the connections that have been stalled for too long, according to the content of the
+   * kernel's `tables`. Returns the number of closed connections.
    */
   check(tables: string, nowMs: number): number {
     const lines = [...tables.matchAll(UNACKNOWLEDGED)];
     const before = this.#findings;
     this.#findings = new Map();
-    // Most of the time all is acknowledged, and no address need be compared.
+    // Fast path: usually all data is acknowledged, so no addresses need to be compared.
     if (lines.length === 0) return 0;
     const connections = new Map<string, AcceptedConnection>();
     for (const connection of this.#connections) connections.set(keyOf(connection), connection);
@@ -111,12 +116,12 @@ export class StalledConnections {
   }
 }
 
-/** What this process has accepted. */
+/** The watchdog for all connections that this process has accepted. */
 export const acceptedConnections = new StalledConnections();
 
 /**
- * Watches an accepted socket, of node:net or of Bun, until the function is called that this
- * returns.
+ * Starts monitoring an accepted node:net or Bun socket. Returns a function that stops the
+ * monitoring.
  */
 export function watchSocket(
   socket: Pick<Socket, "localPort" | "remoteAddress" | "remotePort" | "bytesWritten">,
@@ -136,26 +141,38 @@ export function watchSocket(
   return () => acceptedConnections.remove(connection);
 }
 
-/** Whether all that time the machine was silent, or answered and took nothing. */
+/**
+ * True if the connection made no progress between two checks: either the host stayed unresponsive,
+ * or it responded but accepted no data.
+ */
 function standsStill(last: Finding, now: Omit<Finding, "sinceMs">): boolean {
   if (last.unansweredTries > 0) return now.unansweredTries >= last.unansweredTries;
   return now.unansweredTries === 0 && now.unacknowledgedBytes === last.unacknowledgedBytes &&
     now.writtenBytes === last.writtenBytes;
 }
 
-/** What the kernel says of all connections; nothing on a system without these tables. */
+/**
+ * Returns the content of the kernel's connection tables, or an empty string on systems that have
+ * none.
+ */
 export async function readConnectionTables(): Promise<string> {
   const tables = await Promise.all(TABLES.map((path) => readFile(path, "utf8").catch(() => "")));
   return tables.join("");
 }
 
-/** Both ports of a connection, and the other side's address as {@linkcode hostOf} writes it. */
+/**
+ * Returns the key that matches a connection to its table row: both ports, and the remote address in
+ * the format of {@linkcode hostOf}.
+ */
 function keyOf({ localPort, remoteHost, remotePort }: AcceptedConnection): string {
   const host = remoteHost.replace(/^::ffff:(?=.*\.)/i, "").replace(/%.*/, "");
   return `${localPort} ${remotePort} ${host.includes(":") ? shortest(host) : host}`;
 }
 
-/** The address behind the digits of a table: words of 32 bits, each with its bytes in reverse. */
+/**
+ * Converts the hexadecimal address in a table row to an IP address. The table uses little-endian
+ * 32-bit words.
+ */
 function hostOf(digits: string): string {
   const bytes = (digits.match(/.{8}/g) ?? []).flatMap((word) =>
     (word.match(/../g) ?? []).reverse()
@@ -165,7 +182,7 @@ function hostOf(digits: string): string {
   return shortest((bytes.join("").match(/.{4}/g) ?? []).join(":"));
 }
 
-/** The one short way to write an address of version 6. */
+/** Returns the canonical compressed form of an IPv6 address, in brackets. */
 function shortest(host: string): string {
   return new URL(`http://[${host}]`).hostname;
 }

@@ -1,6 +1,6 @@
 /**
- * The translation of errors of system calls into the typed errors of the runtime seam: what failed,
- * with which path or address, and why.
+ * Converts system errors into `NetworkError` and `FileError`, with messages that name the
+ * operation, the path or address, and the cause.
  *
  * @module
  */
@@ -10,7 +10,7 @@ import type { CodedReason } from "../../reason_codes.ts";
 import { FileError, NetworkError, NoInodesError } from "../runtime.ts";
 import { checkReachable } from "./working_directory.ts";
 
-/** The parts of a system error that Node, Deno and Bun all fill. */
+/** The fields that Node, Deno and Bun all set on a system error. */
 interface SystemErrorParts {
   readonly code?: unknown;
   readonly message?: unknown;
@@ -18,7 +18,7 @@ interface SystemErrorParts {
   readonly errors?: readonly unknown[];
 }
 
-/** What the usual codes mean, for readers who do not know them by heart. */
+/** Plain-language descriptions of common error codes. */
 const MEANINGS: ReadonlyMap<string, string> = new Map([
   ["EACCES", "permission denied"],
   ["EADDRINUSE", "address already in use"],
@@ -46,7 +46,10 @@ const MEANINGS: ReadonlyMap<string, string> = new Map([
   ["ETIMEDOUT", "timed out"],
 ]);
 
-/** What the codes of TLS mean, of which each runtime has its own: the code of ours, and words. */
+/**
+ * Normalizes TLS error codes, which differ between runtimes. Each row has a pattern for the
+ * runtime's code, this library's code, and a description.
+ */
 const TLS_MEANINGS: readonly (readonly [RegExp, string, string])[] = [
   [/WRONG_VERSION_NUMBER|HTTP_REQUEST/, "ETLSPLAIN", "the other side does not use TLS"],
   [/PROTOCOL_VERSION|UNSUPPORTED_PROTOCOL/, "ETLSVERSION", "one side does not support TLS 1.3"],
@@ -63,31 +66,30 @@ const TLS_MEANINGS: readonly (readonly [RegExp, string, string])[] = [
   ],
 ];
 
-/** The system's word for `error`; `UNKNOWN` where it has none. */
+/** Returns the system error code of `error`, such as `ENOENT`, or `UNKNOWN` if it has none. */
 export function systemErrorCode(error: unknown): string {
   const { code, errors } = (error ?? {}) as SystemErrorParts;
   if (typeof code === "string" && code !== "") return code;
-  // Several addresses of one name were tried: the first refusal speaks for all.
+  // An AggregateError from trying several addresses of one host: use the code of the first failure.
   const first = errors?.[0];
   return first === undefined ? "UNKNOWN" : systemErrorCode(first);
 }
 
-/** The reason in words, with the code where the words do not carry it. */
+/** Describes a system error, and appends its code unless the text already contains it. */
 function reason(error: unknown): string {
   const code = systemErrorCode(error);
   const meaning = MEANINGS.get(code);
   if (meaning !== undefined) return `${meaning} (${code})`;
   const { message } = (error ?? {}) as SystemErrorParts;
   const text = typeof message === "string" && message !== "" ? message : String(error);
-  // What is said of a certificate is said in words of ours.
+  // `ETLS…` codes are this library's own, and their messages are already clear without the code.
   return text.includes(code) || code.startsWith("ETLS") ? text : `${text} (${code})`;
 }
 
 /**
- * A failed network call.
+ * Wraps a system error in a `NetworkError`.
  *
- * @param what What failed, as in `Cannot connect to "10.0.0.1:7000"`.
- * @param error What the system's call threw.
+ * @param what The start of the message, such as `Cannot connect to "10.0.0.1:7000"`.
  */
 export function networkError(what: string, error: unknown): NetworkError {
   if (error instanceof NetworkError) return error;
@@ -102,15 +104,18 @@ export function networkError(what: string, error: unknown): NetworkError {
   return new NetworkError(code, `${what}: ${reason(error)}`, { cause: error, reasonCode });
 }
 
-/** Whether it is inodes that a call has lacked: the system has one word for them and for bytes. */
+/**
+ * True if an ENOSPC error was caused by a lack of inodes. The same code is used for a lack of disk
+ * space.
+ */
 function lacksInodes(path: string, error: unknown): boolean {
   if (systemErrorCode(error) !== "ENOSPC") return false;
-  // A file that is open has its inode.
+  // A write or a sync needs no new inode, because the file is already open.
   if (/write|sync/.test(String((error as SystemErrorParts).syscall))) return false;
   for (let place = path;; place = dirname(place)) {
     try {
       const { files, ffree, bavail } = statfsSync(place);
-      // File systems that make inodes as they go say zero of both.
+      // File systems that allocate inodes dynamically report zero for both `files` and `ffree`.
       return files > 0 && ffree === 0 && bavail > 0;
     } catch {
       if (dirname(place) === place) return false;
@@ -118,7 +123,7 @@ function lacksInodes(path: string, error: unknown): boolean {
   }
 }
 
-/** A failed file call: `Cannot VERB "PATH": reason`; `error` is what the system's call threw. */
+/** Wraps a system error in a `FileError` with the message `Cannot VERB "PATH": reason`. */
 export function fileError({ verb, path, error }: {
   readonly verb: string;
   readonly path: string;
@@ -133,7 +138,7 @@ export function fileError({ verb, path, error }: {
   return new FileError(systemErrorCode(error), path, message, { cause: error });
 }
 
-/** Waits for `call` and turns its failure into a FileError that names verb and path. */
+/** Runs `call`, and converts a failure into a `FileError` that names the operation and the path. */
 export async function explain<Result>(
   what: { readonly verb: string; readonly path: string },
   call: () => Promise<Result>,

@@ -1,6 +1,6 @@
 /**
- * Files and directories by node:fs, for Node, Deno and Bun alike: as fast as the native calls of
- * Deno and Bun.
+ * The `FileSystem` implementation based on node:fs, used on Node, Deno and Bun. It is as fast as
+ * the native file APIs of Deno and Bun.
  *
  * @module
  */
@@ -22,12 +22,12 @@ import { explain, fileError, systemErrorCode } from "./system_error.ts";
 import { mayGiveAway } from "./this_user.ts";
 import { checkReachable } from "./working_directory.ts";
 
-/** New files are for their owner only: they hold other people's data. */
+/** New files are accessible only to their owner, because they contain user data. */
 const FILE_MODE = 0o600;
-/** New directories likewise. */
+/** New directories are accessible only to their owner. */
 const DIRECTORY_MODE = 0o700;
 
-/** What fsync says of a directory where it is for files only. */
+/** The error codes from file systems that do not support fsync on a directory. */
 const NO_DIRECTORY_SYNC: readonly string[] = ["EINVAL", "EBADF", "ENOTSUP"];
 
 const OPEN_FLAGS = {
@@ -41,48 +41,51 @@ const closeFile = promisify(fs.close);
 const truncateFile = promisify(fs.ftruncate);
 const readStatus = promisify(fs.fstat);
 
-/** What a path leads to where it leads to nothing. */
+/** The error codes for a path that does not exist. */
 const NOWHERE: readonly string[] = ["ENOENT", "ENOTDIR"];
-/** Device and inode may have 64 bits. */
+/** Makes `stat` return bigints, because device and inode numbers can have 64 bits. */
 const EXACT = { bigint: true } as const;
 
-/** Makes a file or a directory durable, off the loop; `done` gets what the system says. */
+/**
+ * Syncs a file or a directory to disk without blocking the event loop. `done` receives the system
+ * error, or null.
+ */
 export type SyncCall = (descriptor: number, done: (error: Error | null) => void) => void;
 
-/** What a runtime has of its own for files. */
+/** The file operations that differ between runtimes. */
 export interface SystemFileCalls {
   /**
-   * The fastest way to write on this runtime: writes some of `parts` at `position` and returns how
-   * many bytes it wrote.
+   * The runtime's fastest write call. Writes `parts` at `position`, possibly only partially, and
+   * returns the number of bytes written.
    */
   readonly writeParts: (
     descriptor: number,
     parts: readonly Uint8Array[],
     position: number,
   ) => number;
-  /** Loads the kernel's own file lock; null where this runtime does not reach it. */
+  /** Loads the flock(2) implementation. Resolves to null if the runtime has none. */
   readonly loadKernelLock: () => Promise<KernelLock | null>;
   /**
-   * Extends a file to `bytes` and reserves room for all of them, where this runtime reaches that;
-   * resolves to false where that failed, for whatever reason, or cannot be done.
+   * Extends a file to `bytes` and preallocates its disk space. Resolves to false on any failure.
+   * Absent if the runtime cannot preallocate.
    */
   readonly reserveRoom?: (descriptor: number, bytes: number) => Promise<boolean>;
-  /** Tells the system that a range of a file need not stay in its memory, likewise. */
+  /**
+   * Advises the kernel to drop a range of a file from the page cache. Absent if the runtime cannot
+   * do this.
+   */
   readonly forgetPages?: (descriptor: number, start: number, bytes: number) => void;
-  /** Takes the place of fsync and fdatasync, where those of this runtime do not flush the drive. */
+  /** Replaces fsync and fdatasync on a runtime whose own calls do not flush the drive's cache. */
   readonly sync?: SyncCall;
 }
 
-/** The file system of this machine. */
 export class SystemFileSystem implements FileSystem {
   readonly #calls: SystemFileCalls;
 
-  /** Creates the file system for one runtime. */
   constructor(calls: SystemFileCalls) {
     this.#calls = calls;
   }
 
-  /** Opens a file; a new one is for its owner only. */
   async open(
     path: string,
     mode: "read" | "write" | "create",
@@ -93,7 +96,7 @@ export class SystemFileSystem implements FileSystem {
         try {
           return await createFile(path, FILE_MODE, { isForGroup });
         } catch (error) {
-          // One that is there keeps its owner.
+          // The file already exists: open it normally, and keep its owner.
           if (mode === "create" || systemErrorCode(error) !== "EEXIST") throw error;
         }
       }
@@ -103,19 +106,17 @@ export class SystemFileSystem implements FileSystem {
     return new SystemFile(this.#calls, { descriptor, path });
   }
 
-  /** The names in a directory, ascending by code unit. */
+  /** Returns the names in a directory, sorted by UTF-16 code unit. */
   async readDirectory(path: string): Promise<string[]> {
     const names = await explain({ verb: "read the directory", path }, () => readdir(path));
     return names.sort((left, right) => left < right ? -1 : left > right ? 1 : 0);
   }
 
-  /** Creates a directory and those above it; a new one is for its owner only. */
   async makeDirectory(path: string): Promise<void> {
     const create = () => createFolders(path, DIRECTORY_MODE);
     await explain({ verb: "create the directory", path }, create);
   }
 
-  /** Replaces `to` by `from` in one step. */
   async rename(from: string, to: string): Promise<void> {
     checkReachable(to);
     await explain({ verb: `rename to "${to}" the file`, path: from }, () => rename(from, to));
@@ -126,12 +127,11 @@ export class SystemFileSystem implements FileSystem {
     await explain({ verb: "remove", path }, () => unlink(path));
   }
 
-  /** Removes a directory that is empty. */
   async removeDirectory(path: string): Promise<void> {
     await explain({ verb: "remove", path }, () => rmdir(path));
   }
 
-  /** The size of a file in bytes, or null where there is none. */
+  /** Returns the size of a file in bytes, or null if it does not exist. */
   async size(path: string): Promise<number | null> {
     checkReachable(path);
     try {
@@ -142,32 +142,39 @@ export class SystemFileSystem implements FileSystem {
     }
   }
 
-  /** Device, inode, size and times; that of the last change is one which no copy can keep. */
+  /**
+   * Combines the device, inode, size, mtime and ctime. The ctime is included because a copy cannot
+   * preserve it.
+   */
   async stamp(path: string): Promise<string | null> {
     const found = await stat(path, EXACT).catch(() => null);
     if (found === null || found.ino === 0n) return null;
     return `${found.dev} ${found.ino} ${found.size} ${found.mtimeNs} ${found.ctimeNs}`;
   }
 
-  /** What statfs says is there for programs without privileges. */
+  /** Returns the free space that is available to unprivileged users. */
   async freeBytes(path: string): Promise<number | null> {
     const { blocks, bavail, bsize } = await explain(
       { verb: "read the free space of", path },
       () => statfs(path),
     );
-    // Some file systems without blocks of their own say zero of everything.
+    // Some file systems without their own storage report zero for all values.
     return blocks > 0 ? bavail * bsize : null;
   }
 
-  /** File systems that allocate inodes on demand report a total of zero. */
+  /**
+   * Checks the total as well, because file systems that allocate inodes on demand report zero for
+   * both counts.
+   */
   async lacksInodes(path: string): Promise<boolean> {
     const found = await statfs(path).catch(() => null);
     return found !== null && found.files > 0 && found.ffree === 0;
   }
 
   /**
-   * fsync of a directory. Windows has no such call: its file systems log names themselves. Nor have
-   * some network file systems and those of programs, where names are as durable as they get.
+   * Calls fsync on a directory. This is skipped on Windows, which has no such call and journals
+   * directory changes itself. Some network and FUSE file systems do not support it either. Their
+   * errors are ignored, because no stronger guarantee is available.
    */
   async syncDirectory(path: string): Promise<void> {
     if (process.platform === "win32") return;
@@ -184,29 +191,27 @@ export class SystemFileSystem implements FileSystem {
     }
   }
 
-  /** Takes the lock at `path`; file_lock.ts says how. */
+  /** Acquires the lock at `path`. See file_lock.ts for the algorithm. */
   async lock(path: string): Promise<FileLock> {
     checkReachable(path);
     return await acquireFileLock(path, await this.#calls.loadKernelLock());
   }
 
-  /** Looks at the lock at `path`. */
   async lockHolder(path: string): Promise<LockHolder | null> {
     checkReachable(path);
     return await findLockHolder(path, await this.#calls.loadKernelLock());
   }
 
-  /** Looks whose the directory at `path` is, and what is in it. */
   async owners(path: string, isWanted: (name: string) => boolean): Promise<DirectoryOwners | null> {
     checkReachable(path);
     return await readOwners(path, isWanted);
   }
 }
 
-/** The most parts that one vectored write takes; Linux refuses more than 1024. */
+/** The maximum number of buffers per vectored write (IOV_MAX on Linux). */
 const VECTOR_PARTS_MAX = 1024;
 
-/** One system call for all parts: the fastest on Node and Bun. */
+/** Writes the parts with a single system call, which is fastest on Node and Bun. */
 export function writeVectored(
   descriptor: number,
   parts: readonly Uint8Array[],
@@ -221,9 +226,11 @@ export function writeVectored(
 }
 
 /**
- * One system call a part: the fastest on Deno, whose vectored write copies. The first part, which
- * says what the others are, comes last: a process that ends in between leaves nothing that claims
- * to be whole. Writes all of them.
+ * Writes all parts with one system call each. This is fastest on Deno, whose vectored write copies
+ * the data.
+ *
+ * The first part is a header that describes the others, so it is written last. A crash in between
+ * then cannot leave a header for incomplete data.
  */
 export function writeEach(
   descriptor: number,
@@ -241,7 +248,7 @@ export function writeEach(
   return at - position;
 }
 
-/** Writes all of `bytes`, also where the system takes a part of them at a time. */
+/** Writes all of `bytes`, continuing after short writes. */
 function writeWhole(descriptor: number, bytes: Uint8Array, position: number): void {
   for (let done = 0; done < bytes.length;) {
     const count = fs.writeSync(descriptor, bytes, done, bytes.length - done, position + done);
@@ -250,15 +257,17 @@ function writeWhole(descriptor: number, bytes: Uint8Array, position: number): vo
   }
 }
 
-/** An open file. */
 export class SystemFile implements File {
   readonly path: string;
   readonly #descriptor: number;
   readonly #calls: SystemFileCalls;
-  /** Which file this is, as the system said last; asked again where the path leads elsewhere. */
+  /**
+   * The cached device and inode of the open file. They are refreshed if the path shows different
+   * values.
+   */
   #own: Pick<fs.BigIntStats, "dev" | "ino"> | null = null;
 
-  /** Takes over an open descriptor. */
+  /** Takes ownership of an open file descriptor. */
   constructor(
     calls: SystemFileCalls,
     opened: { readonly descriptor: number; readonly path: string },
@@ -268,7 +277,7 @@ export class SystemFile implements File {
     this.path = opened.path;
   }
 
-  /** Writes all bytes of `parts` from `position` on, also where the system takes a part of them. */
+  /** Writes all of `parts` at `position`, continuing after short writes. */
   write(parts: readonly Uint8Array[], position: number): void {
     let rest = parts.filter((part) => part.length > 0);
     let at = position;
@@ -282,7 +291,7 @@ export class SystemFile implements File {
   /** Writes all of `bytes` on the runtime's thread pool. */
   async writeAside(bytes: Uint8Array, position: number): Promise<void> {
     let done = 0;
-    // An empty write also reaches the system: write_probe.ts depends on that.
+    // Make the system call even for an empty write, because write_probe.ts depends on it.
     do {
       done += await new Promise<number>((resolve, reject) => {
         const left = bytes.length - done;
@@ -295,8 +304,8 @@ export class SystemFile implements File {
   }
 
   /**
-   * fdatasync, on the runtime's thread pool: on the thread of the loop it would cost less, and a
-   * disk that stalls would stop the timers.
+   * Runs fdatasync on the runtime's thread pool. A synchronous call would be cheaper, but a stalled
+   * disk would then block all timers.
    */
   sync(done: (error: Error | null) => void): void {
     (this.#calls.sync ?? fs.fdatasync)(this.#descriptor, (error) => {
@@ -304,7 +313,6 @@ export class SystemFile implements File {
     });
   }
 
-  /** Reads into `target` until it is full or the file ends. */
   async read(target: Uint8Array, position: number): Promise<number> {
     let filled = 0;
     while (filled < target.length) {
@@ -315,31 +323,30 @@ export class SystemFile implements File {
     return filled;
   }
 
-  /** The size in bytes. */
+  /** Returns the file size in bytes. */
   async size(): Promise<number> {
     const what = { verb: "read the size of", path: this.path };
     return (await explain(what, () => readStatus(this.#descriptor))).size;
   }
 
-  /** Cuts or extends with zeros to `bytes`. */
+  /** Sets the file size to `bytes`, by truncating the file or extending it with zeros. */
   truncate(bytes: number): Promise<void> {
     const what = { verb: "truncate", path: this.path };
     return explain(what, () => truncateFile(this.#descriptor, bytes));
   }
 
-  /** Reserves room for the first `bytes`, on the thread of the caller. */
+  /** Preallocates the first `bytes` of the file. The system call blocks the calling thread. */
   async reserve(bytes: number): Promise<boolean> {
     return await this.#calls.reserveRoom?.(this.#descriptor, bytes) ?? false;
   }
 
-  /** Tells the system that `bytes` from `start` on need not stay in its memory. */
   forget(start: number, bytes: number): void {
     this.#calls.forgetPages?.(this.#descriptor, start, bytes);
   }
 
   /**
-   * By device and inode, which no other file gets as long as this one is open. Some file systems
-   * have none, and say 0 of every file.
+   * Compares device and inode numbers, which cannot be reused while the file is open. Returns null
+   * on file systems that report inode 0 for every file.
    */
   async isInPlace(): Promise<boolean | null> {
     try {
@@ -352,7 +359,6 @@ export class SystemFile implements File {
     }
   }
 
-  /** Closes the descriptor. */
   close(): Promise<void> {
     return explain({ verb: "close", path: this.path }, () => closeFile(this.#descriptor));
   }
@@ -388,7 +394,7 @@ export class SystemFile implements File {
   }
 }
 
-/** What is left of `parts` when their first `bytes` bytes are written. */
+/** Returns the remainder of `parts` after skipping the first `bytes` bytes. */
 function withoutFirstBytes(parts: readonly Uint8Array[], bytes: number): Uint8Array[] {
   let index = 0;
   let left = bytes;

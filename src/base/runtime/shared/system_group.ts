@@ -1,10 +1,13 @@
 /**
- * Programs that are signalled with all that they have started, by node:child_process.
+ * Runs a child program so that a signal reaches the program and all of its descendants. Built on
+ * node:child_process.
  *
- * Usually each has a session of its own, to which a terminal does not belong: `sudo` could not ask
- * for a password there, nor the terminal stop it by Ctrl-Z. Where somebody types, on Linux, a
- * program therefore stays in the group of this process, as every other command does, and what it
- * starts is known by a variable that it inherits, or by its parents: `sudo` hides the variable.
+ * Normally each child gets its own Unix session. Such a session has no controlling terminal, so
+ * `sudo` cannot prompt for a password and Ctrl-Z cannot suspend the child.
+ *
+ * An interactive child on Linux therefore stays in the process group of this process. Its
+ * descendants are then identified by an inherited environment variable, or by their parent pids
+ * because `sudo` hides the variable.
  *
  * @module
  */
@@ -17,15 +20,15 @@ import { isatty } from "node:tty";
 import type { GroupOptions, NamedProcess, ProcessGroup, SignalName } from "../process.ts";
 import { fileError, systemErrorCode } from "./system_error.ts";
 
-/** The variable that marks what belongs together. */
+/** The environment variable that marks an interactive child and its descendants. */
 const MARK = "RAFT_CHILD_OF";
 
-/** Whether somebody types what this process and its children read. */
+/** True if standard input is a terminal and /proc is available (Linux only). */
 export function isAtTerminal(): boolean {
   return isatty(0) && readProcess("self") !== null;
 }
 
-/** A process, as its line in /proc says. */
+/** The fields that are parsed from /proc/PID/stat. */
 interface Member extends NamedProcess {
   readonly works: boolean;
   readonly parent: number;
@@ -34,10 +37,15 @@ interface Member extends NamedProcess {
 }
 
 /**
- * Who belongs together and still works: a session, or those in the session of this process that
- * have the mark or descend from who has given it. A daemon leaves its session, and so is none of
- * them; `timeout` and the jobs of a shell leave the group alone. Null where nobody can say: only
- * Linux has /proc.
+ * Returns the running processes that belong to the group `id`. Returns null if there is no /proc,
+ * which only Linux has.
+ *
+ * - If `id` is a session id, these are all processes in that session.
+ * - If `id` is a `MARK` variable, these are the processes in the current session that have the
+ *   variable or descend from the process that set it.
+ *
+ * The search uses the session because `timeout` and shell jobs change their process group but stay
+ * in the session. A daemon starts a new session, so it is not included.
  */
 function findMembers(id: string): Member[] | null {
   const own = readProcess("self");
@@ -53,14 +61,14 @@ function findMembers(id: string): Member[] | null {
   return withDescendants(marked, members);
 }
 
-/** All processes that still work. */
+/** Returns all running processes, without zombies. */
 function readProcesses(): Member[] {
   return fs.readdirSync("/proc")
     .flatMap((name) => /^\d+$/.test(name) ? readProcess(name) ?? [] : [])
     .filter(({ works }) => works);
 }
 
-/** Some processes, and those among `others` that descend from them. */
+/** Returns the processes in `some`, plus their descendants among `others`. */
 function withDescendants(some: readonly Member[], others: readonly Member[]): Member[] {
   const found = new Map(some.map((one) => [one.pid, one]));
   for (const pid of found.keys()) {
@@ -70,9 +78,11 @@ function withDescendants(some: readonly Member[], others: readonly Member[]): Me
 }
 
 /**
- * What the line of a process in /proc says: its number, its name in brackets, which may hold
- * anything, its state, its parent, its group and its session. One that has ended stays there until
- * its parent has heard of that, which some that run as the first process of a container never do.
+ * Parses /proc/PID/stat. The line holds the pid, the name in parentheses (which may contain any
+ * character), the state, the parent pid, the process group and the session.
+ *
+ * An exited process stays listed as a zombie until its parent reaps it. Some programs that run as
+ * PID 1 in a container never reap zombies.
  */
 function readProcess(name: string): Member | null {
   try {
@@ -88,7 +98,7 @@ function readProcess(name: string): Member | null {
       session: Number(session),
     };
   } catch {
-    // It has ended meanwhile.
+    // The process has exited in the meantime.
     return null;
   }
 }
@@ -97,12 +107,15 @@ function hasInEnvironment(name: string, line: string): boolean {
   try {
     return fs.readFileSync(`/proc/${name}/environ`, "latin1").split("\0").includes(line);
   } catch {
-    // It belongs to somebody else, or has ended meanwhile.
+    // The process belongs to another user, or has exited in the meantime.
     return false;
   }
 }
 
-/** Sends a signal; programs of other users refuse it. Signal 0 only asks. */
+/**
+ * Sends a signal. Returns "refused" if the process belongs to another user. Signal 0 only checks
+ * that the process exists and can be signalled.
+ */
 function send(pid: number, signal: SignalName | 0): "sent" | "refused" | "gone" {
   try {
     process.kill(pid, signal);
@@ -112,11 +125,11 @@ function send(pid: number, signal: SignalName | 0): "sent" | "refused" | "gone" 
   }
 }
 
-/** Sends a signal to all who belong together. */
+/** Sends a signal to a child started by `startSystemGroup` and to all of its descendants. */
 export function signalGroup(id: string, signal: SignalName): void {
   if (id === "") return;
   const group = Number(id);
-  // At once, so that nobody there starts another one in between.
+  // Signal the whole process group in one call, so that no process can fork between two signals.
   if (!Number.isNaN(group)) send(-group, signal);
   for (const member of findMembers(id) ?? []) if (member.group !== group) send(member.pid, signal);
 }
@@ -127,7 +140,7 @@ function isGroupAlive(id: string): boolean {
   return members === null ? send(-Number(id), 0) !== "gone" : members.length > 0;
 }
 
-/** Starts the program; see {@linkcode GroupOptions}. */
+/** Starts a child program that can be signalled together with its descendants. */
 export function startSystemGroup(options: GroupOptions): ProcessGroup {
   const { command: [program = "", ...words], environment, input } = options;
   const staysHere = input === "inherit" && isAtTerminal();
@@ -140,7 +153,7 @@ export function startSystemGroup(options: GroupOptions): ProcessGroup {
       stdio: [input === "inherit" ? "inherit" : "pipe", "inherit", "inherit"],
     });
   } catch (error) {
-    // A script without a first line that names its interpreter is one for sh, as in every shell.
+    // Run a script that has no `#!` line with /bin/sh, as shells do.
     if (systemErrorCode(error) === "ENOEXEC" && program.includes("/")) {
       return startSystemGroup({ ...options, command: ["/bin/sh", program, ...words] });
     }
@@ -152,7 +165,7 @@ export function startSystemGroup(options: GroupOptions): ProcessGroup {
     child.once("error", (error) => reject(fileError({ verb: "run", path: program, error })));
     child.once("exit", (code, signal) => resolve(code ?? 128 + constants.signals[signal!]));
   });
-  // It need not read what it is given.
+  // Ignore write errors, because the child may exit without reading its input.
   child.stdin?.on("error", () => {});
   if (input !== "inherit") child.stdin?.end(Buffer.from(input));
   return {
@@ -163,9 +176,10 @@ export function startSystemGroup(options: GroupOptions): ProcessGroup {
     outOfReach: () => {
       const works = child.pid !== undefined && child.exitCode === null && child.signalCode === null;
       const members = id === "" ? null : findMembers(id);
-      // At a terminal sudo gives its program a session of its own.
+      // On a terminal, `sudo` runs its command in a new session, so search for descendants in all
+      // sessions.
       const others = members === null ? [] : withDescendants(members, readProcesses());
-      // Not every system shows the processes of other users.
+      // Some systems hide the processes of other users.
       const isHidden = works && !others.some(({ pid }) => pid === child.pid);
       return [...(isHidden ? [{ pid: child.pid!, name: program }] : []), ...others]
         .filter(({ pid }) => send(pid, 0) === "refused");

@@ -1,10 +1,10 @@
 /**
- * Host name lookup by getaddrinfo(3), which uses every source that the machine is configured for,
+ * Host name lookup with getaddrinfo(3), which uses every source that is configured on the host,
  * such as /etc/hosts and name servers.
  *
- * During a DNS outage, a lookup can occupy a thread for half a minute. It must not take the threads
- * that sync files. Node gives at most half of its pool to lookups, and Deno's pool has hundreds of
- * threads. For Bun, see bun_look_up.ts.
+ * During a DNS outage, a lookup can block a thread for half a minute. Lookups must not use up the
+ * threads that fsync files. Node gives at most half of its thread pool to lookups, and Deno's pool
+ * has hundreds of threads. For Bun, see bun_look_up.ts.
  *
  * @module
  */
@@ -13,12 +13,18 @@ import { readFile } from "node:fs/promises";
 import { withoutFinalDot } from "../../address.ts";
 import { systemErrorCode } from "./system_error.ts";
 
-/** Finds the addresses of a host, the best one first. Rejects with the system's error. */
+/**
+ * Resolves a host name to its addresses, with the preferred address first. Rejects with the
+ * system's error.
+ */
 export type LookUp = (host: string) => Promise<readonly string[]>;
 
-/** The calls to the system, which tests replace. */
+/** The system calls that a lookup uses. Tests replace them. */
 export interface NameSources {
-  /** With `isUsableOnly`, omits each IP version for which no outer interface has an address. */
+  /**
+   * Calls getaddrinfo(3). With `isUsableOnly` (AI_ADDRCONFIG), omits IPv4 or IPv6 results if only
+   * the loopback interface has an address of that family.
+   */
   getAddresses(host: string, isUsableOnly: boolean): Promise<readonly string[]>;
   readHostsFile(): Promise<string>;
 }
@@ -34,13 +40,14 @@ const SYSTEM: NameSources = {
   readHostsFile: () => readFile("/etc/hosts", "utf8"),
 };
 
-/** The addresses of `host`, in the system's order. */
+/** Returns the addresses of `host`, in the order that the system prefers. */
 export async function lookUpBySystem(
   host: string,
   sources: NameSources = SYSTEM,
 ): Promise<readonly string[]> {
-  // glibc does not match `name.` with `name` in /etc/hosts, and asks the name server instead. Any
-  // other name must keep its dot, because a search domain could lead to another machine.
+  // glibc does not match `name.` with `name` in /etc/hosts, and queries the name server instead. So
+  // remove the final dot if the name is in that file. Any other name must keep its dot, because a
+  // search domain could resolve it to a different host.
   const bare = withoutFinalDot(host);
   const isListed = bare !== host && listsHost(await sources.readHostsFile().catch(() => ""), bare);
   const name = isListed ? bare : host;
@@ -49,7 +56,7 @@ export async function lookUpBySystem(
   } catch (error) {
     if (systemErrorCode(error) !== "ENOTFOUND") throw error;
   }
-  // The first call omits ::1 on a machine that has IPv6 only on loopback.
+  // Retry without AI_ADDRCONFIG, which omits ::1 on a host that has IPv6 only on loopback.
   return await sources.getAddresses(name, false);
 }
 

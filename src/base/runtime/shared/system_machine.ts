@@ -1,5 +1,6 @@
 /**
- * The resources that this machine gives to programs, by node:fs, which Node, Deno and Bun share.
+ * Reads disk space, file ownership and the open file limit of this host. Uses node:fs, which works
+ * on Node, Deno and Bun.
  *
  * @module
  */
@@ -9,7 +10,7 @@ import type { MachineFacts } from "../process.ts";
 
 const MODE_BITS = 0o777;
 
-/** What `read` resolves to; null where the system cannot tell. */
+/** Returns the result of `read`, or null if `read` throws. */
 async function orNull<Result>(read: () => Promise<Result>): Promise<Result | null> {
   try {
     return await read();
@@ -18,7 +19,6 @@ async function orNull<Result>(read: () => Promise<Result>): Promise<Result | nul
   }
 }
 
-/** The facts of this machine. */
 export const systemMachine: MachineFacts = {
   diskSpace: (path) =>
     orNull(async () => {
@@ -38,7 +38,7 @@ export const systemMachine: MachineFacts = {
 
 const OPEN_FILES = /^Max open files +(\d+)/m;
 
-/** The limit (`ulimit -n`), or null where the system does not tell it or has none. */
+/** Returns the open file limit (`ulimit -n`), or null if it is unlimited or unknown. */
 export async function openFilesMax(): Promise<number | null> {
   // Only Linux reports the limit in a file, and no runtime exposes getrlimit.
   const limits = await readFile("/proc/self/limits", "utf8").catch(() => "");

@@ -1,7 +1,8 @@
 /**
- * A second process of this program, and the line between the two: a pair of sockets for what each
- * says. On a single one, words to a partner that has just ended would be an error that takes along
- * what that one has said before.
+ * Starts a second process of this program (the "partner") and opens a two-way channel to it.
+ *
+ * The channel uses one socket for each direction. With a single socket, writing to a partner that
+ * has just exited would cause an error that also discards the partner's unread output.
  *
  * @module
  */
@@ -14,26 +15,27 @@ import type { Partner, PartnerLine } from "../process.ts";
 import { isCompiled } from "./engine_settings.ts";
 import { isAtTerminal } from "./system_group.ts";
 
-/** The files of the partner: what it says, and what it is told. */
+/** File descriptors in the partner process. The partner writes to 3 and reads from 4. */
 const FROM_PARTNER = 3;
 const TO_PARTNER = 4;
 
-/** Starts it; see `startPartner` in process.ts. */
+/** Starts the partner process. See `startPartner` in process.ts. */
 export function startSystemPartner(
   [program = "", ...firstWords]: readonly string[],
   words: readonly string[],
 ): Partner {
-  // By this name it is the same binary, also where that was replaced meanwhile, and `killall raft`
-  // leaves it to its work.
+  // /proc/self/exe runs the same binary even if the file has been replaced since startup. It also
+  // gives the partner a different process name, so `killall raft` does not kill the partner.
   const isOnLinux = isCompiled() && process.platform === "linux";
   const child = spawn(isOnLinux ? "/proc/self/exe" : program, [...firstWords, ...words], {
-    // What it runs there must belong to the terminal.
+    // In interactive use, stay attached because the command that the partner runs needs the
+    // terminal.
     detached: !isAtTerminal(),
     stdio: ["inherit", "inherit", "inherit", "pipe", "pipe"],
   });
   const heard = child.stdio[FROM_PARTNER] as Duplex;
   const told = child.stdio[TO_PARTNER] as Duplex;
-  // The other side may be gone.
+  // Ignore stream errors, because the partner may have exited.
   for (const stream of [heard, told]) stream.on("error", () => {});
   return {
     line: {
@@ -48,14 +50,14 @@ export function startSystemPartner(
   };
 }
 
-/** The line of a process that was started by {@linkcode startSystemPartner}. */
+/** Returns the channel to the parent, in a process that {@linkcode startSystemPartner} started. */
 export function ownPartnerLine(): PartnerLine {
   return {
     write(text): void {
       try {
         fs.writeSync(FROM_PARTNER, text);
       } catch {
-        // The other side is gone.
+        // The parent process has exited.
       }
     },
     chunks: () => readChunks(fs.createReadStream("", { fd: TO_PARTNER, autoClose: false })),
@@ -67,6 +69,6 @@ async function* readChunks(stream: AsyncIterable<Uint8Array>): AsyncGenerator<Ui
   try {
     for await (const chunk of stream) yield plainBytes(chunk);
   } catch {
-    // The other side was killed: that is the end as well.
+    // The other process was killed. Treat this as the end of the stream.
   }
 }

@@ -1,7 +1,8 @@
 /**
- * The process by node:process, which Node, Deno and Bun share.
+ * Implements `HostProcess` with node:process and node:child_process, which work on Node, Deno and
+ * Bun. The methods are documented in process.ts.
  *
- * Child processes by node:child_process.
+ * Rarely used features are imported lazily, on their first call.
  *
  * @module
  */
@@ -42,7 +43,10 @@ import { systemMachine } from "./system_machine.ts";
 import { SystemInput, SystemOutput } from "./system_streams.ts";
 import { openToAppend, SystemUserFiles } from "./system_user_files.ts";
 
-/** The command that starts this program again: the binary itself, or a runtime and a script. */
+/**
+ * Returns the command that starts this program again: either the compiled binary, or a runtime and
+ * a script.
+ */
 function ownCommand(): string[] {
   const script = process.argv[1] ?? "";
   if (isCompiled()) return [process.execPath];
@@ -50,10 +54,9 @@ function ownCommand(): string[] {
   return [process.execPath, ...process.execArgv, script];
 }
 
-/** How often output is looked at that keeps a process, in milliseconds. */
+/** How often `endOnceWritten` checks for pending output. */
 const OUTPUT_CHECK_MS = 50;
 
-/** The real process. */
 export class SystemProcess implements HostProcess {
   readonly standardInput: InputStream = new SystemInput();
   readonly #output = new SystemOutput(1);
@@ -69,39 +72,36 @@ export class SystemProcess implements HostProcess {
   readonly environment = exactEnvironment();
   readonly ownCommand: readonly string[] = ownCommand();
 
-  /** Monotonic milliseconds. */
   nowMs(): number {
     return performance.now();
   }
 
-  /** What this process has taken of its machine. */
   usage(): ProcessUsage {
     const { user, system } = process.cpuUsage();
     return { residentBytes: process.memoryUsage().rss, cpuSeconds: (user + system) / 1e6 };
   }
 
-  /** Asks the HTTP server of another program; loads what that takes. */
   async requestHttp(options: HttpRequestOptions): Promise<HttpReply> {
     const { requestHttp } = await import("./http_request.ts");
     return await requestHttp(options);
   }
 
-  /** Sets the code to end with. */
   setExitCode(code: number): void {
     process.exitCode = code;
   }
 
-  /** Ends now. */
   exitNow(code: number): void {
     process.exit(code);
   }
 
-  /** Ends after a while whatever keeps the process; the wait itself does not. */
+  /** Forces an exit after `delayMs`. The timer itself does not keep the process alive. */
   endWithin(delayMs: number): void {
     setTimeout(() => process.exit(process.exitCode ?? 1), delayMs).unref();
   }
 
-  /** Tells the service manager, if one waits; loads what that takes. */
+  /**
+   * Sends an sd_notify(3) state to the service manager. Does nothing if NOTIFY_SOCKET is not set.
+   */
   async notifyServiceManager(state: string): Promise<void> {
     const socketPath = process.env["NOTIFY_SOCKET"];
     if (socketPath === undefined || socketPath === "") return;
@@ -109,96 +109,89 @@ export class SystemProcess implements HostProcess {
     await notifyServiceManager(socketPath, state);
   }
 
-  /** Looks from time to time whether all output was taken; one with nothing to do ends before. */
+  /**
+   * Polls until all output is flushed, then exits. The timer does not keep an idle process alive.
+   */
   endOnceWritten(): void {
     setInterval(() => {
       if (!this.#output.isWriting && !this.#errors.isWriting) process.exit();
     }, OUTPUT_CHECK_MS).unref();
   }
 
-  /** Calls `callback` for each such signal. */
   onSignal(signal: SignalName, callback: () => void): () => void {
     process.on(signal, callback);
     return () => process.off(signal, callback);
   }
 
-  /** Calls `callback` once nobody reads the standard output any more. */
+  /** Calls `callback` after the reader of standard output has closed the pipe. */
   onReaderGone(callback: () => void): () => void {
     return this.#output.onReaderGone(callback);
   }
 
-  /** Calls `callback` when the process ends. */
   onExit(callback: () => void): () => void {
     process.on("exit", callback);
     return () => process.off("exit", callback);
   }
 
-  /** Imports a module of the user's own; loads what that takes. */
   async importModule(options: UserModuleOptions): Promise<Readonly<Record<string, unknown>>> {
     const { importUserModule } = await import("./user_module.ts");
     return await importUserModule(options);
   }
 
-  /** Sums up its code. */
+  /** Returns a checksum of the code of a user module. */
   async sumModule(options: UserModuleOptions): Promise<ModuleSum> {
     const { sumModule } = await import("./module_sum.ts");
     return await sumModule(options);
   }
 
-  /** Starts a child. */
   spawn(options: SpawnOptions): ChildProcess {
     return spawnChild(options);
   }
 
-  /** Starts a program that is signalled with all that it starts. */
   startGroup(options: GroupOptions): ProcessGroup {
     return startSystemGroup(options);
   }
 
-  /** Kills a program with all that it has started. */
   killGroup(id: string): void {
     signalGroup(id, "SIGKILL");
   }
 
-  /** Starts this program once more. */
   startPartner(words: readonly string[]): Partner {
     return startSystemPartner(this.ownCommand, words);
   }
 
-  /** The line to the process that has started this one as its partner. */
+  /** Returns the channel to the parent process, which started this process with `startPartner`. */
   partnerLine(): PartnerLine {
     return ownPartnerLine();
   }
 
-  /** Milliseconds since the start of this machine. */
+  /** Returns the milliseconds since the host booted. */
   uptimeMs(): number {
     try {
       return Number(fs.readFileSync("/proc/uptime", "utf8").split(" ")[0]) * 1_000;
     } catch {
-      // Only Linux has it; on Bun this one counts seconds.
+      // Only Linux has /proc/uptime. It is preferred because on Bun `uptime()` returns only whole
+      // seconds.
       return uptime() * 1_000;
     }
   }
 
-  /** Stops this process until somebody lets it go on. */
   suspend(): void {
     process.kill(process.pid, "SIGSTOP");
   }
 
-  /** Opens a line editor on the terminal; loads what that takes. */
   async openLineEditor(options: LineEditorOptions): Promise<LineEditor> {
     const { openSystemLineEditor } = await import("./line_editor.ts");
     return openSystemLineEditor(options);
   }
 
-  /** A pipe inside this process; loads what that takes. */
   async openLinePipe(): Promise<LinePipe> {
     const { openSystemLinePipe } = await import("./line_editor.ts");
     return openSystemLinePipe();
   }
 }
 
-/** Starts a child; throws a FileError where the program or the log file cannot be opened. */
+/** Starts a child process. Throws a FileError if the program or the log file cannot be opened. */
 function spawnChild(options: SpawnOptions): ChildProcess {
   const [program = "", ...programArguments] = options.command;
   const log = openToAppend(options.logPath);
@@ -219,7 +212,7 @@ function spawnChild(options: SpawnOptions): ChildProcess {
         resolve({ code, signal });
       });
     });
-    // A child that dies while its pipe is open is no error of ours.
+    // Ignore write errors, because the child may exit while its stdin pipe is open.
     child.stdin?.on("error", () => {});
     return {
       pid,
@@ -229,7 +222,7 @@ function spawnChild(options: SpawnOptions): ChildProcess {
         try {
           process.kill(pid, signal);
         } catch {
-          // It has ended already.
+          // The child has already exited.
         }
       },
       tell: (text) => void child.stdin?.write(text),

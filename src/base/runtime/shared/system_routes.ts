@@ -1,6 +1,5 @@
 /**
- * The routes of this machine: the addresses that names resolve to, and the one from which it
- * reaches another one.
+ * Resolves host names, and finds the local address that this host uses to reach a remote address.
  *
  * @module
  */
@@ -10,10 +9,10 @@ import { isLocalhost, LOOPBACKS } from "../../address.ts";
 import type { Routes } from "../runtime.ts";
 import { type LookUp, lookUpBySystem } from "./system_look_up.ts";
 
-/** Any port will do, as nothing is sent. */
+/** The port number does not matter, because `sourceFor` sends no packets. */
 const DISCARD_PORT = 9;
 
-/** The routes of this machine, with the names that `lookUp` finds. */
+/** Returns the real implementation of `Routes`, which resolves names with `lookUp`. */
 export function systemRoutes(lookUp: LookUp): Routes {
   return {
     lookUp: (host) => addressesOf(host, lookUp),
@@ -24,11 +23,14 @@ export function systemRoutes(lookUp: LookUp): Routes {
 
 async function addressesOf(host: string, lookUp: LookUp): Promise<readonly string[]> {
   if (isIP(host) !== 0) return [host];
-  // Whatever /etc/hosts says, and without asking a name server (RFC 6761).
+  // Localhost names always resolve to loopback, without using /etc/hosts or DNS (RFC 6761).
   return isLocalhost(host) ? LOOPBACKS : await lookUp(host);
 }
 
-/** A datagram socket that is connected has its address by the routes, and has sent nothing. */
+/**
+ * Returns the local address that is used to reach `address`, or null if it is unknown. Connecting a
+ * UDP socket makes the kernel choose that address without sending a packet.
+ */
 async function sourceFor(address: string): Promise<string | null> {
   const { createSocket } = await import("node:dgram");
   const socket = createSocket(isIP(address) === 6 ? "udp6" : "udp4");
@@ -38,11 +40,11 @@ async function sourceFor(address: string): Promise<string | null> {
       resolve(error ? null : socket.address().address);
     });
   }).finally(() => socket.close()).catch(() => null);
-  // Deno only notes where such a socket sends to.
+  // Deno only records the destination and does not connect the socket. Fall back to a subnet match.
   return source === "0.0.0.0" || source === "::" ? neighbourOf(address) : source;
 }
 
-/** The address of this machine in the subnet of another one. */
+/** Returns a local interface address in the same subnet as `address`, or null if there is none. */
 function neighbourOf(address: string): string | null {
   const family = isIP(address) === 6 ? "ipv6" : "ipv4";
   for (const own of Object.values(networkInterfaces()).flatMap((list) => list ?? [])) {

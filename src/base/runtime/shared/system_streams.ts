@@ -1,9 +1,12 @@
 /**
- * The three standard streams.
+ * Standard input, standard output and standard error.
  *
- * None may hold up the process: a node would lose its cluster over a line of its log. On Deno
- * node:process waits for the reader of a pipe, and every runtime for a terminal that was stopped
- * (Ctrl-S, a window that is being searched). So those are written to in other ways.
+ * A write must never block the process, because a node that blocks on a log line loses contact with
+ * its cluster. Two kinds of write through node:process do block:
+ *
+ * - On Deno, a write to a full pipe. `DenoOutput` avoids this.
+ * - On every runtime, a write to a paused terminal (after Ctrl-S, or during a search in the
+ *   window). `TerminalOutput` avoids this for standard error.
  *
  * @module
  */
@@ -20,23 +23,24 @@ import { fileError, systemErrorCode } from "./system_error.ts";
 
 const COLUMNS_DEFAULT = 80;
 
-/** What a reader that went away leaves behind; a destroyed stream says the second. */
+/** The error codes of a write after the reader has closed its end of the pipe. */
 const READER_GONE = ["EPIPE", "ERR_STREAM_DESTROYED", "ECONNRESET"];
 
-/** How often output that waits for something is checked for a reader, in milliseconds. */
+/** How often `onReaderGone` checks that the output still has a reader. */
 const READER_CHECK_MS = 200;
 
-/** The bits of an open file's flags, as Linux writes them in octal. */
+/** Masks for the octal `flags` field in Linux's /proc/self/fdinfo. */
 const ACCESS_MODE = 0o3;
 const READ_AND_WRITE = 0o2;
 const CLOSE_ON_EXECUTION = 0o2000000;
 
 /**
- * Whether the program was started without this standard stream (`<&-`, `>&-`).
+ * True if the program was started with this standard stream closed (`<&-`, `>&-`). Always false on
+ * systems other than Linux.
  *
- * Every runtime opens /dev/null in the place of one that is closed, for reading and writing, which
- * a shell does for neither direction. On Bun it is also marked to be closed when another program is
- * executed, as nothing that a program was given can be. Only Linux tells.
+ * Every runtime replaces a closed stream with /dev/null, opened for both reading and writing. A
+ * shell redirection opens it for only one direction. Bun also sets close-on-exec, which an
+ * inherited descriptor never has.
  */
 function wasClosed(descriptor: number): boolean {
   try {
@@ -50,43 +54,43 @@ function wasClosed(descriptor: number): boolean {
   }
 }
 
-/** Standard output or standard error. The stream is opened by its first use. */
+/** Standard output or standard error. The stream is opened lazily, on first use. */
 export class SystemOutput implements OutputStream {
   readonly #descriptor: 1 | 2;
-  /** What is written to in place of the stream, where that would hold up the process. */
+  /** A non-blocking writer to use instead of `#stream`. Null if `#stream` is used directly. */
   #patientOutput: DenoOutput | TerminalOutput | null = null;
   #stream: NodeJS.WriteStream | null = null;
   #readerIsGone = false;
-  /** Writes that were not taken yet. */
+  /** The number of writes that have not completed. */
   #writes = 0;
 
-  /** Opens nothing yet: a stream that nobody uses need not be. */
   constructor(descriptor: 1 | 2) {
     this.#descriptor = descriptor;
   }
 
-  /** Whether a person reads it. Opens nothing: most commands never write to standard error. */
+  /**
+   * True if the stream is a terminal. Does not open the stream, because most commands never write
+   * to standard error.
+   */
   get isTerminal(): boolean {
     return isatty(this.#descriptor);
   }
 
-  /** The width of the terminal. */
   get columns(): number {
     return this.#get().columns || COLUMNS_DEFAULT;
   }
 
-  /** Whether a write has found nobody at the other end, or there never was one. */
+  /** True if the reader has closed the pipe, or if the stream was already closed at startup. */
   get readerIsGone(): boolean {
     this.#get();
     return this.#readerIsGone;
   }
 
-  /** Whether something was written that was not taken yet. */
   get isWriting(): boolean {
     return this.#writes > 0;
   }
 
-  /** Writes; resolves when the bytes were taken or the reader is gone. */
+  /** Resolves after the bytes are written. Also resolves if the reader has closed the pipe. */
   write(bytes: Uint8Array | string): Promise<void> {
     if (this.readerIsGone || bytes.length === 0) return Promise.resolve();
     this.#writes += 1;
@@ -101,11 +105,12 @@ export class SystemOutput implements OutputStream {
   }
 
   /**
-   * Calls `callback` once the reader has gone away, though nothing is written. Only Bun reaches the
-   * system's call for that: elsewhere the next write tells.
+   * Calls `callback` after the reader has closed the pipe. Only Bun has access to the system call
+   * that detects this without a write. Other runtimes detect it on the next write.
    */
   onReaderGone(callback: () => void): () => void {
-    // Who was started without an output goes on without.
+    // Never call back if the output is already closed, so that a process started with `>&-` keeps
+    // running.
     if (this.readerIsGone) return () => {};
     let isUnread: ((descriptor: number) => boolean) | null = null;
     void loadBunReaderCheck().then((found) => isUnread = found);
@@ -136,26 +141,24 @@ export class SystemOutput implements OutputStream {
     else if (this.#descriptor === 2 && this.#stream.isTTY) {
       this.#patientOutput = TerminalOutput.open(2);
     }
-    // Without a listener a closed pipe would end the program with a stack trace. Other errors
-    // reach the callback of the write.
+    // Without an error listener, a closed pipe would crash the program with a stack trace. Other
+    // errors are passed to the write callback.
     this.#stream.on("error", (error) => this.#isReaderGone(error));
     return this.#stream;
   }
 }
 
-/** Standard input. */
 export class SystemInput implements InputStream {
-  /** Whether a person types. */
   get isTerminal(): boolean {
     return inputStream().isTTY === true;
   }
 
-  /** Whether the program was started without one. */
+  /** True if the program was started with standard input closed (`<&-`). */
   get isClosed(): boolean {
     return wasClosed(0);
   }
 
-  /** Whether another program holds the other side. */
+  /** True if standard input is a pipe or a socket. */
   get isPipe(): boolean {
     try {
       const facts = fs.fstatSync(0);
@@ -165,7 +168,6 @@ export class SystemInput implements InputStream {
     }
   }
 
-  /** The chunks up to the end of input. */
   async *chunks(): AsyncIterable<Uint8Array> {
     try {
       for await (const chunk of inputStream()) {
@@ -176,28 +178,27 @@ export class SystemInput implements InputStream {
     }
   }
 
-  /** Calls `callback` once when the input ends, and `data` for each chunk until then. */
+  /** Calls `data` for each chunk of input, and `callback` once at the end of input. */
   onEnd(callback: () => void, data?: (chunk: Uint8Array) => void): void {
     const input = inputStream();
     if (data !== undefined) input.on("data", (chunk) => data(plainBytes(chunk)));
     input.once("end", callback);
     input.once("error", callback);
     input.resume();
-    // An open input alone is no reason to go on; one that is a file has nothing to give back.
+    // An open stdin must not keep the process alive. `unref` does not exist if stdin is a file.
     input.unref?.();
   }
 }
 
-/** How soon a terminal that took nothing is tried again, in milliseconds. */
+/** The delay before retrying a terminal write that failed with EAGAIN. */
 const RETRY_MS = 20;
 
-/** What waits for the terminal. */
 interface Waiting {
   readonly bytes: Uint8Array;
   readonly done: (error?: Error) => void;
 }
 
-/** A terminal that is written to as far as it takes something. */
+/** Writes to a terminal without blocking. Data that the terminal does not accept yet is queued. */
 class TerminalOutput {
   readonly #descriptor: number;
   readonly #queue: Waiting[] = [];
@@ -207,8 +208,9 @@ class TerminalOutput {
   }
 
   /**
-   * Opens the terminal behind a descriptor anew, as the first opening is shared with the shell;
-   * null where the system does not tell which one that is, as Linux does.
+   * Reopens the terminal of `descriptor` in non-blocking mode. The original descriptor cannot be
+   * changed, because it is shared with the shell. Returns null if that fails, for example because
+   * there is no /proc.
    */
   static open(descriptor: number): TerminalOutput | null {
     try {
@@ -220,7 +222,9 @@ class TerminalOutput {
     }
   }
 
-  /** Writes all of `data` after what came before; then calls `done`, with the error if any. */
+  /**
+   * Queues `data` after earlier writes. Calls `done` after all of it is written, or with an error.
+   */
   write(data: Uint8Array | string, done: (error?: Error) => void): void {
     this.#queue.push({ bytes: typeof data === "string" ? Buffer.from(data) : data, done });
     if (this.#queue.length === 1) this.#writeOn();
@@ -249,25 +253,26 @@ class TerminalOutput {
   }
 }
 
-/** A standard stream of Deno. */
+/** The part of `Deno.stdout` and `Deno.stderr` that this file uses. */
 interface DenoWriter {
-  /** Resolves to how many bytes were taken, at least one. */
+  /** Resolves to the number of bytes written, which is at least one. */
   write(bytes: Uint8Array): Promise<number>;
 }
 
-/** Standard output or standard error by Deno's own calls. */
+/** Writes to standard output or standard error without blocking, using Deno's native API. */
 class DenoOutput {
   readonly #stream: DenoWriter;
-  /** Settled when all that came before is written: a write may be taken in parts. */
+  /** Resolves after all earlier writes. Writes are chained because each may need several calls. */
   #previous: Promise<void> = Promise.resolve();
 
-  /** Writes nothing yet. */
   constructor(descriptor: 1 | 2) {
     const { Deno } = globalThis as unknown as { Deno: Record<"stdout" | "stderr", DenoWriter> };
     this.#stream = descriptor === 1 ? Deno.stdout : Deno.stderr;
   }
 
-  /** Writes all of `data` after what came before; then calls `done`, with the error if any. */
+  /**
+   * Queues `data` after earlier writes. Calls `done` after all of it is written, or with an error.
+   */
   write(data: Uint8Array | string, done: (error?: Error) => void): void {
     const bytes = typeof data === "string" ? new TextEncoder().encode(data) : data;
     this.#previous = this.#previous.then(() => this.#writeAll(bytes)).then(() => done(), done);

@@ -1,5 +1,5 @@
 /**
- * The files that people name on the command line, by node:fs.
+ * Implements `UserFiles` with node:fs. These are the files that users name on the command line.
  *
  * @module
  */
@@ -15,14 +15,13 @@ import { createFolders, createSuccessor } from "./owned_folder.ts";
 import { explain, fileError } from "./system_error.ts";
 import { checkReachable } from "./working_directory.ts";
 
-/** How much of a file is read at a time. */
 const READ_BYTES = 64 * 1024;
 
 const openFile = promisify(fs.open);
 const writeFile = promisify(fs.writeFile);
 const closeFile = promisify(fs.close);
 
-/** Opens a file to append to, and creates it if need be; returns its descriptor. */
+/** Opens a file for appending, creates it if necessary, and returns its descriptor. */
 export function openToAppend(path: string): number {
   checkReachable(path);
   try {
@@ -32,14 +31,12 @@ export function openToAppend(path: string): number {
   }
 }
 
-/** Files of the local machine. */
 export class SystemUserFiles implements UserFiles {
-  /** The path as it is where the working directory is gone. */
+  /** Returns the absolute path, or `path` unchanged if the working directory was deleted. */
   absolute(path: string): string {
     return orElse(() => resolve(path), path);
   }
 
-  /** The whole file. */
   read(path: string): Promise<Uint8Array> {
     return explain(
       { verb: "read", path },
@@ -47,7 +44,7 @@ export class SystemUserFiles implements UserFiles {
     );
   }
 
-  /** Reads one piece after the other, for a pipe has no positions. */
+  /** Reads the file sequentially, without offsets, so that it also works for a pipe. */
   async *chunks(path: string): AsyncIterable<Uint8Array> {
     const file = await explain({ verb: "open", path }, () => fs.promises.open(path, "r"));
     try {
@@ -65,13 +62,13 @@ export class SystemUserFiles implements UserFiles {
     }
   }
 
-  /** Whether there is something that is neither a file nor a directory. */
+  /** True if `path` exists and is neither a regular file nor a directory, for example a pipe. */
   async isStream(path: string): Promise<boolean> {
     const facts = await fs.promises.stat(path).catch(() => null);
     return facts !== null && !facts.isFile() && !facts.isDirectory();
   }
 
-  /** Opens a pipe or a device. */
+  /** Opens a pipe or a device for writing. */
   async openStream(path: string): Promise<FileStream> {
     const file = await explain({ verb: "open", path }, () => fs.promises.open(path, "a"));
     return {
@@ -89,7 +86,9 @@ export class SystemUserFiles implements UserFiles {
     };
   }
 
-  /** Writes beside the file and renames. */
+  /**
+   * Replaces the file atomically, by writing a temporary file next to it and renaming that file.
+   */
   async replace(
     path: string,
     text: string,
@@ -102,7 +101,8 @@ export class SystemUserFiles implements UserFiles {
     return await explain({ verb: "write", path }, async () => {
       try {
         const mode = isPrivate ? 0o600 : 0o666;
-        // What has that name is a leftover, or a link to what must not be written.
+        // Remove any file with the temporary name. It is either a leftover or a symlink that must
+        // not be followed.
         await fs.promises.rm(fresh, { force: true });
         const descriptor = staysOwn
           ? await openFile(fresh, "wx", mode)
@@ -116,19 +116,17 @@ export class SystemUserFiles implements UserFiles {
     });
   }
 
-  /** Removes the file. */
   async remove(path: string): Promise<void> {
     if (await this.isStream(path)) return;
     await explain({ verb: "remove", path }, () => fs.promises.rm(path, { force: true }));
   }
 
-  /** Opens a file to append to. */
   openAppend(path: string): AppendFile {
     const descriptor = openToAppend(path);
     return {
       append: (text) => {
         try {
-          // The system may take it in parts.
+          // `writeSync` may write only part of the data.
           let rest = new TextEncoder().encode(text);
           while (rest.length > 0) rest = rest.subarray(fs.writeSync(descriptor, rest));
         } catch (error) {
@@ -139,18 +137,17 @@ export class SystemUserFiles implements UserFiles {
     };
   }
 
-  /** Creates a directory and those above it. */
+  /** Creates a directory and its missing parents. */
   async makeDirectory(path: string): Promise<void> {
     await explain({ verb: "create", path }, () => createFolders(path, 0o777));
   }
 
-  /** A fresh directory for temporary files. */
   makeTemporaryDirectory(prefix: string): Promise<string> {
     const path = join(tmpdir(), prefix);
     return explain({ verb: "create", path }, () => fs.promises.mkdtemp(path));
   }
 
-  /** Removes a directory with all it holds. */
+  /** Removes a directory recursively. */
   removeDirectory(path: string): void {
     checkReachable(path);
     fs.rmSync(path, { recursive: true, force: true });

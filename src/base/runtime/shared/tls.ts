@@ -1,14 +1,14 @@
 /**
- * Encrypted connections by node:tls, which Node, Deno and Bun share for dialing, and the first two
- * for listening. Both sides prove who they are.
+ * Mutual TLS with node:tls. Node, Deno and Bun use this file to dial. Only Node and Deno use it to
+ * listen.
  *
- * The runtimes are told to let everybody through the handshake, and what they think of the other
- * side is asked for then: so whoever is refused can be told why. With TLS 1.3 the dialing side is
- * done before the accepting one has judged its certificate: a refused dial can resolve, and what
- * comes first on the connection is the reason.
+ * The runtime is configured to complete every handshake, and its verification result is checked
+ * afterwards. This makes it possible to send the reason to a rejected peer. In TLS 1.3 the dialer
+ * finishes its handshake before the listener has checked the dialer's certificate. A rejected dial
+ * can therefore succeed, and then receive the reason as its first data.
  *
- * No session is handed out to be resumed, so that each connection shows the certificate that its
- * dialer has now. Deno does it all the same: see verified_certificates.ts.
+ * Session tickets are disabled, so that every connection presents the dialer's current certificate.
+ * Deno issues tickets anyway; see verified_certificates.ts.
  *
  * @module
  */
@@ -33,19 +33,21 @@ import { readAuthorities, readTlsFacts } from "./tls_facts.ts";
 import { type Handshake, isFailure, judgeHandshake, type TlsFailure } from "./tls_reasons.ts";
 import { type TrustAnchors, trustAnchors } from "./trust_anchors.ts";
 
-/** What each runtime is told to prove, and whom to trust. */
+/** The TLS options for the runtime: the local certificate and key, and the trusted CAs. */
 export interface SecureOptions extends TrustAnchors {
   readonly cert: string;
   readonly key: string;
   readonly requestCert: true;
-  /** Who is let in is decided here, after the handshake. */
+  /**
+   * The runtime rejects no peer. `judgeHandshake` accepts or rejects the peer after the handshake.
+   */
   readonly rejectUnauthorized: false;
   readonly secureOptions: number;
 }
 
 /**
- * What to tell a runtime. Throws where the certificates cannot be used: Deno would find out during
- * each handshake only, and keep it to itself.
+ * Builds the TLS options for the runtime. Throws if the certificates are unusable. Without this
+ * check, Deno would fail in every handshake and not report the error.
  */
 export function secureOptions(options: TlsOptions): SecureOptions {
   readTlsFacts(options);
@@ -57,29 +59,32 @@ export function secureOptions(options: TlsOptions): SecureOptions {
 
 const MIN_VERSION = "TLSv1.3";
 
-/** What a server of node:tls is told; throws as {@linkcode secureOptions} does. */
+/** Builds the options for a node:tls server. Throws if the certificates are unusable. */
 function serverOptions(options: TlsOptions): tls.TlsOptions {
   return { ...secureOptions(options), minVersion: MIN_VERSION };
 }
 
-/** The server as one connection sees it, so that what it tells finds that connection. */
+/**
+ * A per-connection object whose prototype is the shared TLS server. The server's event handlers
+ * receive it as `this`, which lets them find the connection that an event belongs to.
+ */
 interface Entrance extends tls.Server {
   readonly opening: OpeningStream;
-  /** What a server makes of the option of this name, and asks for each connection. */
+  /** The encoded `ALPNProtocols` option. The server reads this property for each connection. */
   readonly ALPNProtocols: Buffer | undefined;
 }
 
-/** What a socket reads by, which the runtimes do not document. */
+/** The undocumented native handle from which a socket reads. */
 interface Handle {
   readonly readStop?: () => void;
   readonly readStart?: () => void;
-  /** What is beneath the encryption. */
+  /** The handle of the TCP connection under the TLS layer. */
   readonly _parent?: Handle;
 }
 
 /**
- * An encrypted connection. On Deno a paused TLS socket goes on reading into memory, unless what is
- * beneath the encryption is stopped as well.
+ * A TLS connection with working backpressure. On Deno, a paused TLS socket keeps reading into
+ * memory unless the underlying TCP handle is stopped too.
  */
 class EncryptedStream extends SocketStream {
   readonly #source: Handle | null = null;
@@ -95,7 +100,7 @@ class EncryptedStream extends SocketStream {
     super.pause();
     this.#isPaused = true;
     this.#source?.readStop?.();
-    // Once more when what is under way is over, as that begins to read again.
+    // Stop again in the next event loop iteration, because a read in progress restarts reading.
     if (this.#source !== null) setImmediate(() => this.#isPaused && this.#source?.readStop?.());
   }
 
@@ -111,14 +116,16 @@ class EncryptedStream extends SocketStream {
   }
 }
 
-/** Takes the connections of a listener that wants TLS. */
+/** Performs the TLS handshake for the incoming connections of a listener. */
 export class TlsAcceptor {
   readonly #options: ListenOptions;
-  /** Listens to nothing: each connection is given to it when it has shown that it wants TLS. */
+  /**
+   * This server does not listen on a port. `accept` passes it each connection that starts with TLS.
+   */
   readonly #server: tls.Server;
   #authorities: Handshake["authorities"];
 
-  /** Throws where certificate and key cannot be used. */
+  /** Throws if the certificate or the key is unusable. */
   constructor(options: ListenOptions & { readonly tls: TlsOptions }) {
     this.#options = options;
     this.#server = tls.createServer(serverOptions(options.tls));
@@ -138,13 +145,13 @@ export class TlsAcceptor {
     });
   }
 
-  /** Has connections from now on meet another certificate. */
+  /** Replaces the certificates for new connections. */
   setTls(options: TlsOptions): void {
     this.#server.setSecureContext(serverOptions(options));
     this.#authorities = readAuthorities(options.ca);
   }
 
-  /** Takes a connection. */
+  /** Accepts a TCP connection, and detects from its first bytes whether the peer uses TLS. */
   accept(socket: Socket): void {
     const { remoteAddress: host = "?", remotePort: port = 0 } = socket;
     const remoteAddress = joinAddress({ host, port });
@@ -175,7 +182,7 @@ export class TlsAcceptor {
     entrance.emit("connection", socket);
   }
 
-  /** What is spoken on the next connection, as TLS writes it. */
+  /** Returns the ALPN protocol list for the next connection, in the TLS wire format. */
   #protocols(): Buffer | undefined {
     const names = this.#options.protocols?.();
     return names &&
@@ -183,10 +190,12 @@ export class TlsAcceptor {
   }
 }
 
-/** How to dial with TLS. Throws where certificate and key cannot be used. */
+/**
+ * Returns a function that opens a TLS connection. Throws if the certificate or the key is unusable.
+ */
 export function tlsDialler(options: ConnectOptions & { readonly tls: TlsOptions }): () => Dialing {
   const { host, port, refusal } = options;
-  // Neither SNI nor a certificate has the final dot of an absolute name.
+  // Remove the final dot of an absolute name, because SNI and certificates do not include it.
   const serverName = withoutFinalDot(options.tls.serverName ?? host);
   const secure: tls.ConnectionOptions = {
     ...secureOptions(options.tls),
@@ -213,7 +222,9 @@ export function tlsDialler(options: ConnectOptions & { readonly tls: TlsOptions 
   };
 }
 
-/** Who the other side is, or why it is not let in, after a handshake. */
+/**
+ * Checks a completed handshake. Returns the peer's certificate, or the reason to reject the peer.
+ */
 function judgeSocket(
   socket: tls.TLSSocket,
   options: Pick<Handshake, "side" | "authorities" | "host">,

@@ -1,6 +1,6 @@
 /**
- * The facts of this side's certificates, read before anybody else sees them: whether the key is
- * theirs, whom they name, and when they end.
+ * Parses and validates the local certificates before they are used in a handshake. It checks that
+ * the private key matches, and reads the names and expiry times.
  *
  * @module
  */
@@ -12,9 +12,9 @@ import { readPeerCertificate } from "./peer_certificate.ts";
 const CERTIFICATE = /-----BEGIN CERTIFICATE-----[^]*?-----END CERTIFICATE-----/g;
 
 /**
- * What the certificates say.
+ * Parses the local certificate chain, private key and CA list, and returns their properties.
  *
- * @throws {NetworkError} `ERR_TLS_OPTIONS` where they cannot be used.
+ * @throws {NetworkError} `ERR_TLS_OPTIONS` if they are unusable.
  */
 export function readTlsFacts({ ca, certificate, key }: TlsOptions): TlsFacts {
   const chain = readAll("certificate", certificate);
@@ -28,15 +28,16 @@ export function readTlsFacts({ ca, certificate, key }: TlsOptions): TlsFacts {
         : "the private key does not match the certificate",
     );
   }
-  // While an authority is replaced both are listed: the one that counts is that of this side.
-  // The file may go on above it, where it is an intermediate one.
+  // Find the CAs that issued the local chain. The CA file may also list others, because it holds
+  // both the old and the new CA during a rotation. The issuer may be an intermediate CA, so the
+  // certificate file may continue above it.
   const issuers = chain.map((below) => authorities.filter((one) => below.checkIssued(one)))
     .findLast(({ length }) => length > 0) ?? [];
   const way = chainValidity(chain.map(({ raw }) => raw), { authorities, nowMs: Date.now() });
   const ends = (issuers.length > 0 ? issuers : authorities).map(factsOf);
   return {
     own: factsOf(own),
-    // Where one between ends before, so does what it vouches for.
+    // The certificate becomes unusable as soon as any certificate in its chain expires.
     expiresAtMs: Math.min(...chain.map((one) => Date.parse(one.validTo))),
     authority: ends.reduce((last, one) => one.expiresAtMs > last.expiresAtMs ? one : last),
     isTrusted: issuers.length > 0,
@@ -45,11 +46,11 @@ export function readTlsFacts({ ca, certificate, key }: TlsOptions): TlsFacts {
 }
 
 /**
- * The authorities of a PEM text; throws as {@linkcode readTlsFacts} does. The certificate of a node
- * or a client among them is left out: Deno would let it sign others.
+ * Parses the CA certificates in a PEM text. Throws like {@linkcode readTlsFacts}. Node and client
+ * certificates in the text are skipped, because Deno would accept them as issuers.
  */
 export function readAuthorities(ca: string): X509Certificate[] {
-  // An old root does not say that it is an authority.
+  // An old root certificate may not have the CA flag.
   return readAll("certificate authority", ca).filter((one) => one.ca || isRoot(one));
 }
 

@@ -1,11 +1,13 @@
 /**
- * The reasons for a failed TLS handshake, in words. Runtimes tell them by codes of their own,
- * several of them for one cause, and not all tell an expired certificate from a foreign one. So
- * what can be seen in the certificate is read there. The words name its holder, for both sides read
- * them.
+ * Checks the peer's certificate after a TLS handshake, and explains a failure in readable text.
  *
- * That a runtime trusts the other side is not enough: it looks at nothing where a session is
- * resumed. So dates and issuer are judged here, whenever a connection begins.
+ * Each runtime has its own error codes, often several for one cause. Some runtimes do not
+ * distinguish an expired certificate from an untrusted one. The cause is therefore read from the
+ * certificate itself if possible. The text names the certificate's subject, because both sides of
+ * the connection see it.
+ *
+ * The runtime's own verification is not enough, because it is skipped for a resumed session. This
+ * file checks the validity dates and the issuer for every connection.
  *
  * @module
  */
@@ -24,35 +26,37 @@ import {
 } from "./peer_certificate.ts";
 import { noteVerified, wasVerified, wasVerifiedAlike } from "./verified_certificates.ts";
 
-/** Why there is no connection: the code of a NetworkError, and the reason behind it. */
+/** The reason for a rejected TLS connection. `code` is the code for the NetworkError. */
 export interface TlsFailure {
   readonly code: string;
   readonly reason: string;
   readonly reasonCode?: RefusalCode | undefined;
 }
 
-/** What is wrong with a certificate: the end of a sentence about it, and the code if it has one. */
+/** A problem with a certificate. `text` completes the sentence "the certificate of NAME …". */
 type Problem = readonly [text: string, reasonCode?: RefusalCode];
 
 const CLOCK_QUESTION = "is the clock of a machine wrong?";
 
-/** What a runtime says at the end of a handshake. */
+/** The outcome of a TLS handshake, as the runtime reports it. */
 export interface Handshake {
-  /** The certificate of the other side, with its chain; null or an empty object for none. */
+  /** The peer's certificate with its chain. Null or an empty object if the peer presented none. */
   readonly shown: Partial<RawCertificate> | null | undefined;
-  /** The runtime's word for what is wrong; null where it trusts the other side. */
+  /** The runtime's verification error code, or null if the runtime trusts the peer. */
   readonly verdict: string | null;
-  /** Whether a session of before was resumed: the verdict says nothing then. */
+  /** True if an earlier TLS session was resumed. `verdict` is meaningless in that case. */
   readonly isResumed: boolean;
-  /** Those that this side trusts now. */
+  /** The CAs that this process currently trusts. */
   readonly authorities: readonly X509Certificate[];
-  /** The side that the other one is on. */
+  /** The role of the peer: dialer or listener. */
   readonly side: Side;
-  /** The name that a listener was dialed by. */
+  /** The host name that was dialed. Set only if the peer is the listener. */
   readonly host?: string;
 }
 
-/** Who the other side is, or why it is not let in. */
+/**
+ * Checks a completed handshake. Returns the peer's certificate, or the reason to reject the peer.
+ */
 export function judgeHandshake(handshake: Handshake): PeerCertificate | TlsFailure {
   const { verdict, side, isResumed, authorities } = handshake;
   const chain = chainOf(handshake.shown);
@@ -79,7 +83,8 @@ export function judgeHandshake(handshake: Handshake): PeerCertificate | TlsFailu
   const nowMs = Date.now();
   const found = chainValidity(chain.map(({ raw }) => raw), { authorities, nowMs });
   const showing = { raw: shown.raw, side, authorities };
-  // A handshake knows more kinds of signatures than Deno checks for a program, such as RSA-PSS.
+  // Deno's crypto API cannot verify some signatures that its TLS handshake accepts, such as
+  // RSA-PSS. If `chainValidity` finds no trusted chain, rely on a full handshake with the same CAs.
   const validity = found ?? (!isResumed || wasVerifiedAlike(showing) ? validityOfAll(chain) : null);
   if (validity === null) return refuseFor("UNABLE_TO_VERIFY");
   if (validity.expiresAtMs <= nowMs) return refuseFor("EXPIRED");
@@ -91,7 +96,6 @@ export function judgeHandshake(handshake: Handshake): PeerCertificate | TlsFailu
   return { ...certificate, expiresAtMs: validity.expiresAtMs };
 }
 
-/** Whether a judgement lets nobody in. */
 export function isFailure(judgement: PeerCertificate | TlsFailure): judgement is TlsFailure {
   return "reason" in judgement;
 }
@@ -107,7 +111,7 @@ function refusal(reason: string): TlsFailure {
   return { code: "ETLSCERTIFICATE", reason };
 }
 
-/** What is wrong with a certificate that is not trusted. */
+/** Determines why a certificate is not trusted. */
 function whyRefused(
   { verdict, side, host, authorities }: Handshake & { readonly verdict: string },
   chain: readonly RawCertificate[],
@@ -133,7 +137,8 @@ function whyRefused(
   if (/ALTNAME|HOSTNAME/.test(verdict)) {
     return [`is not valid for "${host}": it lists ${hosts.join(", ") || "no host"}`];
   }
-  // A runtime may call an authority unknown that is out of its time.
+  // Check the dates of the CAs, because a runtime may report an expired or not yet valid CA as
+  // unknown.
   const way = chainValidity(chain.map(({ raw }) => raw), { authorities, nowMs });
   if (way === null ? /EXPIRED/.test(verdict) : way.expiresAtMs <= nowMs) {
     return ["comes from an authority whose own certificate has expired", "authority_expired"];
@@ -153,7 +158,10 @@ function whyRefused(
   return verdict === "CERT_NOT_YET_VALID" ? [text, "certificate_not_yet_valid"] : [text];
 }
 
-/** Who has shown an intermediate authority is not told to show it. */
+/**
+ * Returns advice for an untrusted issuer. Suggests appending the intermediate CA only if that could
+ * complete a trusted chain.
+ */
 function whatIsMissing(
   chain: readonly RawCertificate[],
   trusted: Handshake["authorities"],

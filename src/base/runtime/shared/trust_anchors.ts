@@ -1,12 +1,14 @@
 /**
- * The trust anchors that a runtime is given. An intermediate authority may be listed without its
- * root: then chains end at it, and nothing else that the root has signed is trusted. The runtime
- * does the whole check, and each has its own means for that:
+ * Builds the list of trusted CAs (trust anchors) for the runtime.
  *
- * - Deno ends a chain at whatever is listed.
+ * An intermediate CA may be listed without its root. Chain verification then stops at the
+ * intermediate CA, and other certificates signed by the root are not trusted. The runtime does the
+ * verification, and each runtime needs a different setup for such partial chains:
+ *
+ * - Deno stops at any listed certificate.
  * - Bun has the option `allowPartialTrustChain`.
- * - Node has that from 20.18 on, and its listeners drop it. But its OpenSSL ends a chain at a
- *   certificate with trust settings, as `openssl x509 -addtrust` writes them.
+ * - Node has that option since 20.18, but its listeners ignore it. Instead, the CA gets OpenSSL
+ *   trust settings, as `openssl x509 -addtrust` writes them. OpenSSL stops at such a certificate.
  *
  * @module
  */
@@ -16,22 +18,24 @@ import { hasSigned, isRoot } from "./chain_validity.ts";
 import { isFor, type Side, USES } from "./peer_certificate.ts";
 import { readAuthorities } from "./tls_facts.ts";
 
-/** Options of node:tls, and of Bun's own sockets. */
+/** The CA options for node:tls and for Bun's native sockets. */
 export interface TrustAnchors {
   readonly ca: string;
   readonly allowPartialTrustChain?: true;
 }
 
-/** Tags of DER. */
+/** DER tags. */
 const SEQUENCE = 0x30;
 const OBJECT_IDENTIFIER = 0x06;
 
-/** How this runtime comes to trust the authorities of a PEM text, and no others. */
+/** Returns the options that make this runtime trust exactly the CAs in a PEM text. */
 export function trustAnchors(text: string): TrustAnchors {
   const authorities = readAuthorities(text);
-  // A runtime that is told of none trusts those of the web; judgeHandshake lets nobody in.
+  // With an empty list, the runtime would trust the public web CAs. Pass the text unchanged
+  // instead. `judgeHandshake` then rejects every peer.
   if (authorities.length === 0) return { ca: text };
-  // Where the one above is listed as well, its limits go on to hold.
+  // Find the intermediate CAs whose issuer is not listed. If the issuer is listed, verification
+  // continues up to the issuer, so that its constraints still apply.
   const tops = authorities.filter((one) =>
     !isRoot(one) && !authorities.some((other) => hasSigned(other, one))
   );
@@ -45,7 +49,10 @@ export function trustAnchors(text: string): TrustAnchors {
   };
 }
 
-/** The settings take the place of its extended key usage, so they allow no more than that. */
+/**
+ * Returns the certificate as PEM with OpenSSL trust settings. The settings override the extended
+ * key usage, so they list only the uses that the certificate already allows.
+ */
 function withTrustSettings({ raw }: X509Certificate): string {
   const uses = (Object.keys(USES) as Side[]).filter((side) => isFor(side, raw))
     .flatMap((side) => shortValue(OBJECT_IDENTIFIER, USES[side].split(",").map(Number)));
@@ -54,7 +61,7 @@ function withTrustSettings({ raw }: X509Certificate): string {
   return pemOf("TRUSTED CERTIFICATE", Uint8Array.from([...raw, ...settings]));
 }
 
-/** A value of less than 128 bytes, in DER. */
+/** Encodes a DER value whose content is shorter than 128 bytes. */
 function shortValue(tag: number, content: readonly number[]): number[] {
   return [tag, content.length, ...content];
 }

@@ -1,13 +1,15 @@
 /**
- * The end of the process at an error that nobody catches. It is a defect, behind which a node must
- * not go on. Node and Deno end by themselves; Bun does not while a top-level `await` is pending, as
- * that of cli.ts is for as long as a command runs.
+ * Exits the process on an uncaught error. Such an error is a bug, and a node must not keep running
+ * after it.
+ *
+ * Node and Deno exit by default. Bun does not exit while a top-level `await` is pending, and cli.ts
+ * has one pending for as long as a command runs.
  *
  * @module
  */
 import process from "node:process";
 
-/** Has the process say such an error, and end with 1, on every runtime. */
+/** Makes Bun print an uncaught error and exit with code 1, as Node and Deno do. */
 export function endAtUncaughtErrors(): void {
   if (process.versions["bun"] === undefined) return;
   process.on("uncaughtException", (error) => {

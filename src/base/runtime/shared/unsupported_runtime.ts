@@ -1,5 +1,5 @@
 /**
- * Stops the command line on an unsupported runtime, before it loads a module that would fail there.
+ * Stops the CLI on an unsupported runtime, before the CLI loads a module that would fail there.
  *
  * @module
  */
@@ -7,7 +7,7 @@ import process from "node:process";
 import { InvalidRequestError } from "../../errors.ts";
 import { checkRuntimeVersion } from "../supported_versions.ts";
 
-/** The exit code for usage errors. A service manager does not restart a node after it. */
+/** The exit code for usage errors. A service manager does not restart a node that exits with it. */
 const USAGE_EXIT_CODE = 2;
 
 /** Prints the required version and exits with code 2 if the runtime is too old. */

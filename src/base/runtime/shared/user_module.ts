@@ -1,6 +1,6 @@
 /**
- * The import of a module of the user's own into this process: TypeScript too where the runtime
- * reads it, as the compiled binary does.
+ * Imports a user's module into this process. The module may be TypeScript if the runtime supports
+ * that, as the compiled binary does.
  *
  * @module
  */
@@ -20,10 +20,11 @@ interface BunPlugins {
 }
 
 /**
- * Imports the module. On Bun, and so in the binary, it gets this very library by its name; on Node
- * and Deno the one that is installed beside it.
+ * Imports the module and returns its exports.
  *
- * @returns What it exports, by name.
+ * On Bun, and so in the compiled binary, an import of `libraryName` inside the module resolves to
+ * the running copy of this library. On Node and Deno it resolves to the package that is installed
+ * next to the module.
  */
 export async function importUserModule(
   { path, libraryName, library, copy }: UserModuleOptions,
@@ -36,6 +37,6 @@ export async function importUserModule(
   }
   const { href } = pathToFileURL(resolve(path));
   if (copy === undefined) return await import(href);
-  // Bun drops the query of a URL, and keeps that of a path.
+  // The query string forces a new evaluation. Bun drops it from a URL but keeps it in a path.
   return await import(`${"Bun" in globalThis ? resolve(path) : href}?copy=${copy}`);
 }

@@ -1,7 +1,10 @@
 /**
- * The certificates that the runtime has trusted in a whole handshake. Deno hands out sessions
- * whatever it is told, also to whoever it does not trust, and trusts everybody who resumes one: so
- * only these may. A session is good at every port of the process, and so is this list.
+ * Remembers the certificates that the runtime has verified in a full TLS handshake. Only these
+ * certificates may resume a session.
+ *
+ * This works around Deno, which always issues session tickets, even to untrusted peers, and trusts
+ * every peer that resumes a session. A ticket is valid on every port of the process, so the list is
+ * global.
  *
  * @module
  */
@@ -9,19 +12,24 @@ import { createHash, type X509Certificate } from "node:crypto";
 import { VERIFIED_CERTIFICATES_MAX } from "../../limits.ts";
 import type { Side } from "./peer_certificate.ts";
 
-/** A certificate as it was shown. */
+/** A certificate that a peer presented in a handshake. */
 export interface Showing {
-  /** DER. */
+  /** The DER-encoded certificate. */
   readonly raw: Uint8Array;
   readonly side: Side;
-  /** Those that were trusted then. */
+  /** The CAs that were trusted at the time of the handshake. */
   readonly authorities: readonly X509Certificate[];
 }
 
-/** A digest of the authorities by one of the certificate; that seen longest ago is the first. */
+/**
+ * Maps the digest of a certificate to the digest of the CAs that were trusted when it was verified.
+ * The least recently used entry comes first.
+ */
 const verified = new Map<string, string>();
 
-/** Notes that it was trusted. */
+/**
+ * Records that the certificate passed verification. Evicts the oldest entry if the list is full.
+ */
 export function noteVerified(showing: Showing): void {
   const key = keyOf(showing);
   verified.delete(key);
@@ -29,12 +37,12 @@ export function noteVerified(showing: Showing): void {
   if (verified.size > VERIFIED_CERTIFICATES_MAX) verified.delete(verified.keys().next().value!);
 }
 
-/** Whether it was, by whichever authorities. */
+/** True if the certificate was verified before, with any set of CAs. */
 export function wasVerified(showing: Showing): boolean {
   return verified.has(keyOf(showing));
 }
 
-/** Whether it was, the last time by these very authorities. */
+/** True if the last verification of the certificate used the same set of CAs. */
 export function wasVerifiedAlike(showing: Showing): boolean {
   return verified.get(keyOf(showing)) === authoritiesOf(showing);
 }

@@ -1,7 +1,10 @@
 /**
- * The working directory, which a deployment may have removed under a script. Commands need nothing
- * of it, but a relative path does. Bun, when it starts without one, resolves such paths against the
- * folder of its executable, so they are refused before anything is done with them.
+ * Handles a deleted working directory, for example one that a deployment removed while a script was
+ * running in it.
+ *
+ * Commands need the working directory only for relative paths. If Bun starts without one, it
+ * resolves relative paths against the directory of its executable. Such paths are therefore
+ * rejected before use.
  *
  * @module
  */
@@ -9,7 +12,6 @@ import { isAbsolute } from "node:path";
 import process from "node:process";
 import { FileError, NO_WORKING_DIRECTORY } from "../runtime.ts";
 
-/** Whether it was deleted. */
 export function isWorkingDirectoryGone(): boolean {
   try {
     process.cwd();
@@ -19,10 +21,15 @@ export function isWorkingDirectoryGone(): boolean {
   }
 }
 
-/** One that goes later is missed like any other directory. */
+/**
+ * Only a deletion before startup needs special handling. A later one causes normal "not found"
+ * errors.
+ */
 const wasGoneAtStart = isWorkingDirectoryGone();
 
-/** Throws a FileError for a relative path, in a process that has no working directory. */
+/**
+ * Throws a FileError if `path` is relative and the working directory was deleted before startup.
+ */
 export function checkReachable(path: string): void {
   if (!wasGoneAtStart || isAbsolute(path) || !isWorkingDirectoryGone()) return;
   const reason = "the path is relative, and the working directory was deleted";
