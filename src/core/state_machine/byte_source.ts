@@ -1,23 +1,29 @@
 /**
- * A reader of exact numbers of bytes from a sequence of chunks that is cut at any place.
+ * Reads exact numbers of bytes from a stream of chunks, regardless of the chunk boundaries.
  *
  * @module
  */
 
-/** A reader of chunks. One reads at a time. */
+/** A buffered reader for a stream of chunks. Concurrent reads are not supported. */
 export class ByteSource implements AsyncIterable<Uint8Array> {
   readonly #iterator: AsyncIterator<Uint8Array>;
   #chunk: Uint8Array = new Uint8Array(0);
   #offset = 0;
-  /** What the chunks failed with: whoever asks again hears of it again, and not of an end. */
+  /**
+   * The error that the stream threw. Later reads throw it again, so that they do not mistake the
+   * failure for the end of the stream.
+   */
   #failure: { readonly error: unknown } | null = null;
 
-  /** Reads from `chunks`, which belong to this reader from now on. */
+  /** Takes ownership of `chunks`. The caller must not iterate over it afterwards. */
   constructor(chunks: AsyncIterable<Uint8Array>) {
     this.#iterator = chunks[Symbol.asyncIterator]();
   }
 
-  /** The next `length` bytes, fewer only where the chunks end: perhaps a view into a chunk. */
+  /**
+   * Returns the next `length` bytes, or fewer if the stream ends first. The result may share memory
+   * with a chunk.
+   */
   async read(length: number): Promise<Uint8Array> {
     if (this.#chunk.length - this.#offset >= length) return this.#take(length);
     const bytes = new Uint8Array(length);
@@ -30,22 +36,24 @@ export class ByteSource implements AsyncIterable<Uint8Array> {
     return bytes.subarray(0, filled);
   }
 
-  /** Whether nothing is left. */
   async isAtEnd(): Promise<boolean> {
     return !await this.#advance();
   }
 
-  /** Reads what is left: only then is it known that the chunks were whole. */
+  /**
+   * Reads and discards the rest of the stream, because the stream may report corruption only at its
+   * end.
+   */
   async finish(): Promise<void> {
     while (await this.#advance()) this.#offset = this.#chunk.length;
   }
 
-  /** Tells the owner of the chunks that no more of them are read. */
+  /** Closes the underlying iterator, so that the producer can release its resources. */
   async close(): Promise<void> {
     await this.#iterator.return?.();
   }
 
-  /** The rest, in chunks. Leaving the loop early does not close this reader. */
+  /** Yields the remaining bytes in chunks. Leaving the loop early does not close this reader. */
   async *[Symbol.asyncIterator](): AsyncGenerator<Uint8Array, void> {
     while (await this.#advance()) yield this.#take(this.#chunk.length - this.#offset);
   }
@@ -56,7 +64,10 @@ export class ByteSource implements AsyncIterable<Uint8Array> {
     return this.#chunk.subarray(start, this.#offset);
   }
 
-  /** Makes sure that the chunk at hand has unread bytes, or says that there are no more. */
+  /**
+   * Fetches chunks until the current chunk has unread bytes. Returns false at the end of the
+   * stream.
+   */
   async #advance(): Promise<boolean> {
     while (this.#offset === this.#chunk.length) {
       if (this.#failure !== null) throw this.#failure.error;

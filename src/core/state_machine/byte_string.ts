@@ -1,7 +1,7 @@
 /**
- * Byte strings: texts whose character codes are bytes, one for one. As keys of maps they are the
- * fastest form of bytes that the engines have; comparing two orders them byte by byte; and they
- * take one byte a character.
+ * A byte string is a JavaScript string in which each character code is one byte (0 to 255). Byte
+ * strings are the fastest way to use bytes as Map keys. They compare in bytewise order, and use one
+ * byte of memory per character.
  *
  * @module
  */
@@ -9,7 +9,6 @@ import type { Bytes } from "../../base/types.ts";
 
 const CHARACTERS_PER_CALL = 4096;
 
-/** The byte string of `bytes`. */
 export function toByteString(bytes: Uint8Array): string {
   if (bytes.length <= CHARACTERS_PER_CALL) return charactersOf(bytes);
   let text = "";
@@ -19,19 +18,21 @@ export function toByteString(bytes: Uint8Array): string {
   return text;
 }
 
-/** The bytes of a byte string. */
 export function fromByteString(text: string): Bytes {
   const bytes = new Uint8Array(text.length);
   for (let i = 0; i < bytes.length; i += 1) bytes[i] = text.charCodeAt(i);
   return bytes;
 }
 
-/** A text behind every byte string that starts with `prefix`, and in front of all that follow. */
+/**
+ * Returns an exclusive upper bound for the byte strings that start with `prefix`. The bound sorts
+ * after all of them, and before every greater byte string.
+ */
 export function endOfPrefix(prefix: string): string {
   return `${prefix}\u0100`;
 }
 
-/** Whether `one` comes before `other`, byte by byte. */
+/** True if `one` sorts before `other` in bytewise order. */
 export function comesBefore(one: Uint8Array, other: Uint8Array): boolean {
   const length = Math.min(one.length, other.length);
   for (let i = 0; i < length; i += 1) if (one[i] !== other[i]) return one[i]! < other[i]!;

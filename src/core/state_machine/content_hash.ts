@@ -1,29 +1,34 @@
 /**
- * Hashes of what a replica holds, to compare replicas by. Each thing that is held (a key, a lease,
- * an answer) has a hash of its own, and the hash of the whole is the sum of them: so it does not
- * depend on the order in which things came, a change costs what the changed thing costs, and a
- * state that was restored from a snapshot has the hash of the one it was taken of. A rolling hash
- * over entries and answers would be cheaper; but it has to travel in snapshots, and then says
- * nothing of what they hold.
+ * Hash functions for detecting divergence between replicas.
  *
- * All arithmetic is of 32-bit integers and the same on every runtime. The hash finds what went
- * wrong by itself (a defect, a memory that forgets); it does not withstand a forger.
+ * Each item of the state (a key, a lease, a cached result) has its own hash, and the state hash is
+ * the sum of these hashes. This has three advantages:
+ *
+ * - The state hash does not depend on insertion order.
+ * - An update only has to hash the changed item.
+ * - A state restored from a snapshot has the same hash as the original state.
+ *
+ * A rolling hash over log entries and results would be cheaper. But it would have to be stored in
+ * snapshots, so it could not verify their contents.
+ *
+ * All arithmetic uses 32-bit integers and gives the same result on every runtime. The hash detects
+ * accidental faults, such as bugs and memory errors. It is not cryptographic.
  *
  * @module
  */
 
 import { crc32 } from "../../base/runtime/checksum.ts";
 
-/** From this size on bytes are hashed by their CRC-32, which the engines have built in. */
+/** Inputs of at least this size are hashed with the runtime's native CRC-32. */
 const LARGE_BYTES = 2048;
 
 const FIRST_FACTOR = 0x85ebca6b;
 const SECOND_FACTOR = 0xc2b2ae35;
 
-/** What every hash starts from. */
+/** The initial value of every hash. */
 export const HASH_SEED = 0x52414654;
 
-/** `hash` with bytes from `start` to `end` added to it. */
+/** Mixes the bytes from `start` to `end` into `hash`, and returns the new hash. */
 export function hashBytes(
   hash: number,
   bytes: Uint8Array,
@@ -31,7 +36,8 @@ export function hashBytes(
   end: number = bytes.length,
 ): number {
   if (end - start >= LARGE_BYTES) return hashLarge(hash, bytes.subarray(start, end));
-  // Two lanes, four bytes each: half the time of one, as each multiplication waits for the last.
+  // Hash two independent lanes of four bytes. This is twice as fast as one lane, in which each
+  // multiplication must wait for the previous one.
   let one = hash;
   let other = hash ^ SECOND_FACTOR;
   const paired = end - ((end - start) & 7);
@@ -54,8 +60,10 @@ export function hashBytes(
 }
 
 /**
- * The same while the bytes are copied to `to`, which costs little more than one of the two: where
- * they start there, in units of four bytes. What is behind them up to the next unit becomes zero.
+ * Computes the same hash as `hashBytes` while copying the bytes into `to`. One pass for both is
+ * little slower than hashing or copying alone.
+ *
+ * `toWord` is the destination offset in 4-byte words. The last word is padded with zeros.
  */
 export function copyAndHashBytes(
   hash: number,
@@ -110,7 +118,7 @@ function hashLarge(hash: number, bytes: Uint8Array): number {
   return hashInteger(hashInteger(hash, crc32(bytes)), bytes.length);
 }
 
-/** `hash` with a byte string added to it. */
+/** Mixes a byte string (see byte_string.ts) into `hash`, and returns the new hash. */
 export function hashByteString(hash: number, text: string): number {
   let sum = hash;
   for (let at = 0; at < text.length; at += 1) {
@@ -120,7 +128,7 @@ export function hashByteString(hash: number, text: string): number {
   return hashInteger(sum, text.length);
 }
 
-/** The same for the bytes that the string has as characters. */
+/** Returns the same hash as `hashByteString`, but takes the bytes as an array. */
 export function hashKey(
   hash: number,
   bytes: Uint8Array,
@@ -135,7 +143,7 @@ export function hashKey(
   return hashInteger(sum, end - start);
 }
 
-/** `hash` with an integer added to it: its low 32 bits, and what is above them. */
+/** Mixes an integer into `hash`, and returns the new hash. The integer may exceed 32 bits. */
 export function hashInteger(hash: number, integer: number): number {
   const low = integer | 0;
   let sum = Math.imul(hash ^ low, FIRST_FACTOR);
@@ -144,7 +152,10 @@ export function hashInteger(hash: number, integer: number): number {
   return Math.imul(sum ^ Math.floor(integer / 4294967296), SECOND_FACTOR);
 }
 
-/** The hash of a whole thing, its bits well mixed: what is added up must have no pattern. */
+/**
+ * Finalizes the hash of an item by mixing its bits. Item hashes are summed, so they must be evenly
+ * distributed.
+ */
 export function finishHash(hash: number): number {
   let mixed = hash ^ (hash >>> 16);
   mixed = Math.imul(mixed, FIRST_FACTOR);
@@ -153,12 +164,12 @@ export function finishHash(hash: number): number {
   return mixed ^ (mixed >>> 16);
 }
 
-/** The digest of a command of which nothing but its bytes is known; never 0. */
+/** Returns the digest of a command's raw bytes, without parsing them. The digest is never 0. */
 export function digestOfBytes(bytes: Uint8Array, start = 0, end: number = bytes.length): number {
   return toDigest(hashBytes(HASH_SEED, bytes, start, end));
 }
 
-/** Makes a digest of a hash: 0 says that there is none. */
+/** Converts a hash to a digest. Never returns 0, because 0 means "no digest". */
 export function toDigest(hash: number): number {
   return finishHash(hash) || 1;
 }

@@ -1,7 +1,8 @@
 /**
- * The hooks that the gate offers a state machine beyond the interface that applications write: to
- * save objects and waits for each command, and to change with the format of the cluster. The
- * key-value store has all of it; a machine that has some gets that.
+ * Optional hooks that a state machine can implement in addition to the `StateMachine` interface for
+ * applications. `CommandGate` calls them. The hooks reduce allocations and latency per command, and
+ * let the state machine follow changes of the cluster format. The key-value store implements all of
+ * them, and other state machines may implement any subset.
  *
  * @module
  */
@@ -15,40 +16,44 @@ import type { MachineWatches } from "./machine_watches.ts";
 import type { SnapshotFrameMemory } from "./snapshot_frames.ts";
 import type { ApplyContext, CommandsAhead, QueryContext } from "./state_machine.ts";
 
-/** The most commands that {@linkcode HookedStateMachine.prepare} is told of at once. */
+/** The maximum number of commands in one call of {@linkcode HookedStateMachine.prepare}. */
 export const COMMANDS_AHEAD_MAX = 32;
 
 /** See {@linkcode HookedStateMachine.takeSnapshotInParts}. */
 export interface SnapshotParts {
   readonly main: Iterator<Uint8Array, void>;
-  /** Null where there is none. */
+  /** Extra data that is stored separately from `main`, or null if there is none. */
   readonly apart: Iterator<Uint8Array, void> | null;
 }
 
 /**
- * A state machine with hooks.
+ * A state machine with optional internal hooks.
  *
  * @ignore
  */
 export interface HookedStateMachine extends ToldMachine {
   /**
-   * Applies a command that lies in `bytes` from `start` to `end`, as `apply` does with a view of
-   * it: an object less for each command. One `context` serves every call. Where a machine has this
-   * function commands come by it alone, so a machine that extends such a one overrides this and not
-   * only `apply`.
+   * Like `apply`, but takes the command as the range from `start` to `end` in `bytes`, which saves
+   * one allocation per command. The `context` object is reused between calls.
+   *
+   * If this method exists, it is called instead of `apply`. A subclass that overrides `apply` must
+   * therefore override this method too.
    */
   applyAt?(bytes: Uint8Array, start: number, end: number, context: ApplyContext): Uint8Array;
 
   /**
-   * Whether commands come by {@linkcode HookedStateMachine.applyPart}, which this machine has then.
+   * True if commands must be applied with {@linkcode HookedStateMachine.applyPart}. The state
+   * machine must then implement that method.
    */
   readonly appliesInParts?: boolean;
 
   /**
-   * Does what `applyAt` does, or a part of it that takes a few milliseconds at most, and returns
-   * null: then it is called again with the same command, until it returns the answer. Meanwhile
-   * other events have their turn, but the state is between two, and the machine hears of nothing
-   * else: no command, tick or query, and no snapshot is taken. One may be restored, which ends it.
+   * Like `applyAt`, but may return null after a few milliseconds of work on a long command. The
+   * method is then called again with the same command, until it returns the result.
+   *
+   * The event loop runs between these calls. The state is inconsistent during that time, so the
+   * state machine receives no other command, tick, query or snapshot request. A snapshot may be
+   * restored, which aborts the command.
    */
   applyPart?(
     bytes: Uint8Array,
@@ -61,91 +66,109 @@ export interface HookedStateMachine extends ToldMachine {
   readonly answersInParts?: boolean;
 
   /**
-   * Answers a query as `query` does, or begins to, and returns the work that is left, of which each
-   * step takes some milliseconds. Nothing is applied before that is done, so that the answer is of
-   * one moment; others are answered meanwhile. Null where `query` is to be asked.
+   * Like `query`, but may return a generator that finishes a long query in steps of a few
+   * milliseconds. No entry is applied until the generator finishes, so the result is consistent.
+   * Other queries may run between the steps. Returns null to fall back to `query`.
    */
   beginQuery?(query: Uint8Array, context: QueryContext): Uint8Array | LongWork<Uint8Array> | null;
 
   /**
-   * Hears of commands that are applied next. It may read what they will read, so that it lies in
-   * the processor's cache then: reads that do not wait for each other take a fraction of the time.
-   * It must change nothing.
+   * Receives the commands that will be applied next, so that the state machine can prefetch their
+   * data into the CPU cache. Independent memory reads overlap, so they are much faster than reading
+   * the data command by command. This method must not change the state.
    */
   prepare?(ahead: CommandsAhead): void;
 
   /**
-   * A digest of what a command means: an integer of 32 bits, signed, not 0, and the same for all
-   * encodings of it, of all versions. A command that comes again with the id of another one is told
-   * by it, and refused. Without this function the bytes are what counts.
+   * Returns a digest of a command's meaning, as a non-zero signed 32-bit integer. The digest must
+   * be the same for every encoding of the command, in every version. It is used to detect and
+   * reject a different command that reuses a request id. Default: a digest of the command's bytes.
    */
   digestOf?(command: Uint8Array): number;
 
-  /** That of the command applied last, where applying it has told. */
+  /** The digest of the last applied command, if it was computed while applying the command. */
   readonly lastDigest?: number;
 
   /**
-   * Says which format of the cluster a command needs; the first one in a machine without this
-   * function. Asked by a leader before it appends, while the cluster has not the newest format that
-   * this program knows: it refuses what is not due yet, and names the nodes to upgrade.
+   * Returns the cluster format that a command requires. Default: the first format.
+   *
+   * The leader calls this before appending a command, as long as the cluster's format is older than
+   * the newest format of this build. If the command requires a newer format, the leader rejects it
+   * and reports which nodes must be upgraded.
    */
   formatOf?(command: Uint8Array): Format;
 
-  /** The same for a query, asked by the node that is about to answer it. */
+  /**
+   * Returns the cluster format that a query requires. The node that serves the query calls this
+   * first.
+   */
   formatOfQuery?(query: Uint8Array): Format;
 
   /**
-   * The state as `takeSnapshot` gives it, in two parts; `restoreSnapshot` gets them as one, `apart`
-   * behind `main`. In the snapshot of a node `apart` lies where clients that know nothing of it,
-   * and read the rest, do not look. Chunks may be in frames of `memory`, which are given back. Null
-   * where `takeSnapshot` is to be asked.
+   * Returns the same data as `takeSnapshot`, split into two parts. `restoreSnapshot` receives both
+   * as one stream, with `main` first. In a node's snapshot, `apart` is stored in frames that older
+   * clients skip, so those clients can still read `main`.
+   *
+   * Chunks may be allocated from `memory`, and are returned to it after use. Returns null to fall
+   * back to `takeSnapshot`.
    */
   takeSnapshotInParts?(memory?: SnapshotFrameMemory): SnapshotParts | null;
 
-  /** Whether {@linkcode HookedStateMachine.dropState} is called, which this machine has then. */
+  /**
+   * True if {@linkcode HookedStateMachine.dropState} must be called before a restore. The state
+   * machine must then implement that method.
+   */
   readonly dropsState?: boolean;
 
   /**
-   * A snapshot is restored next: the machine may let go of its state, so that a node needs no
-   * memory for two. Until it is restored there is no command, tick, query, hash, snapshot or news
-   * for watches; where that fails, the node ends.
+   * Called before a snapshot is restored. The state machine may discard its state, so that the node
+   * does not need memory for two states. Until the restore finishes, the node does not apply
+   * commands or ticks, run queries, request hashes or snapshots, or deliver watch events. If the
+   * restore fails, the node stops.
    */
   dropState?(): void;
 
-  /** About how many bytes the state has in a snapshot, now and soon; rather more than fewer. */
+  /** The estimated size of a snapshot taken now or soon, in bytes. Prefer to overestimate. */
   readonly snapshotBytes?: number;
 
   /**
-   * The cluster has this format from the next entry on, or in the snapshot that is restored next.
-   * Until it is told, a machine has the first one. What came with a later format may change the
-   * state, its hash and its snapshots only from then on: so all nodes do so at the same entry.
+   * Sets the cluster format for the following entries, or for the snapshot that is restored next.
+   * Before the first call, the state machine must assume the first format.
+   *
+   * Features of a newer format must not affect the state, its hash or its snapshots before this
+   * call. This ensures that all nodes switch at the same log entry.
    */
   useFormat?(format: Format): void;
 
   /**
-   * The last entry has this index from now on, for its cluster takes the place of another one. Only
-   * one node is told, before there are others: they get the state as it is afterwards.
+   * Changes the index of the last applied entry, after a restore or recovery has created a cluster
+   * that replaces another one. Only the first node of the new cluster receives this call. Nodes
+   * that join later receive the renumbered state.
    */
   renumber?(index: Index): void;
 
   /**
-   * Says why the machine has no room for what a command writes, or null where it has. Asked by a
-   * leader before it appends.
+   * Returns an error if the state machine has no capacity for the command's writes, or null
+   * otherwise. The leader calls this before appending the command.
    */
   shortage?(command: Uint8Array): RefusedError | null;
 
-  /** Whether a command asks for a lease, whose id is the index of the command. */
+  /** True if the command creates a lease. The lease id is the command's log index. */
   grantsLease?(command: Uint8Array): boolean;
 
-  /** Whether there is a lease with this id. */
   hasLease?(id: Index): boolean;
 
-  /** The ids by which clients of etcd's API know its leases. */
+  /** Maps between lease ids and the ids that clients of the etcd API use for the same leases. */
   readonly leaseIds?: LeaseIds;
 
-  /** Who may do what with the machine; without it roles decide alone. */
+  /**
+   * The state machine's access rules. If absent, only the client's role determines its permissions.
+   */
   readonly access?: MachineAccess;
 
-  /** The watches of this node on the machine; one without them has none. */
+  /**
+   * The watches that clients of this node have on the state machine. Absent if watches are not
+   * supported.
+   */
   readonly watches?: MachineWatches;
 }

@@ -1,18 +1,21 @@
 /**
- * The two ids of a lease. Its own is the index of the command that granted it. Clients of etcd's
- * API know it by one of 64 bits, which they may choose: their messages have that one alone.
+ * A lease has two ids. Its native id is the index of the command that granted it. Clients of the
+ * etcd API use a 64-bit id, which they may choose themselves. Their requests contain only that etcd
+ * id.
  *
  * @module
  */
 import type { Index } from "../../base/types.ts";
 
-/** Tells the one from the other, as this node has applied them. */
+/** Converts between native and etcd lease ids, based on the entries that this node has applied. */
 export interface LeaseIds {
   /**
-   * The own id of a lease that clients of etcd's API know by this one; null where there is none: it
-   * may have been granted a moment ago, and not have come to this node.
+   * Returns the native id of the lease with this etcd id, or null if the lease is unknown. A lease
+   * that was just granted may not have been applied on this node yet.
    */
   ours(etcdId: bigint): Index | null;
-  /** The id by which clients of etcd's API know a lease; its own where they have chosen none. */
+  /**
+   * Returns the etcd id of a lease. This equals the native id if the client did not choose an id.
+   */
   theirs(leaseId: Index): bigint;
 }

@@ -1,14 +1,14 @@
 /**
- * Work that may take seconds, such as the removal of a million keys. It is a generator that yields
- * behind every small step, a key or so, and returns the result: whoever runs it says how many steps
- * are done before something else has its turn.
+ * An operation that may take seconds, such as deleting a million keys. It is a generator that
+ * yields after each small step (about one key) and returns the result. The caller decides how many
+ * steps to run before it lets other work run.
  *
  * @module
  */
 
 export type LongWork<Result> = Generator<void, Result, void>;
 
-/** Does all of it at once. */
+/** Runs the work to completion without pausing, and returns its result. */
 export function finish<Result>(work: LongWork<Result>): Result {
   for (;;) {
     const step = work.next();

@@ -1,41 +1,57 @@
 /**
  * The interface between a node and a state machine that has access rules. The rules are part of the
- * replicated state; what is asked is judged by them before it is answered, or gets into the log.
+ * replicated state. The node checks each request against them before it serves the request or
+ * appends it to the log.
  *
  * @module
  */
 import type { Caller } from "../wire/messages/hello.ts";
 
-/** Something that a client may not do. */
+/** A permission that a client lacks for a request. */
 export interface Missing {
-  /** What it lacks: to read, to write, or to do what operators do. */
+  /** The type of permission. "operate" covers the actions reserved for operators. */
   readonly may: "read" | "write" | "operate";
-  /** With what, for people: it may name keys. */
+  /** A human-readable description of the denied resource. It may contain key names. */
   readonly what: string;
 }
 
-/** The rules of one machine. */
+/** The access rules of one state machine. */
 export interface MachineAccess {
-  /** Whether there are any. Then nobody but operators may do what no rule allows. */
+  /**
+   * True if at least one rule exists. Clients other than operators may then do only what a rule
+   * allows.
+   */
   readonly hasRules: boolean;
-  /** Called when the rules have changed, before anything else does. */
+  /** Called after the rules have changed, before any further change is applied. */
   rulesChanged: () => void;
-  /** Whether a command changes the rules: also the first ones are an operator's. */
+  /**
+   * Returns true if the command changes the rules. Only operators may send such a command, even
+   * while there are no rules yet.
+   */
   isAboutRules(command: Uint8Array): boolean;
-  /** Judges what a client asks that is no operator; null is one that has shown no certificate. */
+  /**
+   * Returns the authorizer for a client that is not an operator. `caller` is null if the client
+   * presented no certificate.
+   */
   judgeOf(caller: Caller | null): MachineJudge;
 }
 
-/** Says what a client lacks to ask something; null where it may. */
+/**
+ * Checks the requests of one client. Each method returns the missing permission, or null if the
+ * request is allowed.
+ */
 export interface MachineJudge {
-  /** By a command of the machine. */
+  /** Checks a state machine command. */
   command(command: Uint8Array): Missing | null;
-  /** By a query. */
+  /** Checks a query. */
   query(query: Uint8Array): Missing | null;
-  /** By a watch. */
+  /** Checks a request to open a watch. */
   watch(watch: Uint8Array): Missing | null;
-  /** By a command that belongs to the node, and to nobody's keys: one about a session. */
+  /**
+   * Checks a command that the node handles itself and that involves no keys, such as a session
+   * command.
+   */
   writeAnything(): Missing | null;
-  /** By a snapshot. */
+  /** Checks a request for a snapshot, which contains all data. */
   readEverything(): Missing | null;
 }

@@ -1,8 +1,9 @@
 /**
- * The record of the state machines in this process that serve a node. A program may start its node
- * again with the machine that it has; the log is applied from its beginning then, and on top of
- * itself it would count everything twice. So the machine is set back to the state that it came
- * with.
+ * Tracks which state machine objects in this process are in use by a node.
+ *
+ * An application may restart its node with the same state machine object. The node then replays the
+ * log from the beginning, which would apply every command a second time. To prevent this, the state
+ * machine is first reset to its initial state.
  *
  * @module
  */
@@ -15,17 +16,20 @@ import { versionsOf } from "./versioned_state_machine.ts";
 
 interface Service {
   isUnderWay: boolean;
-  /** The state before the first service. Null for one that is large or cannot be told. */
+  /**
+   * A snapshot of the state before the first use. Null if the state is too large or the snapshot
+   * failed.
+   */
   readonly firstState: readonly Uint8Array[] | null;
 }
 
 const services = new WeakMap<HookedStateMachine, Service>();
 
 /**
- * Has a machine serve a node, from the state that it came with.
+ * Marks a state machine as in use by a node. If it was used before, resets it to its initial state.
  *
- * @returns Ends the service.
- * @throws {InvalidRequestError} If it serves another node.
+ * @returns A function that releases the state machine.
+ * @throws {InvalidRequestError} If another node is using the state machine, or the reset fails.
  */
 export async function beginService(machine: HookedStateMachine): Promise<() => void> {
   const earlier = services.get(machine);
@@ -56,7 +60,11 @@ export async function beginService(machine: HookedStateMachine): Promise<() => v
   }
 }
 
-/** A machine that keeps its state by itself may come with much, and knows what it has applied. */
+/**
+ * Takes a snapshot of the initial state, or returns null if that state is too large. A state
+ * machine that persists its own state may start large, but it tracks the entries that it has
+ * applied and needs no reset.
+ */
 function stateOf(machine: HookedStateMachine): Uint8Array[] | null {
   const chunks: Uint8Array[] = [];
   let bytes = 0;
@@ -72,12 +80,15 @@ function stateOf(machine: HookedStateMachine): Uint8Array[] | null {
     }
     return chunks;
   } catch {
-    // It is told of that when the node takes a snapshot.
+    // The error is reported later, when the node takes a regular snapshot.
     return null;
   }
 }
 
-/** A machine comes with the state of its oldest version. */
+/**
+ * Returns the version argument for the initial state, which belongs to the oldest supported
+ * version.
+ */
 function firstVersion(machine: HookedStateMachine): ToldVersion {
   const versions = versionsOf(machine);
   return versions === null ? [] : [{ version: versions.oldest }];

@@ -1,6 +1,7 @@
 /**
- * The snapshot of a state machine as applications write them: its bytes, drawn so that the machine
- * need not care for their size, for when they are drawn, or for how they come back.
+ * Helpers for the snapshots of application-defined state machines. With them, a state machine can
+ * ignore the size of its chunks, the time at which the first chunk is read, and the chunk
+ * boundaries on restore.
  *
  * @module
  */
@@ -10,10 +11,10 @@ import { SNAPSHOT_FRAME_BYTES_MAX } from "./snapshot_frames.ts";
 import type { StateHash, StateMachine, VersionContext } from "./state_machine.ts";
 
 /**
- * Puts the chunks of a snapshot together, for a machine whose state fits into one piece of memory.
+ * Concatenates the chunks of a snapshot. Use it if your state fits into a single buffer.
  *
- * @param chunks What {@linkcode StateMachine.restoreSnapshot} is given.
- * @returns All their bytes, which are yours.
+ * @param chunks The argument of {@linkcode StateMachine.restoreSnapshot}.
+ * @returns The complete snapshot, in a buffer that you may keep and modify.
  *
  * @example
  * ```ts
@@ -40,10 +41,16 @@ export async function joinChunks(
   return joinBytes(parts);
 }
 
-/** The last argument of a call of a machine that says its versions; none for any other. */
+/**
+ * The trailing argument of a state machine call: the active version for a versioned state machine,
+ * and no argument otherwise.
+ */
 export type ToldVersion = readonly [] | readonly [VersionContext];
 
-/** A machine as it is called: with its version, where it says any. */
+/**
+ * A state machine as the node calls it. The version argument is passed only if the state machine
+ * declares versions.
+ */
 export interface ToldMachine extends StateMachine {
   takeSnapshot(context?: VersionContext): Iterator<Uint8Array, void>;
   restoreSnapshot(chunks: AsyncIterable<Uint8Array>, context?: VersionContext): Promise<void>;
@@ -52,11 +59,12 @@ export interface ToldMachine extends StateMachine {
 }
 
 /**
- * Begins a snapshot of the state as it is now. The first chunk is drawn and copied here, before
- * another command can change the state: a generator runs only when it is drawn from, and a chunk
- * may be the state itself. Large chunks are cut, so that no one call takes long.
+ * Starts a snapshot of the current state. Reads and copies the first chunk immediately, before
+ * another command can change the state. This is necessary because generators run lazily, and
+ * because a chunk may share memory with the state. Large chunks are split to keep each call short.
  *
- * @throws {TypeError} If the machine returns something else, here or from `next`.
+ * @throws {TypeError} If `takeSnapshot` does not return an iterator of Uint8Array. The `next`
+ *   method of the returned iterator throws the same error for a later chunk.
  */
 export function beginSnapshot(
   machine: ToldMachine,
@@ -92,7 +100,7 @@ export function beginSnapshot(
   };
 }
 
-/** The next chunk; null where there are no more. */
+/** Returns the next chunk, or null after the last chunk. */
 function draw(chunks: Iterator<Uint8Array, void>): Uint8Array | null {
   const next = chunks.next();
   if (next.done === true) return null;

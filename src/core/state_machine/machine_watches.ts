@@ -1,67 +1,72 @@
 /**
- * The interface between a node and a state machine that has watches, and that of those who are told
- * what they find.
+ * The interfaces between a node, a state machine that supports watches, and the readers that
+ * receive the watch results.
  *
- * Watches are of one node and no part of the replicated state. They may be driven at any time
- * between two entries; the machine has no clock, so its node says when.
+ * Watches are local to one node and are not part of the replicated state. Their methods may be
+ * called at any time between two entries. The state machine has no clock, so the node decides when
+ * to call them.
  *
  * @module
  */
 import type { Index } from "../../base/types.ts";
 
-/** A watch as its reader knows it. */
+/** A watch as its reader sees it: identified by the id of the request that opened it. */
 export interface NamedWatch {
   readonly requestId: number;
 }
 
-/** Who is told what some watches find. No method throws, blocks or opens a watch. */
+/** Receives the results of a set of watches. Its methods must not throw, block or open a watch. */
 export interface WatchReader {
-  /** Whether it takes more now. What it does not take it is told later. */
+  /**
+   * True if the reader can accept more results. While it is false, results are held back and
+   * delivered later.
+   */
   readonly takesMore: boolean;
   /**
-   * These watches are told the same, each once. The list may be reused afterwards. The result may
-   * be kept, and is the same object for all readers that are told the same: nobody writes to it.
+   * Delivers one result to each of `watches`. The caller may reuse the array afterwards. The reader
+   * may keep `result` but must not modify it, because other readers receive the same object.
    */
   told(watches: readonly NamedWatch[], result: Uint8Array): void;
   /**
-   * Every watch of this reader is told the same, which says only how far they are.
+   * Delivers a progress notification to all watches of this reader, without listing them.
    *
-   * @returns False, and nothing was told, where they have to be named.
+   * @returns False if the reader needs the watches to be listed. Nothing was delivered in that
+   *   case.
    */
   toldAll?(result: Uint8Array): boolean;
-  /** These watches have ended, with this last word. */
+  /** Reports that `watches` have ended. `result` is their final message. */
   ended(watches: readonly NamedWatch[], result: Uint8Array): void;
 }
 
-/** A watch that is open. */
+/** An open watch. */
 export interface WatchHandle {
   /**
-   * Has it be told at once how far it has heard everything. One that is behind is told that when it
-   * has caught up, one for a revision that is yet to come when that has come.
+   * Requests a progress notification: the revision up to which the watch has received all changes.
+   * An up-to-date watch receives it immediately. A lagging watch receives it after catching up, and
+   * a watch on a future revision after that revision is reached.
    */
   tellProgress(): void;
-  /** Ends it without a word. */
+  /** Ends the watch without notifying its reader. */
   end(): void;
 }
 
-/** The watches of one machine. */
+/** The watches of one state machine. */
 export interface MachineWatches {
-  /** Whether there is anything to watch: not before the cluster has the format for it. */
+  /** True if watches are available. False until the cluster's format supports them. */
   readonly isOn: boolean;
-  /** How many are open. */
+  /** The number of open watches. */
   readonly count: number;
-  /** How often one was told of a change since the start. */
+  /** The number of changes delivered since startup, counted once per watch. */
   readonly toldCount: number;
-  /** Whether some have yet to be told what others know. */
+  /** True if some watches need to catch up. */
   readonly isBehind: boolean;
 
   /**
-   * Begins a watch; its reader is told at once from where on.
+   * Opens a watch, and immediately reports its start position to the reader.
    *
-   * @param lastIndex The last entry that was applied, whether or not it was a command; 0 unless
-   * given.
-   * @returns Null where it has ended already.
-   * @throws {RaftError} If it cannot be meant, or there are too many.
+   * @param lastIndex The index of the last applied entry of any type. Default: 0.
+   * @returns Null if the watch ended immediately.
+   * @throws {RaftError} If the request is invalid, or too many watches are open.
    */
   open(
     request: Uint8Array,
@@ -71,20 +76,21 @@ export interface MachineWatches {
   ): WatchHandle | null;
 
   /**
-   * Tells what has happened since the last call to all who are up to date, or some of it, which
-   * takes a few milliseconds at most. Nothing may be applied before they were told all.
+   * Delivers the changes since the last call to the up-to-date watches. One call takes at most a
+   * few milliseconds, so it may deliver only some of the changes. No entry may be applied until all
+   * changes have been delivered.
    *
-   * @returns Whether there is more to tell.
+   * @returns True if changes remain to be delivered.
    */
   follow(): boolean;
 
   /**
-   * Tells some of what they missed to those who are behind and take it.
+   * Delivers a batch of missed changes to the lagging watches whose readers can accept them.
    *
-   * @returns Whether there is more that can be told now.
+   * @returns True if another call can deliver more right away.
    */
   catchUp(): boolean;
 
-  /** Tells everybody who is up to date how far that is. */
+  /** Sends a progress notification to all up-to-date watches. */
   tellProgress(): void;
 }

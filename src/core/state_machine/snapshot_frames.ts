@@ -1,22 +1,22 @@
 /**
- * The form of the snapshots that the machines of this folder write: a sequence of frames, each of
- * which can be checked by itself. Little endian.
+ * The snapshot format of the built-in state machines: a sequence of frames, each of which can be
+ * verified independently. All fields are little-endian.
  *
  * ```
  * offset  size  field
- *      0     4  length    bytes of the body, at most 65,520
+ *      0     4  length    size of the body in bytes, at most 65,520
  *      4     4  checksum  CRC-32 of the bytes from offset 8 to the end of the body
- *      8     4  number    0, 1, 2 …: a frame that is missing, doubled or moved is noticed
- *     12     1  last      1 for the last frame, else 0: a cut is noticed
- *     13     1  kind      what the bodies hold
- *     14     2  version   of the format of the bodies
+ *      8     4  number    0, 1, 2 …; detects missing, duplicated and reordered frames
+ *     12     1  last      1 in the last frame, otherwise 0; detects truncation
+ *     13     1  kind      type of data in the bodies
+ *     14     2  version   format version of the bodies
  *     16     n  body
  * ```
  *
- * The bodies, one after the other, are one stream of records; a record may go on in the next frame.
- * It is a number of integers (seven bits a byte, the lowest first) and bytes behind them, whose
- * length the integers tell. A chunk of a snapshot is one frame; a reader takes them cut at any
- * place.
+ * The concatenated bodies form one stream of records, and a record may span frames. A record
+ * consists of varints (seven bits per byte, least significant first), followed by raw bytes whose
+ * length the varints determine. The writer produces one frame per chunk. The reader accepts chunks
+ * that are split at any offset.
  *
  * @module
  */
@@ -28,33 +28,35 @@ import { crc32 } from "../../base/runtime/checksum.ts";
 import { INTEGER_MAX } from "../../base/types.ts";
 import type { ByteSource } from "./byte_source.ts";
 
-/** The largest frame: what one call of the iterator of a snapshot returns. */
+/** The maximum size of a frame, and so of one chunk from a snapshot iterator. */
 export const SNAPSHOT_FRAME_BYTES_MAX = 64 * 1024;
 
-/** The bytes in front of the body of a frame. */
 export const SNAPSHOT_FRAME_HEADER_BYTES = 16;
 
-/** So few bytes are copied faster one by one than by calls into the engine. */
+/** Up to this many bytes, a plain loop copies faster than a call to `set`. */
 const SHORT_BYTES = 64;
 
 const BODY_BYTES_MAX = SNAPSHOT_FRAME_BYTES_MAX - SNAPSHOT_FRAME_HEADER_BYTES;
 
-/** The bytes of the largest integer. */
+/** The maximum size of a varint. */
 const INTEGER_BYTES_MAX = 8;
 
-/** What the frames of a snapshot hold. */
+/** Identifies the type of data in a snapshot's frames. */
 export interface SnapshotFormat {
-  /** Names the snapshot in errors, such as `key-value store`. */
+  /** The name used in error messages, such as `key-value store`. */
   readonly name: string;
-  /** Tells the snapshots of different machines apart: 1 to 255. */
+  /** Distinguishes the snapshots of different state machines. Range: 1 to 255. */
   readonly kind: number;
-  /** Counts the changes of the format: 1 to 65,535. */
+  /** Incremented with each change of the format. Range: 1 to 65,535. */
   readonly version: number;
-  /** The first advice if the first frame is unreadable, as it is for another machine's state. */
+  /**
+   * Advice to show first if the first frame is unreadable, as happens with a snapshot of a
+   * different state machine.
+   */
   readonly firstFrameFix?: Words;
 }
 
-/** Says that a snapshot cannot be used, and what an operator can do about it. */
+/** Returns the error for an unusable snapshot, with advice for the operator. */
 export function badSnapshot(format: SnapshotFormat, fault: string, firstFix?: Words): BadDataError {
   return new BadDataError(`Cannot restore the snapshot of the ${format.name}: ${fault}`, [
     ...firstFix === undefined ? [] : [firstFix],
@@ -62,15 +64,15 @@ export function badSnapshot(format: SnapshotFormat, fault: string, firstFix?: Wo
   ]);
 }
 
-/** The chunks of a snapshot, until somebody says that no more are wanted. */
+/** An iterator over the chunks of a snapshot. Call `return` to stop early. */
 export interface SnapshotChunks extends IterableIterator<Uint8Array, void> {
   next(): IteratorResult<Uint8Array, void>;
   return(): IteratorResult<Uint8Array, void>;
 }
 
 /**
- * Calls `ended`, once, when all chunks were drawn or no more are wanted: a generator that was never
- * started would not hear of that.
+ * Wraps `chunks` so that `ended` is called exactly once, after the last chunk or on `return`. A
+ * `finally` block cannot do this, because it does not run in a generator that was never started.
  */
 export function withEnd(
   chunks: Generator<Uint8Array, void>,
@@ -94,40 +96,48 @@ export function withEnd(
   };
 }
 
-/** So many frames are kept from one snapshot for the next: those of its parts that are open. */
+/**
+ * The number of free frames kept for the next snapshot: enough for the snapshot parts that are
+ * written at the same time.
+ */
 const KEPT_FRAMES_MAX = 3;
 
 /**
- * The memory of the frames of snapshots. Whoever is done with a frame may give it back, and need
- * not: else a snapshot takes as much fresh memory as it has bytes, which costs more than the rest.
+ * A pool of frame buffers. Returning a buffer is optional. Without reuse, a snapshot allocates as
+ * much memory as it has bytes, and the allocation costs more than the rest of the work.
  */
 export class SnapshotFrameMemory {
   readonly #free: Uint8Array[] = [];
-  /** What was given out: a chunk may be a machine's own bytes, which nobody writes over. */
+  /**
+   * The buffers that the pool has handed out. Only these are recycled, because other chunks may be
+   * the state machine's own memory.
+   */
   readonly #lent = new WeakSet<ArrayBufferLike>();
 
-  /** Room for the largest frame, whatever there is in it. */
+  /** Returns a buffer of the maximum frame size. The buffer is not zeroed. */
   take(): Uint8Array {
     const frame = this.#free.pop() ?? new Uint8Array(SNAPSHOT_FRAME_BYTES_MAX);
     this.#lent.add(frame.buffer);
     return frame;
   }
 
-  /** Nobody reads this chunk of the snapshot any more. */
+  /** Returns a chunk's buffer to the pool. The chunk must not be read afterwards. */
   giveBack({ buffer }: Uint8Array): void {
     if (this.#lent.delete(buffer)) this.#free.push(new Uint8Array(buffer));
   }
 
-  /** A snapshot is over: lets go of what only its large values took. */
+  /** Frees the extra buffers that were needed only for large values. Call it after a snapshot. */
   trim(): void {
     this.#free.length = Math.min(this.#free.length, KEPT_FRAMES_MAX);
   }
 }
 
-/** The first frame starts with so much memory: most parts of most snapshots are short. */
+/**
+ * The initial size of the first frame's buffer. It is small because most snapshot parts are short.
+ */
 const FIRST_FRAME_BYTES = 512;
 
-/** Fills frames with records. Draw the frames that are ready after every record. */
+/** Packs records into frames. After each record, collect the completed frames with `takeReady`. */
 export class SnapshotFrameWriter {
   readonly #format: SnapshotFormat;
   readonly #memory: SnapshotFrameMemory;
@@ -136,13 +146,12 @@ export class SnapshotFrameWriter {
   #end = SNAPSHOT_FRAME_HEADER_BYTES;
   #number = 0;
 
-  /** Starts a snapshot of this format. */
   constructor(format: SnapshotFormat, memory: SnapshotFrameMemory = new SnapshotFrameMemory()) {
     this.#format = format;
     this.#memory = memory;
   }
 
-  /** Appends an unsigned integer below 2^53, seven bits a byte, the lowest first. */
+  /** Appends an unsigned integer below 2^53 as a varint. */
   putInteger(value: number): void {
     let rest = value;
     while (rest >= 2 ** 31) {
@@ -153,12 +162,11 @@ export class SnapshotFrameWriter {
     this.#putByte(rest);
   }
 
-  /** Appends bytes as they are. */
   putBytes(bytes: Uint8Array): void {
     this.putPart(bytes, 0, bytes.length);
   }
 
-  /** Appends some of `bytes`. */
+  /** Appends the part of `bytes` from `start` to `end` (exclusive). */
   putPart(bytes: Uint8Array, start: number, end: number): void {
     for (let at = start; at < end;) {
       if (this.#end === this.#frame.length) this.#makeRoom();
@@ -173,17 +181,17 @@ export class SnapshotFrameWriter {
     }
   }
 
-  /** Appends the character codes of a text, each below 256, as bytes. */
+  /** Appends one byte per character of `text`. All character codes must be below 256. */
   putByteString(text: string): void {
     for (let i = 0; i < text.length; i += 1) this.#putByte(text.charCodeAt(i));
   }
 
-  /** Ends the snapshot: the rest becomes the last frame. */
+  /** Ends the snapshot by sealing the current frame as the last frame. */
   finish(): void {
     this.#seal(true);
   }
 
-  /** The next frame that is full, if there is one. */
+  /** Removes and returns the next completed frame, if there is one. */
   takeReady(): Uint8Array | undefined {
     return this.#ready.length === 0 ? undefined : this.#ready.shift();
   }
@@ -200,7 +208,10 @@ export class SnapshotFrameWriter {
     this.#end += 1;
   }
 
-  /** Goes on in the next frame; or in the first one, with room for all of it. */
+  /**
+   * Starts the next frame if the current frame has the maximum size. Otherwise grows the first
+   * frame's small buffer to that size.
+   */
   #makeRoom(): void {
     if (this.#end === SNAPSHOT_FRAME_BYTES_MAX) return this.#seal(false);
     const larger = this.#memory.take();
@@ -226,9 +237,10 @@ export class SnapshotFrameWriter {
 }
 
 /**
- * Reads the frames of one snapshot up to its last, checks each, and yields the bodies.
+ * Reads and verifies the frames of one snapshot, up to its last frame. Yields the body of each
+ * frame.
  *
- * @throws {BadDataError} If they are not whole frames of this format in their order.
+ * @throws {BadDataError} If a frame is truncated, corrupt, out of order or of another format.
  */
 export async function* readSnapshotFrames(
   source: ByteSource,
@@ -280,27 +292,28 @@ function headerFault(
   return null;
 }
 
-/** Reads records from the bodies of frames: holds what came and was not read yet. */
+/** Parses records from frame bodies. Buffers the bytes that have not been consumed yet. */
 export class SnapshotRecordReader {
   readonly #format: SnapshotFormat;
   readonly #integers: number[] = [];
   #bytes: Uint8Array = new Uint8Array(0);
   #start = 0;
   #end = 0;
-  /** Where the integers that were read last end, and the bytes of their record start. */
+  /**
+   * The offset after the varints that were parsed last. The raw bytes of their record start here.
+   */
   #integersEnd = 0;
 
-  /** Reads records of a snapshot of this format. */
   constructor(format: SnapshotFormat) {
     this.#format = format;
   }
 
-  /** Whether all that came was read. */
+  /** True if all buffered bytes have been consumed. */
   get isEmpty(): boolean {
     return this.#start === this.#end;
   }
 
-  /** Adds the body of the next frame. */
+  /** Appends the body of the next frame to the buffer. */
   push(body: Uint8Array): void {
     const held = this.#end - this.#start;
     if (this.#end + body.length > this.#bytes.length) {
@@ -316,10 +329,11 @@ export class SnapshotRecordReader {
   }
 
   /**
-   * The integers of the next record, or null where they did not all come yet. Reads nothing: ask
-   * for the bytes of the record next, with {@linkcode takeBytes}. The array is used again.
+   * Returns the integers of the next record, or null if they are not fully buffered yet. Consumes
+   * nothing: call {@linkcode takeBytes} next to consume the record. The next call reuses the
+   * returned array.
    *
-   * @throws {BadDataError} If one is not below 2^53.
+   * @throws {BadDataError} If an integer is 2^53 or larger.
    */
   peekIntegers(count: number): readonly number[] | null {
     this.#integersEnd = this.#start;
@@ -333,8 +347,9 @@ export class SnapshotRecordReader {
   }
 
   /**
-   * The bytes of the record whose integers were read last: a view, valid until the next push; or
-   * null where they did not all come yet. Where it returns bytes the record is read.
+   * Consumes the record whose integers were just peeked, and returns its raw bytes. The result is a
+   * view that is valid until the next `push`. Returns null and consumes nothing if the bytes are
+   * not fully buffered yet.
    */
   takeBytes(length: number): Uint8Array | null {
     const start = this.#integersEnd;
@@ -344,7 +359,10 @@ export class SnapshotRecordReader {
     return this.#bytes.subarray(start, start + length);
   }
 
-  /** All that came and was not read: a view, valid until the next push. It is read then. */
+  /**
+   * Consumes and returns all buffered bytes. The result is a view that is valid until the next
+   * `push`.
+   */
   takeRest(): Uint8Array {
     const rest = this.#bytes.subarray(this.#start, this.#end);
     this.#start = this.#end;

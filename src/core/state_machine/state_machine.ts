@@ -1,158 +1,180 @@
 /**
- * The state machine as the application sees it: what committed commands change, what queries read,
- * what expires, and what snapshots carry. What the built-in store has besides is in
- * hooked_state_machine.ts.
+ * The state machine interface that applications implement: commands, queries, expiry and snapshots.
+ * The additional hooks of the built-in key-value store are in hooked_state_machine.ts.
  *
  * @module
  */
 import { BadDataError } from "../../base/errors.ts";
 import type { Index, LogTimeMs, MachineVersion, Term } from "../../base/types.ts";
 
-/** Where in the log a command stands. */
+/** The position and time of a command in the log. */
 export interface ApplyContext {
-  /** The index of the entry: grows with every command, a revision for free. */
+  /**
+   * The index of the log entry. It increases with every command, so you can use it as a revision.
+   */
   readonly index: Index;
-  /** The term of the entry. */
+  /** The term of the log entry. */
   readonly term: Term;
   /**
-   * The log time of the entry, in milliseconds: the only clock that a state machine may use. It
-   * counts from the birth of the cluster, never goes back, and is the same on every replica.
+   * The log time of the entry, in milliseconds since the cluster was created. This is the only
+   * clock that a state machine may use. It never decreases and is the same on every replica.
    */
   readonly logTimeMs: LogTimeMs;
 }
 
-/** When a query is asked. */
+/** The time at which a query runs. */
 export interface QueryContext {
-  /** The log time as the node that answers knows it: never behind the last entry applied. */
+  /**
+   * The current log time on the node that serves the query. It is never earlier than the time of
+   * the last applied entry.
+   */
   readonly logTimeMs: LogTimeMs;
 }
 
-/** Which rules hold: told to a machine that says its versions, a `VersionedStateMachine`. */
+/** The state machine version to use for a call. Only a `VersionedStateMachine` receives it. */
 export interface VersionContext {
-  /** The version in force: at an entry the same on every node, and at every restart. */
+  /**
+   * The active version. For a given entry, it is the same on every node and after every restart.
+   */
   readonly version: MachineVersion;
 }
 
-/** A hash of a state, both numbers from 0 to 2^32 − 1. */
+/** A hash of a state machine's state. Both fields are integers from 0 to 2^32 − 1. */
 export interface StateHash {
   /**
-   * How the hash is made. Hashes of different versions are not compared, so that nodes of two
-   * programs do not seem to differ while a cluster is upgraded.
+   * The version of the hash algorithm. Hashes of different versions are not compared, so a rolling
+   * upgrade that changes the algorithm is not mistaken for divergence.
    */
   readonly version: number;
-  /** The hash itself. */
+  /** The hash value. */
   readonly value: number;
 }
 
 /**
- * Commands that are applied next, in this order. One object may serve every call.
+ * The commands that will be applied next, in order. The node may reuse this object for every call.
  *
- * @deprecated A hook of the built-in store, which machines of your own need not have.
+ * @deprecated Used only by a hook of the built-in key-value store. Custom state machines do not
+ *   need it.
+ *
  * @ignore
  */
 export interface CommandsAhead {
   readonly bytes: Uint8Array;
-  /** How many there are, and where each lies in `bytes`. */
+  /** The number of commands. `starts` and `ends` hold the offsets of each command in `bytes`. */
   readonly count: number;
   readonly starts: Int32Array;
   readonly ends: Int32Array;
 }
 
 /**
- * What a cluster replicates: your state, which commands change and queries read. Every node has
- * one, and gives it the same commands in the same order; so it must be deterministic: no clock but
- * that of the {@linkcode ApplyContext}, no randomness, no input but the parameters.
+ * The state that a cluster replicates. Commands change it and queries read it. Every node has its
+ * own instance and applies the same commands in the same order, so your code must be deterministic.
+ * Use no clock except the one in {@linkcode ApplyContext}, no randomness, and no input except the
+ * arguments.
  *
- * Four functions are enough, and nothing runs beside them: each call ends before the next begins.
- * Commands and answers are bytes, in whatever form you like. `raft/testing/state_machine_contract`
- * has the tests that a machine must pass, and `simulateStateMachine` of `raft/testing` tries it in
- * clusters whose nodes crash. Before you change what it does, make it a `VersionedStateMachine`;
- * only such a one is given `more`.
+ * Only four methods are required. Calls are never concurrent: each call ends before the next
+ * begins. Commands and results are bytes in an encoding of your choice.
+ *
+ * Test your implementation with `raft/testing/state_machine_contract`. To run it in simulated
+ * clusters with crashing nodes, use `simulateStateMachine` from `raft/testing`.
+ *
+ * Before you change the behavior of a deployed state machine, make it a `VersionedStateMachine`.
+ * The `more` parameters are passed only to versioned state machines.
  */
 export interface StateMachine {
   /**
-   * Applies one committed command and returns its answer, at once: not a promise. What is wrong
-   * with a command is an answer too, or a {@linkcode StateMachine.refusal}. Where this throws the
-   * node is stuck: it votes and stores, but serves nobody until it is started with a machine that
-   * can apply the command. The only member of a cluster stops.
+   * Applies one committed command and returns its result synchronously, not as a promise.
    *
-   * Each command comes once, ascending by `context.index`, however often a client sent it; after a
-   * restart those come again that the last snapshot does not cover. A machine in which things
-   * expire removes first what is due by `context.logTimeMs`.
+   * Report an invalid command in the result, or reject it earlier in
+   * {@linkcode StateMachine.refusal}. If this method throws, the node is stuck: it still votes and
+   * stores entries, but serves no clients until you restart it with code that can apply the
+   * command. In a single-node cluster, the node stops.
    *
-   * @param command To be read; `slice()` what you keep of it.
+   * Each command is applied once, in order of `context.index`, even if a client sent it several
+   * times. After a restart, the commands after the last snapshot are applied again. If your state
+   * has items that expire, first remove the items that are due at `context.logTimeMs`.
+   *
+   * @param command Do not modify it. Copy any part that you keep with `slice()`.
    */
   apply(command: Uint8Array, context: ApplyContext): Uint8Array;
 
   /**
-   * Answers a read-only query from the state as it is now; never changes it. Where it throws, its
-   * caller alone gets an InvalidRequestError.
+   * Returns the result of a read-only query on the current state. It must not change the state. If
+   * it throws, only this query fails, with an InvalidRequestError.
    */
   query(query: Uint8Array, context: QueryContext): Uint8Array;
 
   /**
-   * The state as it is now, as bytes in one or several chunks of any size.
+   * Serializes the current state as one or more chunks of any size.
    *
-   * A generator that makes one chunk is enough for a state of some megabytes:
-   * `*takeSnapshot() { yield encode(this.#state); }`. The first chunk is drawn and copied at once.
-   * Commands are applied before the next one is drawn, and must not show in it: a machine with
-   * several chunks makes them of a copy, or copies what a command is about to change.
+   * For a state of a few megabytes, a generator with one chunk is enough: `*takeSnapshot() { yield
+   * encode(this.#state); }`. The node reads and copies the first chunk immediately. It may apply
+   * commands before it reads later chunks, and these commands must not affect the snapshot. If you
+   * yield several chunks, produce them from a copy of the state, or use copy-on-write.
    */
   takeSnapshot(...more: never[]): Iterator<Uint8Array, void>;
 
   /**
-   * Replaces the whole state by the one that a snapshot carries: the bytes of
-   * {@linkcode StateMachine.takeSnapshot}, verified, but cut at other places.
-   * {@linkcode joinChunks} puts them together. Throws where they are no snapshot of such a machine.
+   * Replaces the whole state with the contents of a snapshot. `chunks` contains the verified bytes
+   * from {@linkcode StateMachine.takeSnapshot}, but with different chunk boundaries. Use
+   * {@linkcode joinChunks} to concatenate them. Throw an error if the bytes are not a snapshot of
+   * this state machine.
    */
   restoreSnapshot(chunks: AsyncIterable<Uint8Array>, ...more: never[]): Promise<void>;
 
   /**
-   * Says why a command must not enter the log, or null where it may; its caller gets an
-   * InvalidRequestError that says so. Asked by a leader before it appends, so it may be stricter in
-   * a newer version of your program, while `apply` must go on taking what is in the log. A machine
-   * without this function takes every command.
+   * Validates a command before the leader appends it to the log. Return null to accept the command,
+   * or a reason to reject it. The client receives the reason in an InvalidRequestError.
+   *
+   * A new release of your application may validate more strictly, but `apply` must still handle the
+   * commands that are already in the log. Without this method, every command is accepted.
    */
   refusal?(command: Uint8Array, ...more: never[]): string | null;
 
   /**
-   * The log time at which the next thing expires, or null where nothing will. A leader appends a
-   * tick when it has passed; a machine without this function gets no ticks.
+   * Returns the log time at which the next item expires, or null if nothing will expire. After that
+   * time, the leader appends a tick entry, which calls `tick`. Without this method, the state
+   * machine receives no ticks.
    */
   nextDeadlineMs?(): LogTimeMs | null;
 
   /**
-   * Time has passed: removes what is due by `context.logTimeMs`, as much as may be done at once. If
-   * {@linkcode StateMachine.nextDeadlineMs} is not later then, another tick follows.
+   * Removes the items that are due at `context.logTimeMs`. You may limit the work per call. If
+   * {@linkcode StateMachine.nextDeadlineMs} is still due afterwards, another tick follows.
    */
   tick?(context: ApplyContext): void;
 
   /**
-   * A hash of the whole state: equal states have equal hashes, however they came to be, also by a
-   * snapshot. Nodes compare it at agreed entries, several times a second under load; one that
-   * differs from a majority stops serving. So it must be cheap: keep it up to date with each change
-   * (a sum over the parts of the state can be) instead of walking the state here.
+   * Returns a hash of the whole state. Equal states must have equal hashes, regardless of whether
+   * they result from commands or from a restored snapshot.
    *
-   * Machines without this function are compared by the answers that they gave, as far as those are
-   * remembered.
+   * Nodes compare their hashes at agreed entries, and a node that differs from the majority stops
+   * serving clients. Under load this happens several times per second, so the method must be cheap.
+   * Update the hash with each change, for example as a sum of per-item hashes, instead of scanning
+   * the state here.
+   *
+   * Without this method, nodes compare the command results in their deduplication caches.
    */
   stateHash?(...more: never[]): StateHash;
 
   /**
-   * @deprecated A hook of the built-in store: a machine that has it gets its commands by it alone.
+   * @deprecated A hook of the built-in key-value store. If it is defined, the node calls it instead
+   *   of `apply`.
    */
   applyAt?(bytes: Uint8Array, start: number, end: number, context: ApplyContext): Uint8Array;
 
-  /** @deprecated A hook of the built-in store, which hears of the commands that it gets next. */
+  /**
+   * @deprecated A hook of the built-in key-value store, which receives the commands that will be
+   *   applied next.
+   */
   prepare?(ahead: CommandsAhead): void;
 }
 
 /**
- * Says that the entry at `index` cannot be applied here. To skip it would let this replica differ
- * from those that understand it, so its node stops.
+ * Returns the error for an entry that this build cannot apply. The node must stop, because skipping
+ * the entry would make it diverge from the replicas that support the entry.
  *
- * @param index Where the entry stands.
- * @param what What is not known, such as `a command of another form`.
+ * @param what The unsupported content, such as `a command of another form`.
  */
 export function newerCommandError(index: Index, what: string): BadDataError {
   return new BadDataError(

@@ -1,9 +1,9 @@
-/** Advice for errors of a state machine: snapshots, versions, stuck entries, and the quota. */
+/** Advice for state machine errors: snapshots, versions, stuck nodes and the quota. */
 import type { Words } from "../../base/advice.ts";
 import { counted, isOrAre, namedNodes } from "../../base/counted.ts";
 import type { NodeId } from "../../base/types.ts";
 
-/** For a snapshot that the state machine cannot read. */
+/** Advice for a snapshot that the state machine cannot read. */
 export const BAD_SNAPSHOT_FIX: Words = {
   program: "keep this node stopped, keep its data directory, and repair it from the other " +
     "members, with the command line: raft recover rejoin --data DIR",
@@ -11,19 +11,22 @@ export const BAD_SNAPSHOT_FIX: Words = {
     "members: raft recover rejoin",
 };
 
-/** For a snapshot that does not start like one of the key-value store. */
+/** Advice for a snapshot that does not start like a snapshot of the key-value store. */
 export const CUSTOM_MACHINE_FIX: Words = {
   program: "if the cluster uses a custom state machine, pass it as stateMachine",
   command: "if the cluster uses a custom state machine, start the node with --state-machine FILE",
 };
 
-/** For a program that lacks a version which is in force. */
+/** Advice for a release that is too old for the active state machine version. */
 export const NEWER_MACHINE_FIX: readonly Words[] = [
   "start the node with the release that the other nodes run: the active state machine " +
   "version cannot be downgraded",
 ];
 
-/** For a program whose older rules were deleted too early; `where` names who has their data. */
+/**
+ * Advice for a release that dropped an older state machine version too early. `where` names the
+ * nodes that still have data of that version.
+ */
 export function olderRulesFix(where: string): Words[] {
   return [
     "run a release that still supports the older state machine version",
@@ -36,22 +39,26 @@ export function olderRulesFix(where: string): Words[] {
   ];
 }
 
-/** What is known of the members that are not stuck at an entry. */
+/** The progress of the other members relative to the entry at which a node is stuck. */
 export interface PastEntry {
-  /** They have applied it. */
+  /** The members that have applied the entry. */
   readonly passed: readonly NodeId[];
-  /** They have not said that they are stuck. */
+  /** The members that have not reported being stuck. */
   readonly unknown: readonly NodeId[];
 }
 
-/** Whether any node has got past the entry at which one is stuck, and what follows from that. */
+/**
+ * Returns the advice for a stuck node, which depends on whether any other node has applied the
+ * entry.
+ */
 export function stuckAdvice({ passed, unknown }: PastEntry): string {
   const have = (ids: readonly NodeId[]): string => ids.length === 1 ? "has" : "have";
   if (passed.length > 0) {
     const advice = `${namedNodes(passed, "Node")} ${have(passed)} got past that entry, and its ` +
       "result may have been returned to a client: restart each stuck node with code that " +
       "applies the entry in the same way";
-    // Where those are stuck by now as well, nobody has a state to hand to one that rejoins.
+    // If all nodes that applied the entry are stuck too, no node can send its state to a rejoining
+    // node. Do not suggest a rejoin in that case.
     if (!passed.some((id) => unknown.includes(id))) return advice;
     return `${advice}. If a node is still stuck with that code, stop it and repair it, with the ` +
       "command line: raft recover rejoin --force --keep-nothing --data DIR";
@@ -60,13 +67,13 @@ export function stuckAdvice({ passed, unknown }: PastEntry): string {
     return `Whether ${namedNodes(unknown)} ${have(unknown)} got past that entry is not known: ` +
       "find out before you change what the entry does";
   }
-  // What a node had applied before its last start is stored nowhere.
+  // Nodes do not record how far they had applied the log before their last restart.
   return "No node has got past that entry: restart the nodes one at a time with code that can " +
     "apply it. If the nodes applied the entry before their last restart, with an earlier " +
     "release of your code, the new code must produce the same result";
 }
 
-/** The alarm about nodes that are stuck at one entry. */
+/** Returns the alarm message for nodes that are stuck at the same entry. */
 export function stuckMessage(
   ids: readonly NodeId[],
   { reason, ...past }: PastEntry & { readonly reason: string },
@@ -74,7 +81,7 @@ export function stuckMessage(
   return `${namedNodes(ids, "Node")} ${isOrAre(ids.length)} stuck. ${reason}. ${stuckAdvice(past)}`;
 }
 
-/** For a store that has so many bytes of its quota. */
+/** Describes the size of the store and its quota, in the same unit. */
 export function quotaUse(usedBytes: number, quotaBytes: number): string {
   const [unit, name] = quotaBytes < 10 * 2 ** 10
     ? [1, "bytes"]
@@ -85,12 +92,14 @@ export function quotaUse(usedBytes: number, quotaBytes: number): string {
   return `the store has ${used} ${name}, and its quota is ${quota} ${name}`;
 }
 
-/** What the status says of a store that is full, or nearly so. */
+/** Returns the status note for a store that is full or nearly full. */
 export function quotaNote(state: string, use: string): string {
   return `${state}: ${use}; delete unused keys, or raise the quota: raft quota set SIZE`;
 }
 
-/** For a store that is full; `bytesToFree` have to go before something is written again. */
+/**
+ * Advice for a full store. `bytesToFree` is the amount to delete before writes are accepted again.
+ */
 export function quotaFix(bytesToFree: number): Words[] {
   const more = "if the nodes have enough memory, raise the quota";
   const bytes = `${counted(bytesToFree, "byte")}`;
@@ -102,7 +111,7 @@ export function quotaFix(bytesToFree: number): Words[] {
   ];
 }
 
-/** For an answer that is none of the key-value store. */
+/** Advice for a result that does not come from the key-value store. */
 export const OTHER_MACHINE_FIX: Words = {
   program: "if the cluster runs a custom state machine, use propose() and query() of the client",
   command: "if the cluster runs a custom state machine, use raft propose and raft query",

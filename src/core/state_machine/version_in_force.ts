@@ -1,6 +1,7 @@
 /**
- * The version in force at one state machine: it follows the log, and is told to a machine that says
- * its versions. No machine gets an entry or a snapshot of a version that it lacks.
+ * Tracks the active version of one state machine as the log is applied, and passes that version to
+ * a versioned state machine. Ensures that a state machine never receives an entry or a snapshot of
+ * a version that it does not support.
  *
  * @module
  */
@@ -25,15 +26,14 @@ import {
 } from "./versioned_state_machine.ts";
 
 export class VersionInForce {
-  /** Whether the machine says its versions. */
+  /** True if the state machine declares its versions. */
   readonly isTold: boolean;
-  /** Those that it can act as. */
+  /** The versions that the state machine supports. */
   readonly versions: MachineVersions;
   readonly #machine: Partial<VersionedStateMachine>;
   #version: MachineVersion = MACHINE_VERSION_MIN;
   #first: MachineVersion = MACHINE_VERSION_MIN;
 
-  /** Begins before the first entry. */
   constructor(machine: StateMachine) {
     const versions = versionsOf(machine);
     this.isTold = versions !== null;
@@ -41,38 +41,39 @@ export class VersionInForce {
     this.#machine = this.isTold ? machine : {};
   }
 
-  /** The version as of the last entry applied. */
+  /** The active version as of the last applied entry. */
   get version(): MachineVersion {
     return this.#version;
   }
 
-  /** The version that it takes to apply the log from its beginning. */
+  /** The version that a state machine must support to replay the log from the beginning. */
   get first(): MachineVersion {
     return this.#first;
   }
 
   /**
-   * Whether the machine lacks it. So it is in a new cluster, which has the first version until its
-   * leader raises it: the machine is as it was made then, with the state of its oldest one.
+   * True if the active version is older than the oldest supported version. This is normal in a new
+   * cluster, which has version 1 until the leader upgrades it. During that time the state machine
+   * keeps its initial state, which belongs to its oldest version.
    */
   get isTooOld(): boolean {
     return this.#version < this.versions.oldest;
   }
 
-  /** What a machine is told beside a command to judge, or for a hash. */
+  /** The version argument for state machine calls such as `refusal` and `stateHash`. */
   get told(): ToldVersion {
     return this.isTold ? [{ version: Math.max(this.#version, this.versions.oldest) }] : [];
   }
 
-  /** The context of a query, as the machine gets it. */
+  /** Returns the context of a query, with the version added if the state machine is versioned. */
   ofQuery(context: QueryContext): QueryContext {
     return this.isTold ? { ...context, ...this.told[0] } : context;
   }
 
   /**
-   * The context of an entry, as a machine gets it that says its versions.
+   * Returns the context of an entry for a versioned state machine.
    *
-   * @throws {BadDataError} If it lacks the version.
+   * @throws {BadDataError} If the state machine does not support the active version.
    */
   ofEntry({ index, term, logTimeMs }: ApplyContext): Versioned<ApplyContext> {
     const version = this.#version;
@@ -81,16 +82,19 @@ export class VersionInForce {
   }
 
   /**
-   * What a machine is told for a snapshot that is taken now.
+   * Returns the version argument for taking a snapshot of the current state.
    *
-   * @throws {BadDataError} If it lacks the version.
+   * @throws {BadDataError} If the state machine does not support the active version.
    */
   ofSnapshot(): ToldVersion {
     this.#check("take a snapshot", this.#version);
     return this.told;
   }
 
-  /** The version that a command needs. One that the machine fails on is for its `refusal`. */
+  /**
+   * Returns the version that a command requires. If `versionOf` throws, returns the lowest version
+   * and leaves it to `refusal` to reject the command.
+   */
   neededBy(command: Uint8Array): MachineVersion {
     try {
       return Number(this.#machine.versionOf?.(command)) || MACHINE_VERSION_MIN;
@@ -100,9 +104,11 @@ export class VersionInForce {
   }
 
   /**
-   * An entry gives the cluster this configuration; see {@linkcode raise}. A machine that lacks the
-   * version which the others began with is refused, though no command came under it: what `upgrade`
-   * made of their state need not be the one that it is made with.
+   * Applies the version in a configuration entry. See {@linkcode raise}.
+   *
+   * Rejects a state machine that does not support the version with which the other nodes started,
+   * even if no command was applied under that version. The state that `upgrade` produced on those
+   * nodes may differ from the initial state of this state machine.
    */
   follow(configuration: Configuration, context: ApplyContext): void {
     const version = machineVersionOf(configuration);
@@ -115,9 +121,11 @@ export class VersionInForce {
   }
 
   /**
-   * An entry gives the cluster this version, which may be the one that it has.
+   * Activates the version from a log entry, and calls `upgrade` for each version step. The version
+   * may equal the current version.
    *
-   * @throws {BadDataError} If the machine lacks a later one. Any other throw is one of the machine.
+   * @throws {BadDataError} If the version is newer than the state machine supports. Any other error
+   *   comes from the state machine.
    */
   raise(version: MachineVersion, { index, term, logTimeMs }: ApplyContext): void {
     assert(version >= this.#version, () => `the version falls from ${this.#version} to ${version}`);
@@ -129,9 +137,9 @@ export class VersionInForce {
   }
 
   /**
-   * A snapshot of this version is restored next.
+   * Activates the version of a snapshot that is about to be restored.
    *
-   * @throws {BadDataError} If the machine lacks it.
+   * @throws {BadDataError} If the state machine does not support that version.
    */
   restore(version: MachineVersion): void {
     this.#check("restore the snapshot", version);
@@ -144,10 +152,10 @@ export class VersionInForce {
 }
 
 /**
- * Refuses a machine that lacks a version.
+ * Checks that the supported versions (`own`) include all `needed` versions.
  *
- * @param what What cannot be done then: `apply entry 7`.
- * @throws {BadDataError} If it does.
+ * @param what The action for the error message, such as `apply entry 7`.
+ * @throws {BadDataError} If a needed version is not supported.
  */
 export function checkVersions(
   what: string,

@@ -1,9 +1,10 @@
 /**
- * The state machine of an application that has had more than one release: it says which versions it
- * can act as, and is told which one is in force.
+ * The interface for a state machine whose behavior changes between releases. It declares the
+ * versions that it supports, and the node passes it the active version.
  *
- * Only such a machine is told. Others may put all of a context into an answer or into their state,
- * and would differ from their copies on nodes of an older library.
+ * Unversioned state machines do not receive the version. They might copy a whole context object
+ * into a result or into their state, and would then diverge from replicas that run an older release
+ * of this library.
  *
  * @module
  */
@@ -22,18 +23,19 @@ import type {
   VersionContext,
 } from "./state_machine.ts";
 
-/** A context with the version in force. */
+/** A context that includes the active state machine version. */
 export type Versioned<Context> = Context & VersionContext;
 
 /**
- * A state machine that can be changed while its cluster runs. Whatever changes an answer, the state
- * or a snapshot belongs to a new version: the mending of a mistake too. The cluster raises the
- * version in force by an entry, once every member has the next one; what lies before that entry is
- * applied by the older rules.
+ * A state machine that can be upgraded while the cluster is running. Any change that affects
+ * results, state or snapshots needs a new version. This includes bug fixes.
  *
- * A machine that says no versions has version 1.
+ * After every member supports the next version, the cluster activates it with a log entry. Earlier
+ * entries are always applied with the older version.
  *
- * @example A limit that the first release lacked
+ * A state machine that declares no versions has version 1.
+ *
+ * @example Adding a limit in version 2
  * ```ts
  * import { joinChunks, type VersionedStateMachine } from "raft";
  *
@@ -58,48 +60,66 @@ export type Versioned<Context> = Context & VersionContext;
  * ```
  */
 export interface VersionedStateMachine extends StateMachine {
-  /** The versions that it can act as. It is made with the state of the oldest one. */
+  /**
+   * The range of versions that this code supports. The initial state must be that of the oldest
+   * version.
+   */
   readonly machineVersions: MachineVersions;
 
-  /** As {@linkcode StateMachine.apply}, by the rules of the version in force at that entry. */
+  /**
+   * Like {@linkcode StateMachine.apply}. It must behave as `context.version`, the version that is
+   * active at this entry.
+   */
   apply(command: Uint8Array, context: Versioned<ApplyContext>): Uint8Array;
 
-  /** As {@linkcode StateMachine.query}. */
+  /** Like {@linkcode StateMachine.query}, with the active version in `context`. */
   query(query: Uint8Array, context: Versioned<QueryContext>): Uint8Array;
 
-  /** As {@linkcode StateMachine.takeSnapshot}, so that every release with that version reads it. */
+  /**
+   * Like {@linkcode StateMachine.takeSnapshot}. Every release that supports `context.version` must
+   * be able to read the snapshot.
+   */
   takeSnapshot(context: VersionContext): Iterator<Uint8Array, void>;
 
-  /** As {@linkcode StateMachine.restoreSnapshot}; the version is that of the snapshot. */
+  /**
+   * Like {@linkcode StateMachine.restoreSnapshot}. `context.version` is the version of the
+   * snapshot.
+   */
   restoreSnapshot(chunks: AsyncIterable<Uint8Array>, context: VersionContext): Promise<void>;
 
   /**
-   * Says which version a command needs; the first one without this function. One that needs a
-   * later version than that in force is refused, and the error names the nodes that are not ready.
-   * The `client` of a node asks its own machine, so that holds under a leader with older code too.
+   * Returns the minimum version that a command requires. Without this method, every command
+   * requires version 1.
+   *
+   * A command that requires a newer version than the active one is rejected, and the error lists
+   * the nodes that are not ready. A node's `client` also runs this check on the local state
+   * machine, so the check works even if the leader runs older code.
    */
   versionOf?(command: Uint8Array): MachineVersion;
 
   /**
-   * The version in force becomes `context.version`: the place to give the state its new form. It is
-   * called at the same entry on every node, for each version in turn.
+   * Called when `context.version` becomes the active version. Migrate your state here. It is called
+   * at the same entry on every node, once for each version in ascending order.
    */
   upgrade?(context: Versioned<ApplyContext>): void;
 
-  /** As {@linkcode StateMachine.refusal}. */
+  /** Like {@linkcode StateMachine.refusal}, with the active version in `context`. */
   refusal?(command: Uint8Array, context: VersionContext): string | null;
 
-  /** As {@linkcode StateMachine.tick}. */
+  /** Like {@linkcode StateMachine.tick}, with the active version in `context`. */
   tick?(context: Versioned<ApplyContext>): void;
 
-  /** As {@linkcode StateMachine.stateHash}, the same in every release with that version. */
+  /**
+   * Like {@linkcode StateMachine.stateHash}. Every release that supports `context.version` must
+   * compute the same hash.
+   */
   stateHash?(context: VersionContext): StateHash;
 }
 
 /**
- * The versions that a machine says; null where it says none.
+ * Returns the versions that a state machine declares, or null if it declares none.
  *
- * @throws {InvalidRequestError} If they cannot be meant.
+ * @throws {InvalidRequestError} If the declaration is invalid.
  */
 export function versionsOf(machine: StateMachine | undefined): MachineVersions | null {
   const versions = (machine as Partial<VersionedStateMachine> | undefined)?.machineVersions;
@@ -112,7 +132,7 @@ export function versionsOf(machine: StateMachine | undefined): MachineVersions |
   return { oldest, newest };
 }
 
-/** Versions in words: `version 2`, `versions 2 to 4`. */
+/** Formats a version range, such as `version 2` or `versions 2 to 4`. */
 export function describeVersions({ oldest, newest }: MachineVersions): string {
   return oldest === newest ? `version ${oldest}` : `versions ${oldest} to ${newest}`;
 }

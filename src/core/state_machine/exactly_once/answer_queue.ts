@@ -1,28 +1,31 @@
 /**
- * The remembered answers in the order in which they came, oldest first, and an index that finds
- * them by their ids: a queue that grows and shrinks by pages and keeps no object for an answer.
+ * Storage for the deduplication cache: a FIFO queue of command results, and an index that finds a
+ * result by its request id. The queue grows and shrinks by pages, and allocates no object per
+ * result.
  *
- * A page has a record for each answer, and a buffer with the bytes of those that are too long for
- * it. Each command writes one record at the end and drops one at the start, and both are one line
- * of the processor's cache:
+ * A page has one 64-byte record per result, and a separate buffer for results that do not fit in
+ * their record. Each command appends one record and evicts one record, and a record is one CPU
+ * cache line. The record layout, by byte offset:
  *
  * ```
- *  0  id                            24  index of the entry, a double
- * 16  what it adds to the hash      32  the low half of the term
- * 20  length of the answer, -1      36  digest of the command, 0 where it is not known
- *     where none is kept            40  the answer of up to 24 bytes (16 where sinceMs follows),
- *                                       or where a longer one starts
- *                                   56  sinceMs, a double, of an id that has no time in it
+ *  0  request id
+ * 16  hash of the record
+ * 20  length of the result; -1 if the result was too large to store
+ * 24  log index (float64)
+ * 32  low 32 bits of the term
+ * 36  digest of the command; 0 if unknown
+ * 40  the result (up to 24 bytes, or 16 if sinceMs is stored), or the offset of a longer result
+ * 56  sinceMs (float64), only for a user-chosen id, which contains no timestamp
  * ```
  *
- * The high half of the term is that of the page: a term that has another one begins a new page.
+ * The high 32 bits of the term are stored once per page. If they change, a new page starts.
  *
- * Pages are only appended to: a place that was written never changes. So a view of the queue (for a
- * snapshot) is a list of its pages and two positions, costs nothing to take, and does not see what
- * comes later; a page that a view holds is not used again before the view is released.
+ * Pages are append-only, so a written slot never changes. A view of the queue (for a snapshot)
+ * therefore only needs the list of pages and its start and end positions. Creating a view copies no
+ * records, and later changes do not affect it. A page is not reused while a view refers to it.
  *
- * A position is `page number * PAGE_ANSWERS + place`, modulo 2^32; far fewer than 2^20 pages exist
- * at one time, so no two answers in the queue have the same one.
+ * A position is `page number * PAGE_ANSWERS + slot`, modulo 2^32. Far fewer than 2^20 pages exist
+ * at a time, so positions in the queue are unique.
  *
  * @module
  */
@@ -32,24 +35,27 @@ import { finishHash, hashBytes, hashInteger } from "../content_hash.ts";
 import { requestIssueTimeMs } from "./command_id.ts";
 
 const PAGE_BITS = 12;
-/** The places of a page. */
+/** The number of slots per page. */
 export const PAGE_ANSWERS = 1 << PAGE_BITS;
 const PLACE_MASK = PAGE_ANSWERS - 1;
 
-/** A page with more bytes of long answers than this takes no more answers. */
+/** A page counts as full once its buffer for long results holds more than this many bytes. */
 const PAGE_BYTES_FULL = 256 * 1024;
 const PAGE_BYTES_INITIAL = 4 * 1024;
 
-/** How many emptied pages are kept for reuse. */
+/** The maximum number of empty pages that are kept for reuse. */
 const SPARE_PAGES_MAX = 2;
 
 const RECORD_BYTES = 64;
 const SHORT_ANSWER_BYTES = 24;
-/** The same where the id has no time in it, and so the record has one. */
+/**
+ * The inline capacity for a result with a user-chosen id. It is smaller because such a record must
+ * also store a timestamp.
+ */
 const SHORT_ANSWER_OF_CHOSEN_BYTES = 16;
 const FORGOTTEN = -1;
 
-// Where the fields are, in the units of the view that reads them.
+// Field offsets within a record, in elements of the typed array that reads the field.
 const CONTENT_HASH = 4;
 const LENGTH = 5;
 const INDEX = 3;
@@ -60,37 +66,36 @@ const TWO_POW_32 = 4294967296;
 const ANSWER_WORD = 10;
 const ANSWER_BYTE = 4 * ANSWER_WORD;
 
-/** Answers that came one after the other. */
+/** One page of the queue, with consecutive results. */
 export class AnswerPage {
-  /** The records: an id is at `16 * 4 * place`. */
+  /** The records, one 64-byte record per slot. Each record starts with the request id. */
   readonly bytes: Uint8Array = new Uint8Array(RECORD_BYTES * PAGE_ANSWERS);
   readonly words: Int32Array = new Int32Array(this.bytes.buffer);
   readonly numbers: Float64Array = new Float64Array(this.bytes.buffer);
-  /** The bytes of the long answers. A larger buffer replaces it when it is full. */
+  /** Results that do not fit in their record. The buffer is reallocated when it is full. */
   longBytes: Uint8Array = new Uint8Array(0);
   longEnd = 0;
   count = 0;
-  /** What is above the low 32 bits of the terms of all answers here. */
+  /** The high 32 bits of the term, shared by all records in this page. */
   termHigh = 0;
-  /** How many views hold this page. */
+  /** The number of unreleased views that refer to this page. */
   viewCount = 0;
 
-  /** Where the id at `place` starts in `bytes`. */
+  /** Returns the offset of the slot's request id in `bytes`. */
   idStart(place: number): number {
     return RECORD_BYTES * place;
   }
 
-  /** The index of the entry that was answered at `place`. */
+  /** Returns the log index at which the slot's command was applied. */
   index(place: number): Index {
     return this.numbers[8 * place + INDEX]!;
   }
 
-  /** The term of that entry. */
   term(place: number): Term {
     return this.termHigh * TWO_POW_32 + (this.words[16 * place + TERM_LOW]! >>> 0);
   }
 
-  /** The digest of the command that was answered at `place`, 0 where it is not known. */
+  /** Returns the digest of the slot's command, or 0 if it is unknown. */
   digest(place: number): number {
     return this.words[16 * place + DIGEST]!;
   }
@@ -101,46 +106,45 @@ export class AnswerPage {
     return issueTimeMs === 0 ? this.numbers[8 * place + SINCE_MS]! : issueTimeMs;
   }
 
-  /** The hash of the id at `place`. */
   idHash(place: number): number {
     return hashRequestId(this.bytes, RECORD_BYTES * place);
   }
 
-  /** What the answer at `place` adds to the hash of the queue. */
+  /** Returns the hash of the slot's record. The hash of the queue is the sum of these hashes. */
   contentHash(place: number): number {
     return this.words[16 * place + CONTENT_HASH]!;
   }
 
-  /** The length of the answer at `place`, 0 where none is kept. */
+  /** Returns the length of the slot's result, or 0 if the result was too large to store. */
   answerBytes(place: number): number {
     return Math.max(0, this.words[16 * place + LENGTH]!);
   }
 
-  /** Whether the answer at `place` was too large to be kept. */
+  /** True if the slot's result was too large to store. */
   isForgotten(place: number): boolean {
     return this.words[16 * place + LENGTH] === FORGOTTEN;
   }
 
-  /** The answer at `place`: a view; null where it was too large to be kept. */
+  /** Returns the slot's result without copying it, or null if it was too large to store. */
   answer(place: number): Uint8Array | null {
     if (this.isForgotten(place)) return null;
     const start = this.answerStart(place);
     return this.answerSource(place).subarray(start, start + this.answerBytes(place));
   }
 
-  /** The bytes that the answer at `place` is in, from {@linkcode answerStart} on. */
+  /** Returns the buffer that contains the slot's result, at offset {@linkcode answerStart}. */
   answerSource(place: number): Uint8Array {
     return this.#isLong(place, this.answerBytes(place)) ? this.longBytes : this.bytes;
   }
 
-  /** Where the answer at `place` starts in its source. */
+  /** Returns the offset of the slot's result in the buffer that `answerSource` returns. */
   answerStart(place: number): number {
     return this.#isLong(place, this.answerBytes(place))
       ? this.words[16 * place + ANSWER_WORD]!
       : RECORD_BYTES * place + ANSWER_BYTE;
   }
 
-  /** Writes the answer at `place`, whose id is there, and when it was remembered. */
+  /** Stores a result and its timestamp in a slot. The request id must already be in the slot. */
   writeAnswer(place: number, answer: Uint8Array | null, sinceMs: LogTimeMs): void {
     const word = 16 * place;
     const length = answer === null ? FORGOTTEN : answer.length;
@@ -163,7 +167,7 @@ export class AnswerPage {
     return requestIssueTimeMs(this.bytes, RECORD_BYTES * place) === 0;
   }
 
-  /** Makes room for `length` more bytes and returns where they go. */
+  /** Reserves `length` bytes in `longBytes`, and returns their offset. */
   #reserve(length: number): number {
     const start = this.longEnd;
     this.longEnd += length;
@@ -178,27 +182,36 @@ export class AnswerPage {
   }
 }
 
-/** What is remembered beside the id and the bytes of the answer. */
+/** The metadata that is cached with a result. */
 interface RememberedAnswer {
-  /** The hash of the id. */
+  /** The hash of the request id. */
   readonly hash: number;
   readonly index: Index;
   readonly term: Term;
-  /** The log time at issue of an id that has one; else the log time at which it was applied. */
+  /**
+   * The log time from which the result's age is measured. This is the timestamp in the request id
+   * or, for a user-chosen id, the time at which the command was applied.
+   */
   readonly sinceMs: LogTimeMs;
-  /** Of the command, not 0: 32 bits, by which another one is told that comes with its id. */
+  /**
+   * A 32-bit digest of the command, or 0 if it is unknown. It detects a different command that
+   * reuses the request id.
+   */
   readonly digest: number;
 }
 
-/** The queue as it was at one moment. */
+/** A point-in-time view of the queue, used to write a snapshot. */
 export interface AnswerQueueView {
   readonly count: number;
   readonly pages: readonly AnswerPage[];
-  /** How many places of each page were in use. */
+  /** The number of used slots in each page when the view was created. */
   readonly pageCounts: readonly number[];
-  /** The place of the oldest answer in the first page. */
+  /** The slot of the oldest result in the first page. */
   readonly firstPlace: number;
-  /** Ends the view, once: its pages may be used again. One that is not ended costs only that. */
+  /**
+   * Allows the view's pages to be reused. Call it at most once. If it is never called, the only
+   * cost is that the pages are not reused.
+   */
   release(): void;
 }
 
@@ -211,39 +224,45 @@ export class AnswerQueue {
   #answerBytes = 0;
   #contentHash = 0;
 
-  /** The hash of all answers with what is remembered of them (content_hash.ts). */
+  /** The sum of the hashes of all records (see content_hash.ts). */
   get contentHash(): number {
     return this.#contentHash;
   }
 
-  /** How many answers there are. */
   get count(): number {
     return this.#count;
   }
 
-  /** The bytes of all answers. */
   get answerBytes(): number {
     return this.#answerBytes;
   }
 
-  /** The position of the oldest answer; there must be one. */
+  /** The position of the oldest result. The queue must not be empty. */
   get head(): number {
     assert(this.#count > 0, "the queue of answers is empty");
     return this.first;
   }
 
-  /** The position of the oldest answer, or of the next one where there is none. */
+  /**
+   * The position of the oldest result or, if the queue is empty, the position after the last
+   * removed result.
+   */
   get first(): number {
     return ((this.#firstPageNumber << PAGE_BITS) + this.#firstPlace) >>> 0;
   }
 
-  /** How far behind the oldest answer the next one will be. */
+  /**
+   * The distance from the oldest position to the end of the queue. It exceeds `count` if some pages
+   * ended with unused slots.
+   */
   get span(): number {
     const pages = this.#pages;
     return PAGE_ANSWERS * (pages.length - 1) + pages[pages.length - 1]!.count - this.#firstPlace;
   }
 
-  /** The page of a position in the queue; its place is {@linkcode placeOf}. */
+  /**
+   * Returns the page that contains `position`. {@linkcode placeOf} returns the slot in that page.
+   */
   pageAt(position: number): AnswerPage {
     const number = position >>> PAGE_BITS;
     const first = this.#firstPageNumber & (0xffffffff >>> PAGE_BITS);
@@ -255,11 +274,10 @@ export class AnswerQueue {
   }
 
   /**
-   * Appends an answer.
+   * Appends a result and returns its position.
    *
-   * @param id Bytes that hold the id at `offset`.
-   * @param options What is remembered, and the bytes of the answer, or null to keep none.
-   * @returns The position.
+   * @param id A buffer that contains the request id at `offset`.
+   * @param options The metadata and the result. Pass a null result to store only the metadata.
    */
   push(
     id: Uint8Array,
@@ -287,7 +305,7 @@ export class AnswerQueue {
     return ((number << PAGE_BITS) | place) >>> 0;
   }
 
-  /** Removes the oldest answer; what was read of it before stays valid until the next push. */
+  /** Removes the oldest result. Bytes that were read from it stay valid until the next `push`. */
   shift(): void {
     assert(this.#count > 0, "the queue of answers is empty");
     const page = this.#pages[0]!;
@@ -299,7 +317,7 @@ export class AnswerQueue {
     if (this.#firstPlace === page.count && this.#pages.length > 1) this.#releaseFirstPage();
   }
 
-  /** The queue as it is now; what comes later does not change the view. */
+  /** Returns a point-in-time view. Later changes to the queue do not affect the view. */
   view(): AnswerQueueView {
     const pages = this.#pages.slice();
     for (const page of pages) page.viewCount += 1;
@@ -324,7 +342,8 @@ export class AnswerQueue {
     const page = this.#spares.pop() ?? new AnswerPage();
     page.termHigh = termHigh;
     this.#pages.push(page);
-    // The last page stays even when it is empty, so that shift need not make one.
+    // `shift` keeps the last page even if it is empty, so that it never has to allocate a page.
+    // Release that page here.
     if (this.#firstPlace === this.#pages[0]!.count) this.#releaseFirstPage();
     return page;
   }
@@ -341,7 +360,7 @@ export class AnswerQueue {
   }
 }
 
-/** The place in its page of the answer at a position. */
+/** Returns the slot number, within its page, of a queue position. */
 export function placeOf(position: number): number {
   return position & PLACE_MASK;
 }
@@ -355,7 +374,7 @@ function hashOf(options: RememberedAnswer & { readonly answer: Uint8Array | null
   return finishHash(answer === null ? hash : hashBytes(hash, answer));
 }
 
-/** Copies a few bytes without the cost of a call into the engine, many bytes with it. */
+/** Copies `from` into `to`. Short arrays use a loop, which is faster than a native `set` call. */
 function copyBytes(from: Uint8Array, to: Uint8Array, start: number): void {
   if (from.length > 64) {
     to.set(from, start);
@@ -364,7 +383,7 @@ function copyBytes(from: Uint8Array, to: Uint8Array, start: number): void {
   for (let i = 0; i < from.length; i += 1) to[start + i] = from[i]!;
 }
 
-/** A hash, a signed integer that is never 0, of the 16 bytes at `offset`. */
+/** Hashes the 16-byte request id at `offset`. Returns a signed 32-bit integer that is never 0. */
 export function hashRequestId(bytes: Uint8Array, offset: number): number {
   let hash = 0x9e3779b9;
   for (let at = offset; at < offset + 16; at += 4) {
@@ -377,54 +396,57 @@ export function hashRequestId(bytes: Uint8Array, offset: number): number {
   return (hash ^ (hash >>> 16)) || 1;
 }
 
-/** The buckets of a table that holds few ids: 64 KiB. */
+/** The initial number of buckets, which use 64 KiB in total. */
 const BUCKETS_INITIAL = 1024;
 const BUCKET_PAIRS = 7;
 const BUCKET_BITS = 4;
 const BUCKET_WORDS = 1 << BUCKET_BITS;
 const BUCKET_MASK = BUCKET_WORDS - 1;
-/** Where a bucket has the last position that found no room in it, and whether there was one. */
+/**
+ * Word offsets in a bucket: the last position that overflowed into the next bucket, and a flag that
+ * is set if any position did.
+ */
 const OVERFLOW = 2 * BUCKET_PAIRS;
 const HAS_OVERFLOW = OVERFLOW + 1;
 
-/** The positions that are remembered, as they are at each moment. */
+/** The range of queue positions that are currently live. The values change with the queue. */
 interface PositionRange {
-  /** The oldest position. */
   readonly first: number;
-  /** How far behind it the next one will be. */
+  /** The distance from `first` to the end of the range. */
   readonly span: number;
-  /** How many there are. */
+  /** The number of results in the range. */
   readonly count: number;
 }
 
 /**
- * Finds the ids that are remembered, as a multimap from hashes to positions; whether the ids are
- * equal is for the caller to say. It is a hash table over one typed array, of buckets of one
- * line of the processor's cache each.
+ * A hash table that maps request id hashes to queue positions. Several ids can have the same hash,
+ * so the caller must compare the ids. The table is one typed array, and each bucket is one CPU
+ * cache line.
  *
  * ```
- * bucket  | 7 pairs: hash, 0 for a free place | position | position that found no room, if any |
+ * bucket  | 7 pairs of hash (0 if free) and position | last overflowed position | overflow flag |
  * ```
  *
- * An id has its pair in the bucket of its hash, or in the next one where that is full, and so on. A
- * bucket notes the last position that found no room in it: while that one is remembered, a search
- * goes on behind the bucket.
+ * An id is stored in the bucket for its hash or, if that bucket is full, in the next bucket with a
+ * free slot. Each bucket records the last position that overflowed from it. While that position is
+ * still in the queue, a lookup continues in the next bucket.
  *
- * **Nothing is removed** when an answer is dropped: that would read the table at one more random
- * place for every command, and what a command costs is mostly such reads. As answers are dropped in
- * the order of their positions, a pair whose position is not remembered any more says so by itself,
- * and its place is free for the next. (Positions come again after 2^32: whoever finds a pair looks
- * whether the id at its position is the one that it wants.)
+ * **Evicting a result does not update this table.** An update would add a random memory access to
+ * every command, and such accesses dominate the cost of a command. Results are evicted in position
+ * order, so a pair is free if its position is outside the queue's current range. Positions wrap
+ * around after 2^32, so the caller must check that the id at a returned position is the wanted id.
  *
- * The table starts small, as ids are scattered: in one of full size each of the first ids would
- * touch a page of memory. When it is half full it takes its full size at once, so that no command
- * ever pays for the growth of a large table. With all ids there are it is four sevenths full at
- * most. The order of the pairs depends on history; nothing that is replicated may be read from it.
+ * The table starts small, because hashes are scattered and each of the first ids would touch a
+ * different memory page of a large table. When it is half full, it grows to its final size in one
+ * step, so that no command ever has to rehash a large table. At the final size, the load factor is
+ * at most 4/7.
+ *
+ * The order of the pairs can differ between replicas, so replicated state must not depend on it.
  */
 export class RequestIdIndex {
   readonly #range: PositionRange;
   readonly #fullBuckets: number;
-  /** Signed, as hashes are: see key_value_table.ts. */
+  /** The buckets. The array is signed because hashes are signed (see key_value_table.ts). */
   #words: Int32Array;
   #bucketMask: number;
 
@@ -443,9 +465,9 @@ export class RequestIdIndex {
   }
 
   /**
-   * Reads what a search for each of these hashes reads first, so that it lies in the processor's
-   * cache then; see {@linkcode HookedStateMachine.prepare}. Returns what it read, or it would not
-   * be.
+   * Prefetches the buckets for these hashes into the CPU cache (see
+   * {@linkcode HookedStateMachine.prepare}). The return value only prevents the compiler from
+   * optimizing the reads away.
    */
   touch(hashes: Int32Array, count: number): number {
     const words = this.#words;
@@ -455,34 +477,40 @@ export class RequestIdIndex {
     return sum;
   }
 
-  /** The place of the first id with this hash, or -1. */
+  /** Returns the first slot with this hash, or -1 if there is none. */
   first(hash: number): number {
     return this.#scan((hash & this.#bucketMask) << BUCKET_BITS, hash);
   }
 
-  /** The place of the next id with this hash behind `place`, or -1. */
+  /** Returns the next slot with this hash after `place`, or -1 if there is none. */
   next(place: number, hash: number): number {
     return this.#scan(place + 2, hash);
   }
 
-  /** The position that is held at a place. */
+  /** Returns the queue position that is stored in a slot. */
   positionAt(place: number): number {
     return this.#words[place + 1]! >>> 0;
   }
 
-  /** Adds an id whose position is in the range; the caller knows that it is not there. */
+  /**
+   * Adds an id by its hash. `position` must be in the live range, and the id must not be in the
+   * table yet.
+   */
   add(hash: number, position: number): void {
     const isHalfFull = 2 * this.#range.count > BUCKET_PAIRS * (this.#bucketMask + 1);
     if (isHalfFull && this.#bucketMask < this.#fullBuckets - 1) this.#grow();
     this.#put(hash, position);
   }
 
-  /** Takes an id out that is still remembered. */
+  /** Removes an id from the table while its result is still in the queue. */
   remove(place: number): void {
     this.#words[place] = 0;
   }
 
-  /** Positions come in their order, so that the last one without room in a bucket is the newest. */
+  /**
+   * Inserts a pair. Positions must be inserted in queue order, so that each bucket records its
+   * newest overflow.
+   */
   #put(hash: number, position: number): void {
     const words = this.#words;
     const { first, span } = this.#range;
@@ -518,7 +546,10 @@ export class RequestIdIndex {
     for (const place of held) this.#put(outgrown[place]!, outgrown[place + 1]!);
   }
 
-  /** Searches from a place on, up to the bucket in which nothing was without room. */
+  /**
+   * Searches for `hash`, starting at slot `from`. Stops after the first bucket from which no live
+   * position has overflowed.
+   */
   #scan(from: number, hash: number): number {
     const words = this.#words;
     const { first, span } = this.#range;

@@ -1,15 +1,16 @@
 /**
- * The gate between the log and a state machine, by which every command takes effect exactly once:
- * it takes the id off the payload of an entry, asks the table that the id belongs to what to do
- * with it, applies what is new, and remembers the answer. The tables and the machine make one
- * snapshot.
+ * Applies commands from the log to the state machine exactly once.
+ *
+ * `CommandGate` reads the command id from a log entry and looks it up in the deduplication cache or
+ * the session table. If the command is new, the gate applies it and caches the result. A snapshot
+ * contains both tables and the state of the state machine.
  *
  * ```
- * payload of an EntryKind.command entry  | 16 bytes command id | command |
- * snapshot  | frames of the sessions | frames of the remembered answers | snapshot of the machine |
+ * payload of an EntryKind.command entry  | command id (16 bytes) | command |
+ * snapshot  | session frames | deduplication cache frames | state machine snapshot |
  * ```
  *
- * The version of the snapshot's format is the version in its first frame, that of the sessions.
+ * The format version of a snapshot is the version in its first frame, which is a session frame.
  *
  * @module
  */
@@ -68,18 +69,20 @@ import { type SessionLimits, SessionTable } from "./session_table.ts";
 
 export { COMMAND_ID_BYTES };
 
-/** What a remembered answer takes in a snapshot besides its own bytes. */
+/** The estimated overhead of one cached result in a snapshot, in bytes. */
 const ANSWER_BYTES = 32;
 
-/** From this format of the cluster on the digests of commands are remembered. */
+/** The first cluster format in which the deduplication cache stores command digests. */
 const DIGEST_FORMAT: Format = 2;
 
-/** What was thrown, in words. */
 function messageOf(error: unknown): string {
   return error instanceof Error ? error.message || error.name : describeValue(error);
 }
 
-/** Describes a result that is of no use; nobody waits for a promise, which may reject. */
+/**
+ * Describes an invalid return value for an error message. If the value is a promise, this also
+ * prevents an unhandled rejection.
+ */
 function ignored(result: unknown): string {
   Promise.resolve(result).catch(() => {});
   return describeValue(result);
@@ -90,28 +93,34 @@ function queryError(cause: unknown): InvalidRequestError {
   return new InvalidRequestError(message, { cause });
 }
 
-/** What became of a command. */
+/** The outcome of applying a command entry. */
 export type ApplyOutcome =
-  /** It was applied now. */
+  /** The command was new and has been applied. */
   | { readonly type: "applied"; readonly result: Uint8Array }
-  /** It had been applied at `index`; this is its first answer, and it was not applied again. */
+  /** The command was already applied at `index`. `result` is the cached original result. */
   | {
     readonly type: "duplicate";
     readonly result: Uint8Array;
     readonly index: Index;
     readonly term: Term;
   }
-  /** It had been applied at `index`, but its answer was too large to be remembered. */
+  /** The command was already applied at `index`, but its result was too large to cache. */
   | { readonly type: "answerForgotten"; readonly index: Index; readonly term: Term }
-  /** Another command had been applied at `index` with the same id: this one was not. */
+  /** Not applied, because a different command with the same id was applied at `index`. */
   | { readonly type: "otherCommand"; readonly index: Index }
-  /** Its id is too old: it may have been applied before, and was not now and never will be. */
+  /**
+   * Not applied, because the id is too old. Retries will fail too, but an earlier attempt may have
+   * been applied.
+   */
   | { readonly type: "expired" }
-  /** Its session is not there: the same. */
+  /**
+   * Not applied, because the session no longer exists. Retries will fail too, but an earlier
+   * attempt may have been applied.
+   */
   | { readonly type: "sessionExpired" }
-  /** There is no room to remember its answer: it was not applied. */
+  /** Not applied, because the session table has no capacity for another session or result. */
   | { readonly type: "overloaded"; readonly message: string }
-  /** The payload has no valid request id: it was not applied. */
+  /** Not applied, because the command id or the session request is invalid. */
   | { readonly type: "invalid"; readonly message: string };
 
 const EXPIRED: ApplyOutcome = { type: "expired" };
@@ -137,7 +146,7 @@ const TOO_MANY_SESSIONS: ApplyOutcome = {
   type: "overloaded",
   message: "Cannot open a session as there are too many: close some, or wait until they expire",
 };
-/** What a command of a session is told that its table does not admit. */
+/** The outcome for each reason for which the session table can reject a command. */
 const SESSION_REFUSALS = {
   expired: SESSION_EXPIRED,
   answered: EXPIRED,
@@ -153,21 +162,21 @@ const OTHER_MACHINE_FIX = ["start the node with the state machine that took the 
 const UNKNOWN_OPEN = "a request to open a session in an unknown format";
 const UNKNOWN_CONTROL = "an unknown session control request";
 
-/** A hash of everything that entries change at one node. */
+/** Hashes of all replicated state on one node. */
 interface GateHash {
-  /** Of the tables of answers and sessions; from 0 to 2^32 − 1. */
+  /** The hash of the deduplication cache and the session table, from 0 to 2^32 − 1. */
   readonly tables: number;
-  /** Of the machine; null where it has none. */
+  /** The hash of the state machine, or null if it does not provide one. */
   readonly machine: StateHash | null;
 }
 
-/** The outcome of a command that was applied before. */
+/** Returns the outcome for a retry of a command that was already applied. */
 function repeated({ result, index, term }: FirstAnswer): ApplyOutcome {
   if (result === null) return { type: "answerForgotten", index, term };
   return { type: "duplicate", result, index, term };
 }
 
-/** The payload of a command: its id and itself. */
+/** Returns the payload of a log entry: the command id followed by the command. */
 export function encodeCommandPayload(id: Uint8Array, command: Uint8Array): Uint8Array {
   assert(id.length === COMMAND_ID_BYTES, () => `a command id has ${id.length} bytes, want 16`);
   const payload = new Uint8Array(COMMAND_ID_BYTES + command.length);
@@ -176,32 +185,34 @@ export function encodeCommandPayload(id: Uint8Array, command: Uint8Array): Uint8
   return payload;
 }
 
-/** What a command may be granted, which its client has from then on. */
+/** A resource that a command can create, and that the client holds afterwards. */
 export type Grant = "session" | "lease";
 
-/** The options of a {@linkcode CommandGate}. */
 interface CommandGateOptions {
-  /** The bounds of the table of answers; those of a cluster unless told otherwise. */
+  /** The limits of the deduplication cache. Default: `DEDUPLICATION_LIMITS`. */
   readonly limits?: DeduplicationLimits;
-  /** The bounds of the table of sessions; those of a cluster unless told otherwise. */
+  /** The limits of the session table. Default: `SESSION_LIMITS`. */
   readonly sessionLimits?: SessionLimits;
 }
 
 export class CommandGate {
-  /** Which rules the machine applies. */
+  /** Tracks the state machine version that is currently active in the cluster. */
   readonly inForce: VersionInForce;
   readonly #machine: HookedStateMachine;
   #table: Deduplication;
-  /** How large the table was that was dropped for a snapshot; null where it is there. */
+  /**
+   * The size of the deduplication cache before it was discarded to restore a snapshot. Null if the
+   * cache has not been discarded.
+   */
   #dropped: Pick<Deduplication, "count" | "answerBytes"> | null = null;
   #sessions: SessionTable;
   readonly #frameMemory = new SnapshotFrameMemory();
   #format: Format = FORMAT_MIN;
   readonly #appliesInParts: boolean;
-  /** A command was admitted, and is applied in part. */
+  /** True while a long command is partially applied (see `applyPart`). */
   #isWithin = false;
 
-  /** Guards `machine`, which nothing else may apply commands to. */
+  /** Wraps `machine`. From then on, all commands must be applied through this gate. */
   constructor(machine: StateMachine, options: CommandGateOptions = {}) {
     this.#machine = machine;
     this.inForce = new VersionInForce(machine);
@@ -211,86 +222,98 @@ export class CommandGate {
   }
 
   /**
-   * The format of the cluster as of the last entry applied, the same on every node at the same
-   * entry. What a later format brought may enter tables, hashes and snapshots from then on, and not
-   * before.
+   * The cluster format as of the last applied entry. All nodes have the same value at the same log
+   * index. Data that requires a newer format must not appear in tables, hashes or snapshots until
+   * that format is active.
    */
   get format(): Format {
     return this.#format;
   }
 
-  /** The log gives the cluster this format, from the next entry on. */
+  /** Switches to a new cluster format, which takes effect with the next entry. */
   useFormat(format: Format): void {
     if (format === this.#format) return;
     this.#format = format;
     this.#machine.useFormat?.(format);
   }
 
-  /** The last entry gets another index; see {@linkcode HookedStateMachine.renumber}. */
+  /** Changes the index of the last applied entry. See {@linkcode HookedStateMachine.renumber}. */
   renumber(index: Index): void {
     this.#machine.renumber?.(index);
   }
 
-  /** The format that a command needs; see {@linkcode HookedStateMachine.formatOf}. */
+  /**
+   * Returns the cluster format that a command requires. See
+   * {@linkcode HookedStateMachine.formatOf}.
+   */
   formatOf(command: Uint8Array): Format {
     return this.#machine.formatOf?.(command) ?? FORMAT_MIN;
   }
 
-  /** The version that a command needs; the first one for a word about a session. */
+  /**
+   * Returns the state machine version that a command requires. Requests to open, renew or close a
+   * session only require the first version.
+   */
   versionOf(id: Uint8Array, command: Uint8Array): MachineVersion {
     const numbers = isSessionCommand(id) ? readSessionCommandId(id) : null;
     if (numbers !== null && numbers.session * numbers.sequence === 0) return MACHINE_VERSION_MIN;
     return this.inForce.neededBy(command);
   }
 
-  /** Whether a query asks for what comes with a later format than the state has. */
+  /** True if the query requires a newer cluster format than the current one. */
   isTooEarly(query: Uint8Array): boolean {
-    // Whoever has the newest format need not look.
+    // At the newest format every query is allowed, so skip parsing the query.
     return this.#format < FORMAT_MAX && this.#format < (this.#machine.formatOfQuery?.(query) ?? 0);
   }
 
-  /** True if the machine splits long commands. Otherwise one call can take any time. */
+  /**
+   * True if the state machine splits long commands into steps. Otherwise one call can block for any
+   * length of time.
+   */
   get appliesInParts(): boolean {
     return this.#appliesInParts;
   }
 
-  /** True if the machine splits long queries. Otherwise one call can take any time. */
+  /**
+   * True if the state machine splits long queries into steps. Otherwise one call can block for any
+   * length of time.
+   */
   get answersInParts(): boolean {
     return this.#machine.answersInParts === true;
   }
 
-  /** Who may do what with the machine; null where it does not say. */
+  /** The state machine's access control, or null if it has none. */
   get access(): MachineAccess | null {
     return this.#machine.access ?? null;
   }
 
-  /** The watches on the machine; null where it has none. */
+  /** The state machine's watches, or null if it does not support watches. */
   get watches(): MachineWatches | null {
     return this.#machine.watches ?? null;
   }
 
-  /** How many answers are remembered, those of sessions included. */
+  /** The number of cached results, including those in the session table. */
   get answerCount(): number {
     return (this.#dropped ?? this.#table).count + this.#sessions.answerCount;
   }
 
-  /** The bytes of the answers that are remembered. */
+  /** The total size of the cached results, including those in the session table. */
   get answerBytes(): number {
     return (this.#dropped ?? this.#table).answerBytes + this.#sessions.answerBytes;
   }
 
-  /** How many sessions there are. */
   get sessionCount(): number {
     return this.#sessions.count;
   }
 
   /**
-   * Applies the next entry. Whatever the payload holds, the outcome says what became of it. A throw
-   * is one of the machine: a defect, after which the node must stop and not use this gate again.
+   * Applies the next log entry and returns the outcome. An invalid payload is reported in the
+   * outcome. An exception comes from the state machine and indicates a bug: the node must then stop
+   * using this gate.
    *
-   * @param bytes Those that have the payload of an EntryKind.command entry from `start` to `end`;
-   * only read during the call.
-   * @param context Where the entry stands in the log.
+   * @param bytes A buffer with the payload of an EntryKind.command entry from `start` to `end`. It
+   *   is only read during the call.
+   * @param context The index, term and log time of the entry.
    */
   applyEntry(
     bytes: Uint8Array,
@@ -305,9 +328,9 @@ export class CommandGate {
   }
 
   /**
-   * The same, or a part of it and null, where there is more to do than others can wait for: this is
-   * to be called again with the same entry once they had their turn. Until then the gate may be
-   * asked nothing else; see {@linkcode HookedStateMachine.applyPart}.
+   * Like `applyEntry`, but may apply only part of a long command and return null. The caller must
+   * then yield to the event loop and call this method again with the same entry. No other method of
+   * the gate may be called in between. See {@linkcode HookedStateMachine.applyPart}.
    */
   applyPart(
     bytes: Uint8Array,
@@ -342,8 +365,9 @@ export class CommandGate {
   }
 
   /**
-   * Hears of payloads of EntryKind.command entries that are applied next, none shorter than a
-   * command id, and changes `starts`; see {@linkcode HookedStateMachine.prepare}.
+   * Prefetches data for the EntryKind.command payloads that will be applied next. Each payload must
+   * be at least as long as a command id. Modifies `ahead.starts`. See
+   * {@linkcode HookedStateMachine.prepare}.
    */
   prepare(ahead: CommandsAhead): void {
     this.#table.prepare(ahead);
@@ -375,8 +399,8 @@ export class CommandGate {
   }
 
   /**
-   * Says why a command must not enter the log, or null where it may; see
-   * {@linkcode StateMachine.refusal}.
+   * Validates a command before it is appended to the log. Returns the reason for rejecting it, or
+   * null if it is valid. See {@linkcode StateMachine.refusal}.
    */
   refusal(id: Uint8Array, command: Uint8Array): string | null {
     if (id.length !== COMMAND_ID_BYTES) return `The command id has ${id.length} bytes, expected 16`;
@@ -394,8 +418,9 @@ export class CommandGate {
   }
 
   /**
-   * Says why there is no room for what a command writes, or null where there is; one that was
-   * applied before writes nothing, and gets its first answer.
+   * Returns an error if the state machine has no capacity for the command's writes, or null
+   * otherwise. A retry of an applied command always passes, because it writes nothing and gets the
+   * cached result.
    */
   shortage(id: Uint8Array, command: Uint8Array): RefusedError | null {
     const numbers = isSessionCommand(id) ? readSessionCommandId(id) : null;
@@ -406,12 +431,15 @@ export class CommandGate {
     return isKnown ? null : shortage;
   }
 
-  /** Whose session it is; see {@linkcode SessionTable.ownerOf}. */
+  /** Returns the owner of a session. See {@linkcode SessionTable.ownerOf}. */
   sessionOwner(number: Index): number | null {
     return this.#sessions.ownerOf(number);
   }
 
-  /** What a command would be granted; null for most. */
+  /**
+   * Returns the kind of resource (session or lease) that a command would create, or null if it
+   * creates none.
+   */
   grantOf(id: Uint8Array, command: Uint8Array): Grant | null {
     if (isSessionCommand(id)) {
       const numbers = readSessionCommandId(id);
@@ -421,13 +449,16 @@ export class CommandGate {
     return this.#machine.grantsLease?.(command) ? "lease" : null;
   }
 
-  /** Whether what was granted by the entry at `index` is still there. */
+  /** True if the session or lease that the entry at `index` created still exists. */
   isGranted(grant: Grant, index: Index): boolean {
     if (grant === "session") return this.#sessions.has(index);
     return this.#machine.hasLease?.(index) ?? false;
   }
 
-  /** A machine may be wrong about a command here: then only its caller hears of it. */
+  /**
+   * Calls the state machine's `refusal` method. If that method throws or returns an invalid value,
+   * only this command is rejected and the node keeps running.
+   */
   #refusalOf(command: Uint8Array): string | null {
     let refusal: unknown;
     try {
@@ -443,8 +474,9 @@ export class CommandGate {
   }
 
   /**
-   * Applies a command by the function that applications write. Some keep the context, which serves
-   * other commands too, and some write to the bytes, which followers have yet to get.
+   * Calls the application's `apply` method with copies of the command and the context. The
+   * application might keep the context, which is reused for later commands. It might also modify
+   * the bytes, which still have to be sent to followers.
    */
   #apply(command: Uint8Array, context: ApplyContext): Uint8Array {
     const { index, term, logTimeMs } = context;
@@ -455,7 +487,10 @@ export class CommandGate {
     throw new TypeError(`the state machine's apply returned ${found}, expected a Uint8Array`);
   }
 
-  /** The log time at which a session or something in the machine expires; null for never. */
+  /**
+   * Returns the earliest log time at which a session or an item in the state machine expires, or
+   * null if nothing expires.
+   */
   nextDeadlineMs(): LogTimeMs | null {
     if (this.inForce.isTooOld) return null;
     const ofMachine = this.#machine.nextDeadlineMs?.() ?? null;
@@ -470,23 +505,22 @@ export class CommandGate {
     return Math.min(ofMachine, ofSessions);
   }
 
-  /** Applies an entry of the kind tick: what is due by its log time expires. */
+  /** Applies a tick entry, which expires everything whose deadline has passed in log time. */
   tick(context: ApplyContext): void {
     if (this.inForce.isTold) context = this.inForce.ofEntry(context);
     this.#sessions.expire(context.logTimeMs);
     this.#machine.tick?.(context);
   }
 
-  /** A hash of the tables and the machine as they are now. */
   stateHash(): GateHash {
     const tables = finishHash(hashInteger(this.#table.hash, this.#sessions.hash)) >>> 0;
     return { tables, machine: this.#machine.stateHash?.(...this.inForce.told) ?? null };
   }
 
   /**
-   * Asks the machine; see {@linkcode StateMachine.query}.
+   * Runs a query. See {@linkcode StateMachine.query}.
    *
-   * @throws {InvalidRequestError} If it throws, or answers with something else than bytes.
+   * @throws {InvalidRequestError} If the state machine throws or does not return bytes.
    */
   query(query: Uint8Array, context: QueryContext = NO_TIME): Uint8Array {
     let result: unknown;
@@ -501,7 +535,10 @@ export class CommandGate {
     );
   }
 
-  /** The same, or the work that is left; see {@linkcode HookedStateMachine.beginQuery}. */
+  /**
+   * Like `query`, but may return a generator that finishes a long query in steps. See
+   * {@linkcode HookedStateMachine.beginQuery}.
+   */
   beginQuery(query: Uint8Array, context: QueryContext): Uint8Array | LongWork<Uint8Array> {
     let answer: Uint8Array | LongWork<Uint8Array> | null;
     try {
@@ -513,8 +550,9 @@ export class CommandGate {
   }
 
   /**
-   * The tables and the machine as they are now; see {@linkcode StateMachine.takeSnapshot}. Whoever
-   * is done with a chunk may give it back: its memory is used again.
+   * Returns the chunks of a point-in-time snapshot of both tables and the state machine. See
+   * {@linkcode StateMachine.takeSnapshot}. The caller may pass a chunk that it no longer needs to
+   * `giveBack`, so that its memory is reused.
    */
   takeSnapshot(): Iterator<Uint8Array, void> & { giveBack(chunk: Uint8Array): void } {
     const told = this.inForce.ofSnapshot();
@@ -523,7 +561,8 @@ export class CommandGate {
     const machine = parts?.main ?? beginSnapshot(this.#machine, ...told);
     const sessions = encodeSessions(this.#sessions.view());
     const table = encodeDeduplication(this.#table.view(), parts?.apart, memory);
-    // Not a generator: one that was never started would not pass `return` on.
+    // This is not a generator, because a generator that was never started would not forward
+    // `return` to the inner iterators.
     return {
       next: () => {
         const first = sessions.next();
@@ -544,7 +583,9 @@ export class CommandGate {
     };
   }
 
-  /** About how many bytes a snapshot has now; null where the machine does not say. */
+  /**
+   * The estimated size of a snapshot in bytes, or null if the state machine provides no estimate.
+   */
   get snapshotBytes(): number | null {
     const { snapshotBytes } = this.#machine;
     if (snapshotBytes === undefined) return null;
@@ -553,11 +594,12 @@ export class CommandGate {
   }
 
   /**
-   * Replaces the tables and the state of the machine; see {@linkcode StateMachine.restoreSnapshot}.
-   * Where the machine drops its state first, the answers go too, and a failure leaves neither.
+   * Replaces both tables and the state of the state machine with a snapshot. See
+   * {@linkcode StateMachine.restoreSnapshot}. If the state machine discards its state before
+   * restoring, the deduplication cache is discarded too, and both are lost if the restore fails.
    *
-   * @param taken The format and the version of the cluster where the snapshot was taken.
-   * @throws {BadDataError} If the bytes are not a snapshot of such a gate and machine.
+   * @param taken The cluster format and state machine version with which the snapshot was taken.
+   * @throws {BadDataError} If the bytes are not a valid snapshot for this state machine.
    */
   async restoreSnapshot(
     chunks: AsyncIterable<Uint8Array>,
@@ -583,7 +625,10 @@ export class CommandGate {
     }
   }
 
-  /** Sessions stay: requests are judged by who owns them. */
+  /**
+   * Frees memory before a restore. Sessions are kept, because incoming requests are still checked
+   * against the session owners.
+   */
   #dropState(): void {
     const { count, answerBytes, limits } = this.#table;
     this.#dropped = { count, answerBytes };
@@ -591,7 +636,10 @@ export class CommandGate {
     this.#machine.dropState!();
   }
 
-  /** Whatever the machine makes of chunks that cannot be read, it does not go on with a part. */
+  /**
+   * Restores the state machine, and then reads the stream to its end. A read error therefore fails
+   * the restore even if the state machine ignored the error or stopped reading early.
+   */
   async #restoreMachine(source: ByteSource, apart: Uint8Array[]): Promise<void> {
     try {
       const chunks = apart.length === 0 ? source : inOne(source, apart);
@@ -627,7 +675,7 @@ export class CommandGate {
     return { type: "applied", result };
   }
 
-  /** Opens a session: its number is the index of the outcome. */
+  /** Opens a session. The log index in the outcome is the session number. */
   #openSession(nonce: string, command: Uint8Array, context: ApplyContext): ApplyOutcome {
     const { index, term, logTimeMs } = context;
     const timeoutMs = decodeOpenSession(command);
@@ -652,7 +700,10 @@ export class CommandGate {
   }
 }
 
-/** Chunks, and others behind them, which are taken out: their memory is free once they are read. */
+/**
+ * Yields the chunks of `source`, followed by those of `behind`. Chunks are removed from `behind` as
+ * they are yielded, so that their memory can be freed.
+ */
 async function* inOne(source: ByteSource, behind: Uint8Array[]): AsyncGenerator<Uint8Array, void> {
   yield* source;
   behind.reverse();

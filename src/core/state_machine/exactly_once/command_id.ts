@@ -1,38 +1,40 @@
 /**
- * The 16 bytes in front of every command, which name it for ever, so that a retry is recognised.
- * Two forms of them are told apart by the top bit of the first byte. All integers are big endian.
+ * Command ids. Every command in the log starts with a unique 16-byte id, which lets the cluster
+ * recognize a retry. The top bit of the first byte selects one of two forms. All integers are big
+ * endian.
  *
  * ```
- * request id  | 0, and 47 bits log time at issue | 80 bits random or of a digest              |
- * session id  | 1, and 63 bits session number    | 40 bits sequence number | 24 bits distance |
+ * request id  | 0 + 47 bits log time at creation | 80 bits random or digest                   |
+ * session id  | 1 + 63 bits session number       | 40 bits sequence number | 24 bits distance |
  * ```
  *
- * A *request id* stands alone. A client makes one for every command, of the log time and 10 random
- * bytes; one that a user chose has no time, and 10 bytes of SHA-256 of the user's text. The time is
- * log time (the clock that the log carries), and it lets the replicated table forget: an id that is
- * too old to be in the table is refused, never applied again. A chosen id is recognised within the
- * window only.
+ * A *request id* needs no handshake and no client state, and a user can retry a command by its id.
+ * A client generates the id from the current log time (the cluster's clock, recorded in log
+ * entries) and 10 random bytes. The timestamp makes it safe to evict ids from the deduplication
+ * cache: an id that is too old to be cached is rejected, so it is never applied twice.
  *
- * So a client needs neither a handshake nor a state, and a person can repeat a command by its id.
- * Who repeats commands for longer than the table remembers them opens a session (session_table.ts).
+ * A *user-chosen id* is a request id with timestamp 0 and 10 bytes of the SHA-256 of the user's
+ * text. It is only recognized within the deduplication window. A client that needs to retry for
+ * longer than that window must open a session.
  *
- * Printed, a request id is "raft-" and 32 hexadecimal digits. Any other text is one that a user
- * chose, also one of 32 digits, such as the digest of something: what a text stands for must not
- * depend on a time that could be read into it.
+ * A request id is printed as "raft-" followed by 32 hexadecimal digits. Any other text is treated
+ * as a user-chosen id. This includes 32 digits without the prefix, such as a checksum, because
+ * those digits must not be mistaken for a timestamp.
  *
- * A *session id* names a command by the session of its client and a sequence number that the client
- * counts up from 1. The session number is the index of the entry that opened the session. The
- * distance is the sequence number less the lowest one of the client that has no answer yet: answers
- * below it will never be asked for again. A command is the same command whatever its distance.
+ * A *session id* identifies a command by its client's session and a sequence number that starts at
+ * 1. The session number is the index of the log entry that opened the session. The distance is the
+ * sequence number minus the lowest sequence number for which the client still awaits a result. The
+ * client will never request results below that number again. The distance is not part of the
+ * command's identity, so it may differ between retries.
  *
- * Some numbers mean something else:
+ * Two values are special:
  *
- * - Session number 0 opens a session. The other 8 bytes are a random nonce: the same nonce opens
- *   one session, however often it is sent. The command is {@linkcode encodeOpenSession}.
- * - Sequence number 0 speaks about its session. The command is one of
- *   {@linkcode SessionControl}, one byte.
+ * - Session number 0 opens a session. The other 8 bytes are a random nonce, and retries with the
+ *   same nonce open only one session. {@linkcode encodeOpenSession} encodes the command.
+ * - Sequence number 0 renews or closes the session. The command is one {@linkcode SessionControl}
+ *   byte.
  *
- * What the commands of sessions do is told in session_table.ts.
+ * See session_table.ts for how session commands are handled.
  *
  * @module
  */
@@ -42,29 +44,28 @@ import { InvalidRequestError } from "../../../base/errors.ts";
 import type { Random } from "../../../base/runtime/runtime.ts";
 import { type Index, INTEGER_MAX, type LogTimeMs } from "../../../base/types.ts";
 
-/** The bytes in front of the command in a payload: its id. */
 export const COMMAND_ID_BYTES = 16;
 
 const TWO_POW_32 = 4294967296;
 
-/** The random part of an id that a client makes. */
+/** The number of random bytes in a generated request id. */
 export const REQUEST_ID_RANDOM_BYTES = 10;
 
-/** The longest text that a user may choose as an id, in bytes of UTF-8. */
+/** The maximum length of the text of a user-chosen id, in UTF-8 bytes. */
 const REQUEST_ID_TEXT_BYTES_MAX = 128;
 
 const TIME_BYTES = 6;
-/** The top bit marks the ids of sessions. */
+/** The timestamp has 47 bits, because the top bit is reserved to mark session ids. */
 const TIME_MS_MAX = 2 ** 47 - 1;
 const PRINTED_PREFIX = "raft-";
 const PRINTED_TEXT = /^raft-[0-7][0-9a-f]{31}$/;
 
 /**
- * Makes the id of a new command.
+ * Generates the request id for a new command.
  *
- * @param logTimeMs The log time as the client knows it. 0 counts as 1, for 0 marks a chosen id.
- * @param random Unpredictable bytes, of which {@linkcode REQUEST_ID_RANDOM_BYTES} are used.
- * @param offset Where those start.
+ * @param logTimeMs The client's estimate of the log time. 0 is stored as 1, because 0 marks a
+ *   user-chosen id.
+ * @param random A buffer with {@linkcode REQUEST_ID_RANDOM_BYTES} unpredictable bytes at `offset`.
  *
  * @example
  * ```ts
@@ -94,10 +95,8 @@ export function makeRequestId(
 }
 
 /**
- * The log time at which an id was issued, or 0 for one that a user chose.
- *
- * @param bytes Bytes that hold the id: a payload of a command will do.
- * @param offset Where the id starts.
+ * Returns the log time at which the request id at `offset` was generated, or 0 for a user-chosen
+ * id.
  */
 export function requestIssueTimeMs(bytes: Uint8Array, offset = 0): LogTimeMs {
   const high = bytes[offset]! * 256 + bytes[offset + 1]!;
@@ -106,7 +105,7 @@ export function requestIssueTimeMs(bytes: Uint8Array, offset = 0): LogTimeMs {
   return high * TWO_POW_32 + low;
 }
 
-/** The id as people see it: "raft-" and 32 lower-case hexadecimal digits. */
+/** Formats a request id as "raft-" followed by 32 lower-case hexadecimal digits. */
 export function formatRequestId(id: Uint8Array): string {
   assert(id.length === COMMAND_ID_BYTES, () => `a request id has ${id.length} bytes, want 16`);
   let text = PRINTED_PREFIX;
@@ -114,7 +113,7 @@ export function formatRequestId(id: Uint8Array): string {
   return text;
 }
 
-/** Reads what {@linkcode formatRequestId} wrote, or returns null for any other text. */
+/** Parses the output of {@linkcode formatRequestId}. Returns null for any other text. */
 export function parseRequestId(text: string): Uint8Array | null {
   if (!PRINTED_TEXT.test(text)) return null;
   const digits = text.slice(PRINTED_PREFIX.length);
@@ -126,8 +125,9 @@ export function parseRequestId(text: string): Uint8Array | null {
 }
 
 /**
- * The id that a user's own text stands for: the same text, the same id. For clients only, as it
- * awaits a digest; nothing that is replayed may.
+ * Derives a request id from a user's text. The same text always gives the same id. Only clients may
+ * call this function, because it awaits Web Crypto, which is not allowed in code that must replay
+ * deterministically.
  *
  * @throws {InvalidRequestError} If the text is empty or too long.
  */
@@ -146,8 +146,8 @@ export async function userRequestId(text: string): Promise<Uint8Array> {
 }
 
 /**
- * The id that a person typed: the printed form of an id that a client made, or any other text as a
- * chosen id.
+ * Converts user input to a request id. Text in the "raft-…" format is parsed, and any other text is
+ * hashed into a user-chosen id.
  *
  * @throws {InvalidRequestError} If the text is empty or too long.
  */
@@ -155,48 +155,48 @@ export async function requestIdFromText(text: string): Promise<Uint8Array> {
   return parseRequestId(text) ?? await userRequestId(text);
 }
 
-/** The bytes of the nonce that a session is opened with. */
 export const SESSION_NONCE_BYTES = 8;
 
-/** The largest sequence number. */
 export const SESSION_SEQUENCE_MAX = 2 ** 40 - 1;
 
-/** The largest distance between a sequence number and the lowest unanswered one. */
+/**
+ * The maximum difference between a command's sequence number and the lowest sequence number that
+ * still awaits a result.
+ */
 export const SESSION_DISTANCE_MAX = 2 ** 24 - 1;
 
-/** What a command with sequence number 0 says of its session. */
+/** The session control commands, which are sent with sequence number 0. */
 export const SessionControl = {
-  /** The client is there. Any other command of the session says so too. */
+  /** Renews the session. Any ordinary command of the session also renews it. */
   keepAlive: 1,
-  /** The client is done: the session and its answers may be forgotten. */
+  /** Closes the session and discards its cached results. */
   close: 2,
 } as const;
 
-/** One of the values of {@linkcode SessionControl}. */
 export type SessionControl = (typeof SessionControl)[keyof typeof SessionControl];
 
-/** The first byte of the command that opens a session: a later form of it gets another one. */
+/** The format version in the first byte of the command that opens a session. */
 const OPEN_FORM = 1;
 const OPEN_BYTES = 8;
 
 const SESSION_FLAG = 0x80;
 
-/** A session id as numbers. */
+/** The decoded fields of a session command's id. */
 export interface SessionCommandId {
-  /** The index of the entry that opened the session; 0 to open one. */
+  /** The index of the log entry that opened the session, or 0 in a request to open a session. */
   readonly session: Index;
-  /** From 1 on; 0 for a {@linkcode SessionControl}. */
+  /** The sequence number, starting at 1. 0 marks a {@linkcode SessionControl} command. */
   readonly sequence: number;
-  /** The lowest sequence number of the client that has no answer yet: at most `sequence`. */
+  /** The lowest sequence number for which the client still awaits a result. At most `sequence`. */
   readonly lowestUnanswered: number;
 }
 
-/** Whether an id, or a payload that starts with one, is of a session. */
+/** True if the command id at `offset` is a session id, and false if it is a request id. */
 export function isSessionCommand(bytes: Uint8Array, offset = 0): boolean {
   return (bytes[offset]! & SESSION_FLAG) !== 0;
 }
 
-/** Writes the id of a command of a session, or (sequence number 0) of a word about it. */
+/** Encodes the id of a session command. Use sequence number 0 for a control command. */
 export function makeSessionCommandId(id: SessionCommandId): Uint8Array {
   const { session, sequence, lowestUnanswered } = id;
   assert(session >= 1 && session <= INTEGER_MAX, () => `session number ${session} is out of range`);
@@ -222,11 +222,11 @@ export function makeSessionCommandId(id: SessionCommandId): Uint8Array {
 }
 
 /**
- * Reads a session id.
+ * Decodes the session id at the start of `bytes`. If `session` is 0, then `sequence` and
+ * `lowestUnanswered` are meaningless.
  *
- * @param bytes Bytes that start with it: a payload will do.
- * @returns Null where the numbers cannot be: a session beyond 2^53 − 1, or a distance that is not
- * below the sequence number. `sequence` and `lowestUnanswered` mean nothing where `session` is 0.
+ * @returns Null if the id is invalid: the session number exceeds 2^53 − 1, or the distance is too
+ *   large for the sequence number.
  */
 export function readSessionCommandId(bytes: Uint8Array): SessionCommandId | null {
   const session = (getUint32BigEndian(bytes, 0) & 0x7fffffff) * TWO_POW_32 +
@@ -239,7 +239,7 @@ export function readSessionCommandId(bytes: Uint8Array): SessionCommandId | null
   return { session, sequence, lowestUnanswered: sequence - distance };
 }
 
-/** Writes the id that opens a session. */
+/** Encodes the id of a command that opens a session. */
 export function makeOpenSessionId(nonce: Uint8Array): Uint8Array {
   assert(nonce.length === SESSION_NONCE_BYTES, () => `a nonce has ${nonce.length} bytes, want 8`);
   const bytes = new Uint8Array(COMMAND_ID_BYTES);
@@ -248,7 +248,7 @@ export function makeOpenSessionId(nonce: Uint8Array): Uint8Array {
   return bytes;
 }
 
-/** The command that opens a session: a byte for its form, and 7 bytes of its time-out. */
+/** Encodes the command that opens a session: one byte of format version and 7 bytes of timeout. */
 export function encodeOpenSession(timeoutMs: number): Uint8Array {
   assert(
     Number.isSafeInteger(timeoutMs) && timeoutMs >= 0,
@@ -261,42 +261,47 @@ export function encodeOpenSession(timeoutMs: number): Uint8Array {
   return bytes;
 }
 
-/** The time-out that a command asks for, or null where it is of no form that this build knows. */
+/**
+ * Returns the timeout from a command that opens a session, or null if this build does not support
+ * the command's format.
+ */
 export function decodeOpenSession(command: Uint8Array): number | null {
   if (command.length !== OPEN_BYTES || command[0] !== OPEN_FORM) return null;
   return (getUint32BigEndian(command, 0) & 0xffffff) * TWO_POW_32 + getUint32BigEndian(command, 4);
 }
 
-/** What a command with sequence number 0 says, or null where this build does not know it. */
+/** Decodes a session control command. Returns null if this build does not support it. */
 export function decodeSessionControl(command: Uint8Array): SessionControl | null {
   if (command.length !== 1) return null;
   const [control] = command;
   return control === SessionControl.keepAlive || control === SessionControl.close ? control : null;
 }
 
-/** What an id tells of who sent its command, for people. */
+/** Describes a command id for log and error messages, such as "command 3 of session 17". */
 export function describeSender(id: Uint8Array): string {
   if (!isSessionCommand(id)) return `request ${formatRequestId(id)}`;
   const numbers = readSessionCommandId(id);
   return `command ${numbers?.sequence} of session ${numbers?.session}`;
 }
 
-/** Random bytes are drawn for so many ids at once: the call costs more than the bytes. */
+/**
+ * Random bytes are generated for this many ids at once, because the overhead per call dominates the
+ * cost.
+ */
 const IDS_AT_ONCE = 256;
 
-/** Gives each command of one client an id of its own. */
+/** Generates a unique request id for each command of one client. */
 export class RequestIds {
   readonly #random: Random;
   #pool: Uint8Array = new Uint8Array(0);
-  /** How many bytes of the pool were given out. */
+  /** The number of bytes of `#pool` that have been used for ids. */
   #usedBytes = 0;
 
-  /** Draws nothing before the first id. */
+  /** The random pool is filled lazily, when the first id is needed. */
   constructor(random: Random) {
     this.#random = random;
   }
 
-  /** A new id, made at this log time. */
   next(logTimeMs: LogTimeMs): Uint8Array {
     if (this.#usedBytes === this.#pool.length) {
       this.#pool = this.#random.fill(new Uint8Array(IDS_AT_ONCE * REQUEST_ID_RANDOM_BYTES));

@@ -1,29 +1,37 @@
 /**
- * The replicated table of answers: a command that comes again (a client repeats it when an answer
- * was lost) is not applied again, it gets its first answer.
+ * The deduplication cache. A client retries a command if the response was lost. The cache
+ * recognizes the retry by its request id and returns the original result, so the command is not
+ * applied twice.
  *
- * Every replica feeds the table the same commands in the same order with the same log times, and so
- * all tables decide alike; there is no clock and no randomness here. The rules, in this order:
+ * The cache is replicated. Every replica passes it the same commands, in the same order and with
+ * the same log times, so all replicas make the same decisions. It uses no clock and no randomness.
  *
- * 1. *Past* is an answer whose time (at issue for an id that carries one, at apply for one that a
- *    user chose) is more than the window ago. Each command first drops the oldest answers that are
- *    past, a few at most, so that no command pays for a long silence.
- * 2. An id in the table is a duplicate; only a chosen id that is past counts as new. Whether the
- *    command is the same one its digest tells, where that is known.
- * 3. An id from further in the future than the window is invalid.
- * 4. An id that carries a time before the window, or not above the *floor*, is expired: it may
- *    have been applied and forgotten. The floor is the largest time of any id that was dropped
- *    before it was past. So an id that carries a time is never applied twice, whatever is
- *    forgotten.
- * 5. All else is new. After it is applied, the oldest answers are dropped until the rest keeps the
- *    bounds on their number and bytes.
+ * A generated id contains a timestamp. A user-chosen id does not (see command_id.ts), so the cache
+ * uses the time at which its command was applied. The rules, in order:
  *
- * Two kinds of answers would do harm if rule 5 dropped them: one with a time that is still to come
- * (a client whose estimate ran ahead while no leader advanced log time; it would lift the floor
- * over the ids of everybody else), and a chosen id within its window (it has no time that rule 4
- * could refuse). They are *carried*: put at the end of the queue again. Each new command allows for
- * two carries and unused ones are saved up to a limit, so the work for a command stays bounded and
- * a flood of such ids cannot take over more than two thirds of the table.
+ * 1. A result is *stale* if its time is more than `windowMs` ago. Each command first evicts the
+ *    oldest stale results. It evicts only a few, so that the first command after a long idle period
+ *    is not slow.
+ * 2. An id that is in the cache is a duplicate, except that a stale user-chosen id counts as new.
+ *    The cached digest, if there is one, shows whether it is really the same command.
+ * 3. An id whose timestamp is more than `windowMs` in the future is invalid.
+ * 4. An id is expired if its timestamp is older than the window, or at or below the *floor*. Such a
+ *    command may have been applied and evicted already. The floor is the highest timestamp of any
+ *    id that was evicted before it became stale. An id with a timestamp is therefore never applied
+ *    twice, whatever has been evicted.
+ * 5. Any other id is new. After its command is applied, the oldest results are evicted until the
+ *    cache is within its count and size limits.
+ *
+ * Evicting a result under rule 5 would be harmful in two cases:
+ *
+ * - Its id has a timestamp in the future, because the client's estimate ran ahead while no leader
+ *   advanced the log time. The eviction would raise the floor above the ids of all other clients.
+ * - Its id is user-chosen and not yet stale. The id has no timestamp, so rule 4 could not reject a
+ *   retry.
+ *
+ * Such results are *carried* instead: they move to the back of the queue. Each new command adds two
+ * carries to a budget, which has a maximum. This bounds the work per command, and a flood of such
+ * ids can occupy at most two thirds of the cache.
  *
  * @module
  */
@@ -47,28 +55,34 @@ import {
 } from "./answer_queue.ts";
 import { requestIssueTimeMs } from "./command_id.ts";
 
-/** How many answers that are past one command drops at most. */
+/** The maximum number of results older than the window that one command evicts. */
 export const DROPS_PER_COMMAND_MAX = 16;
 
-/** How many carries each new command adds to those that are allowed. */
+/**
+ * The amount that each new command adds to the carry budget. A carry moves a result to the back of
+ * the queue instead of evicting it.
+ */
 export const CARRIES_PER_COMMAND = 2;
 
-/** How many allowed carries are saved up. */
+/** The cap on the carry budget: how many results can be requeued instead of evicted in a row. */
 export const CARRIES_SAVED_MAX = 4096;
 
-/** The bounds of the table. All replicas must have the same. */
+/** The limits of the deduplication cache. They must be the same on all replicas. */
 export interface DeduplicationLimits {
-  /** The most ids; {@linkcode REQUEST_IDS_MAX} unless told otherwise. */
+  /** The maximum number of cached request ids. Default: {@linkcode REQUEST_IDS_MAX}. */
   readonly idsMax: number;
-  /** The most bytes of answers. */
+  /** The maximum total size of the cached results. */
   readonly answerBytesMax: number;
-  /** The longest answer whose bytes are kept. */
+  /**
+   * The maximum size of one cached result. For a larger result, only its id and metadata are
+   * cached.
+   */
   readonly answerKeptBytesMax: number;
-  /** How long an answer is kept where the bounds allow it, in log time. */
+  /** How long a result is cached, in log time, unless the other limits evict it earlier. */
   readonly windowMs: number;
 }
 
-/** The bounds of a cluster. */
+/** The limits that are used in production. */
 export const DEDUPLICATION_LIMITS: DeduplicationLimits = {
   idsMax: REQUEST_IDS_MAX,
   answerBytesMax: REQUEST_ANSWER_BYTES_MAX,
@@ -76,32 +90,32 @@ export const DEDUPLICATION_LIMITS: DeduplicationLimits = {
   windowMs: REQUEST_WINDOW_MS,
 };
 
-/** What is to be done with a command; see the rules above. */
+/** The cache's decision about a command. See the rules at the top of this file. */
 export type Admission = "new" | "duplicate" | "expired" | "invalid";
 
-/** What a command was answered when it was applied. */
+/** The original result of a command, and the log position at which the command was applied. */
 export interface FirstAnswer {
   readonly index: Index;
   readonly term: Term;
-  /** A copy of the answer, or null where it was too large to be kept. */
+  /** A copy of the result, or null if it was too large to cache. */
   readonly result: Uint8Array | null;
 }
 
-/** The same, and which command it was. */
+/** A cached result together with the digest of its command. */
 interface AnsweredCommand extends FirstAnswer {
-  /** The digest of the command, 0 where it is not known. */
+  /** The digest of the command, or 0 if it is unknown. */
   readonly digest: number;
 }
 
-/** The numbers of the table that are not in its queue. */
+/** The state of the cache other than its queue of results. */
 interface DeduplicationCounters {
-  /** The largest log time seen. */
+  /** The highest log time that the cache has seen. */
   readonly nowMs: LogTimeMs;
   readonly floorMs: LogTimeMs;
   readonly carriesSaved: number;
 }
 
-/** The table as it was at one moment. */
+/** A point-in-time view of the cache, used to write a snapshot. */
 export interface DeduplicationView extends DeduplicationCounters {
   readonly queue: AnswerQueueView;
 }
@@ -113,28 +127,26 @@ export class Deduplication {
   #nowMs: LogTimeMs = 0;
   #floorMs: LogTimeMs = 0;
   #carriesSaved = 0;
-  /** The hash and the time of the id that was admitted last. */
+  /** The hash and timestamp of the id in the last `admit` call, saved for `remember`. */
   #hash = 0;
   #issueTimeMs: LogTimeMs = 0;
-  /** Of the ids that come next. */
+  /** A scratch buffer for the hashes of the ids that `prepare` prefetches. */
   readonly #hashesAhead = new Int32Array(COMMANDS_AHEAD_MAX);
   #touched = 0;
-  /** The position of the answer if the id that was admitted last is a duplicate. */
+  /** The queue position of the cached result, if the last `admit` call found a duplicate. */
   #duplicateAt = 0;
 
-  /** Creates an empty table. */
   constructor(limits: DeduplicationLimits = DEDUPLICATION_LIMITS) {
     assert(limits.idsMax > 0, () => `the table has room for ${limits.idsMax} ids`);
     this.limits = limits;
     this.#index = new RequestIdIndex(this.#queue, limits.idsMax);
   }
 
-  /** How many answers are remembered. */
   get count(): number {
     return this.#queue.count;
   }
 
-  /** A hash of everything that the table remembers (content_hash.ts). */
+  /** A hash of the whole state of the cache (see content_hash.ts). */
   get hash(): number {
     let hash = hashInteger(HASH_SEED, this.#nowMs);
     hash = hashInteger(hash, this.#floorMs);
@@ -143,21 +155,21 @@ export class Deduplication {
     return hashInteger(hash, this.#queue.contentHash);
   }
 
-  /** The bytes of the answers that are remembered. */
   get answerBytes(): number {
     return this.#queue.answerBytes;
   }
 
-  /** Whether a command with this id was applied, as far as that is remembered. */
+  /** True if this request id is in the cache, which means that its command was applied. */
   knows(id: Uint8Array): boolean {
     return this.#find(id, hashRequestId(id, 0), 0) >= 0;
   }
 
   /**
-   * Decides on the command of the next entry. Where it is new, apply it and call
-   * {@linkcode remember}; where it is a duplicate, {@linkcode firstAnswer} tells what to answer.
+   * Decides how to handle the command of the next log entry. If it is new, the caller must apply it
+   * and call {@linkcode remember}. If it is a duplicate, {@linkcode firstAnswer} returns the
+   * original result.
    *
-   * @param id Bytes that hold the id of the command at `offset`.
+   * @param id A buffer that contains the request id at `offset`.
    * @param logTimeMs The log time of the entry.
    */
   admit(id: Uint8Array, logTimeMs: LogTimeMs, offset = 0): Admission {
@@ -172,7 +184,7 @@ export class Deduplication {
         this.#duplicateAt = position;
         return "duplicate";
       }
-      // Its answer waits in the queue to be dropped; nothing points there any more.
+      // The stale result stays in the queue until it is evicted, but lookups cannot find it.
       this.#index.remove(place);
       return "new";
     }
@@ -183,10 +195,9 @@ export class Deduplication {
   }
 
   /**
-   * Remembers the answer of the command that was admitted as new by the call before.
+   * Caches the result of the command that the last `admit` call reported as new.
    *
-   * @param id Bytes that hold its id at `offset`.
-   * @param answer Where it stands in the log, and what it was answered.
+   * @param id A buffer that contains the request id at `offset`.
    */
   remember(
     id: Uint8Array,
@@ -194,7 +205,7 @@ export class Deduplication {
       readonly index: Index;
       readonly term: Term;
       readonly result: Uint8Array;
-      /** 0 for none; see {@linkcode RememberedAnswer}. */
+      /** The digest of the command, or 0 if there is none. See {@linkcode RememberedAnswer}. */
       readonly digest: number;
     },
     offset = 0,
@@ -214,14 +225,18 @@ export class Deduplication {
     }
   }
 
-  /** Brings what {@linkcode admit} reads of these ids into the processor's cache. */
+  /**
+   * Prefetches the index buckets that {@linkcode admit} will read for these ids into the CPU cache.
+   */
   prepare({ bytes, starts, count }: CommandsAhead): void {
     const hashes = this.#hashesAhead;
     for (let at = 0; at < count; at += 1) hashes[at] = hashRequestId(bytes, starts[at]!);
     this.#touched = this.#index.touch(hashes, count);
   }
 
-  /** What the command that was admitted as a duplicate by the call before was answered. */
+  /**
+   * Returns the original result of the command that the last `admit` call reported as a duplicate.
+   */
   firstAnswer(): AnsweredCommand {
     const page = this.#queue.pageAt(this.#duplicateAt);
     const place = placeOf(this.#duplicateAt);
@@ -233,7 +248,7 @@ export class Deduplication {
     };
   }
 
-  /** The table as it is now; what comes later does not change the view. */
+  /** Returns a point-in-time view. Later changes to the cache do not affect the view. */
   view(): DeduplicationView {
     return {
       nowMs: this.#nowMs,
@@ -243,7 +258,7 @@ export class Deduplication {
     };
   }
 
-  /** Sets the counters of a table that is being restored from a snapshot. */
+  /** Sets the counters from a snapshot. The cache must still be empty. */
   restoreCounters(counters: DeduplicationCounters): void {
     assert(this.#queue.count === 0, () => `the table holds ${this.#queue.count} answers already`);
     this.#nowMs = counters.nowMs;
@@ -251,7 +266,7 @@ export class Deduplication {
     this.#carriesSaved = counters.carriesSaved;
   }
 
-  /** Appends an answer to a table that is being restored, oldest first. */
+  /** Appends a result from a snapshot. Results must be restored oldest first. */
   restoreAnswer(
     id: Uint8Array,
     answer: AnsweredCommand & { readonly sinceMs: LogTimeMs },
@@ -259,7 +274,8 @@ export class Deduplication {
     assert(this.#queue.count < this.limits.idsMax, () => `the table is full: ${this.#queue.count}`);
     const { index, term, sinceMs, result, digest } = answer;
     const hash = hashRequestId(id, 0);
-    // Only a chosen id can be there twice: it came again when it was past. The later one counts.
+    // A user-chosen id appears twice if it was reused after the window ended. The later result
+    // wins.
     const place = this.#find(id, hash);
     if (place >= 0) this.#index.remove(place);
     const position = this.#queue.push(id, { hash, index, term, sinceMs, digest, answer: result });
@@ -277,7 +293,8 @@ export class Deduplication {
   #isIdAt(position: number, id: Uint8Array, offset: number): boolean {
     const page = this.#queue.pageAt(position);
     const place = placeOf(position);
-    // Positions come again after 2^32, also those of places that a page was closed without.
+    // Positions wrap around after 2^32, so an old index entry can point to a slot that this page
+    // never filled.
     if (place >= page.count) return false;
     const start = page.idStart(place);
     for (let i = 0; i < 16; i += 1) {
@@ -298,7 +315,10 @@ export class Deduplication {
     }
   }
 
-  /** Carries the oldest answer, or drops it and lifts the floor. */
+  /**
+   * Evicts the oldest result and raises the floor, or carries the result to the back of the queue.
+   * See rule 5 at the top of this file.
+   */
   #dropForBounds(): void {
     const position = this.#queue.head;
     const page = this.#queue.pageAt(position);

@@ -1,26 +1,27 @@
 /**
- * The table of answers in snapshots. The first record has the counters:
+ * The snapshot format of the deduplication cache. The first record holds the counters:
  *
  * ```
- * nowMs | floorMs | carriesSaved | count of answers
+ * nowMs | floorMs | carriesSaved | number of results
  * ```
  *
- * Then follows a record for each answer, oldest first. Indexes and terms are differences to those
- * of the answer before, as most are small:
+ * One record per result follows, oldest first. Indexes and terms are stored as deltas from the
+ * previous record, because most deltas are small:
  *
  * ```
- * flags      1: the answer was too large to be kept; 2: the index falls; 4: the term falls;
- *            8: there is a digest of the command, from format 2 of the cluster on
- * index      difference
- * term       difference
- * sinceMs    0 for an id that carries its time
- * length     bytes of the answer
- * id, digest (4 bytes, little endian), answer
+ * flags      1: the result was too large to cache; 2: negative index delta; 4: negative term delta;
+ *            8: the record has a command digest (cluster format 2 and later)
+ * index      absolute value of the delta
+ * term       absolute value of the delta
+ * sinceMs    0 if the id contains a timestamp
+ * length     size of the result in bytes
+ * id, digest (4 bytes, little endian), result
  * ```
  *
- * The digests are a flag and no version of the frames: clients of the first format, which skip
- * these frames on the way to the keys, go on reading exports. For them, too, what a machine wants
- * written apart (hooked_state_machine.ts) lies here, behind the answers, as it comes.
+ * Clients that only support format 1 skip these frames when they export the keys from a snapshot.
+ * To keep those clients working, digests are marked by a flag and not by a new frame version. For
+ * the same reason, the state machine's extra snapshot data (see `takeSnapshotInParts` in
+ * hooked_state_machine.ts) is stored unchanged in these frames, after the last result.
  *
  * @module
  */
@@ -47,7 +48,6 @@ import {
   type DeduplicationView,
 } from "./deduplication.ts";
 
-/** The format of the frames that hold it. */
 export const ANSWERS_FORMAT: SnapshotFormat = { name: "deduplication cache", kind: 1, version: 1 };
 
 const FLAG_FORGOTTEN = 1;
@@ -58,10 +58,10 @@ const FLAGS_MAX = 15;
 const DIGEST_BYTES = 4;
 
 /**
- * The chunks of a snapshot of the table. Equal tables give equal bytes. The view is released at the
- * end, also where it is an early one.
+ * Encodes the cache as snapshot chunks. Equal caches give identical bytes. The view is released
+ * when the iteration ends, even if it ends early.
  *
- * @param apart What is written behind the table, if anything is.
+ * @param apart Extra state machine data to write after the results, or null if there is none.
  */
 export function encodeDeduplication(
   view: DeduplicationView,
@@ -92,7 +92,8 @@ function* encodeFrames(
     for (let place = number === 0 ? view.queue.firstPlace : 0; place < count; place += 1) {
       const indexStep = page.index(place) - index;
       const termStep = page.term(place) - term;
-      // Not a view of the answer: a snapshot has hundreds of thousands.
+      // Use offsets instead of allocating a subarray, because a snapshot has hundreds of thousands
+      // of results.
       const answerBytes = page.answerBytes(place);
       const digest = page.digest(place);
       writer.putInteger(
@@ -127,10 +128,10 @@ function* encodeFrames(
 }
 
 /**
- * Reads a table from a snapshot, up to the last of its own frames.
+ * Restores the cache from a snapshot. Reads `source` up to the end of the cache's frames.
  *
- * @param apart Gets what is behind the table, in pieces that are its own.
- * @throws {BadDataError} If the bytes are not a table within these limits.
+ * @param apart Receives the extra data after the results, in chunks that it may keep.
+ * @throws {BadDataError} If the bytes are not a valid cache, or exceed `limits`.
  */
 export async function restoreDeduplication(
   source: ByteSource,
@@ -142,11 +143,11 @@ export async function restoreDeduplication(
   return restorer.finish();
 }
 
-/** Builds a table record by record. */
+/** Rebuilds the cache incrementally from snapshot frames. */
 class Restorer {
   readonly #table: Deduplication;
   readonly #reader = new SnapshotRecordReader(ANSWERS_FORMAT);
-  /** How many answers there will be; -1 until the first record came. */
+  /** The expected number of results, or -1 until the first record has been read. */
   #count = -1;
   #index = 0;
   #term = 0;

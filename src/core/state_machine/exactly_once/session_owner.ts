@@ -1,8 +1,11 @@
 /**
- * The owner of a session. The numbers of sessions and of their commands are easy to guess, and
- * whoever repeats a command gets its answer. So where a client has shown a certificate, half of the
- * nonce that its session was opened with is a digest of the name there: the leader puts it there
- * before the command gets into the log, and takes the commands of the session from nobody else.
+ * Binds a session to the client that opened it.
+ *
+ * Session numbers and sequence numbers are easy to guess, and a retry returns the cached result, so
+ * one client could read another client's results. To prevent this, the leader replaces half of the
+ * session's nonce with a digest of the name in the client's certificate, before it appends the
+ * command that opens the session. The leader then rejects commands for that session from other
+ * clients. This only applies to clients that present a certificate.
  *
  * @module
  */
@@ -12,17 +15,20 @@ import { isSessionCommand, readSessionCommandId, SESSION_NONCE_BYTES } from "./c
 
 const OWNER_OFFSET = SESSION_NONCE_BYTES / 2;
 
-/** The digest of the name of a client. */
+/** Returns the owner id for a client, which is a digest of the client's name. */
 export function ownerOf(name: string): number {
   return digestOfBytes(new TextEncoder().encode(name)) >>> 0;
 }
 
-/** The owner that a nonce names. */
+/** Returns the owner id that is stored in a session's nonce. */
 export function ownerIn(nonce: Uint8Array): number {
   return getUint32BigEndian(nonce, OWNER_OFFSET);
 }
 
-/** An id that opens a session, with its owner; any other id as it is. */
+/**
+ * If `id` opens a session, returns a copy whose nonce contains the owner id for `name`. Returns any
+ * other id unchanged.
+ */
 export function withOwner(id: Uint8Array, name: string): Uint8Array {
   if (!isSessionCommand(id) || readSessionCommandId(id)?.session !== 0) return id;
   const owned = id.slice();

@@ -1,19 +1,19 @@
 /**
- * The table of sessions in snapshots. The first record has the log time and the count of sessions:
+ * The snapshot format of the session table. The first record is a header:
  *
  * ```
- * nowMs | count of sessions
+ * nowMs | number of sessions
  * ```
  *
- * Then follows a record for each session, ascending by number, and behind each one a record for
- * each of its answers:
+ * One record per session follows, in ascending order of session number. Each session record is
+ * followed by one record per cached result:
  *
  * ```
- * number | term | timeoutMs | deadlineMs | lowestUnanswered | count of answers
+ * number | term | timeoutMs | deadlineMs | lowestUnanswered | number of results
  * nonce (8 bytes)
  *
- * sequence − lowestUnanswered | index − number | term | 1 + length, 0 where it was too large
- * answer
+ * sequence − lowestUnanswered | index − number | term | 1 + length, or 0 if too large to cache
+ * result
  * ```
  *
  * @module
@@ -37,10 +37,9 @@ import {
   type SessionView,
 } from "./session_table.ts";
 
-/** The format of the frames that hold it. */
 export const SESSIONS_FORMAT: SnapshotFormat = { name: "client sessions", kind: 3, version: 1 };
 
-/** The chunks of a snapshot of the table. Equal tables give equal bytes. */
+/** Encodes the session table as snapshot chunks. Equal tables give identical bytes. */
 export function* encodeSessions(view: SessionTableView): Generator<Uint8Array, void> {
   const writer = new SnapshotFrameWriter(SESSIONS_FORMAT);
   writer.putInteger(view.nowMs);
@@ -72,9 +71,9 @@ function putSession(writer: SnapshotFrameWriter, session: SessionView): void {
 }
 
 /**
- * Reads a table from a snapshot, up to the last of its own frames.
+ * Restores the session table from a snapshot. Reads `source` up to the end of the table's frames.
  *
- * @throws {BadDataError} If the bytes are not a table within these limits.
+ * @throws {BadDataError} If the bytes are not a valid table, or exceed `limits`.
  */
 export async function restoreSessions(
   source: ByteSource,
@@ -85,14 +84,14 @@ export async function restoreSessions(
   return restorer.finish();
 }
 
-/** Builds a table record by record. */
+/** Rebuilds the session table incrementally from snapshot frames. */
 class Restorer {
   readonly #table: SessionTable;
   readonly #reader = new SnapshotRecordReader(SESSIONS_FORMAT);
-  /** How many sessions there will be; -1 until the first record came. */
+  /** The expected number of sessions, or -1 until the header has been read. */
   #count = -1;
   #nowMs = 0;
-  /** The session that was read last, and how many of its answers are still to come. */
+  /** These three fields describe the session whose results are currently being read. */
   #number = 0;
   #lowestUnanswered = 0;
   #answersLeft = 0;

@@ -1,28 +1,30 @@
 /**
- * The replicated table of sessions: what lets a client repeat a command for as long as it likes,
- * and have it applied once.
+ * The replicated session table. Within a session, a client can retry a command for any length of
+ * time, and the command is still applied only once.
  *
- * A session is opened by an entry, whose index is its number, with a time-out in log time. Its
- * client counts its commands from 1 on and says with each one below which number it has all its
- * answers. The table keeps the answers from there on, so a client that counts up and says what it
- * has may repeat any command that it has no answer for. Every replica decides alike: nothing here
- * reads a clock. The rules, in this order:
+ * A log entry opens a session with a timeout in log time. The index of that entry is the session
+ * number. The client numbers its commands from 1. With each command it also sends the lowest
+ * sequence number for which it still awaits a result. The table caches all results from that number
+ * on, so the client can retry any command whose result it has not received.
  *
- * 1. Sessions whose time-out has passed since their last command, by the log time of this entry,
- *    are forgotten, and all their answers with them.
- * 2. A command of a session that is not there is refused as *expired*: whatever became of earlier
- *    attempts, it is not applied now and never will be. It never opens a session.
- * 3. Any other command renews its session, whatever becomes of it.
- * 4. A sequence number below the lowest unanswered one is refused as *answered*: its client has the
- *    answer, or has given it up. A copy that was long under way does no harm.
- * 5. A command that was applied is a *duplicate*: it gets its first answer, or is told that the
- *    answer was too large to be kept.
- * 6. A command that the bounds have no room for is refused and not applied: *tooMany* where its
- *    session has too many unanswered ones, *full* where all sessions together have.
- * 7. All else is *new*.
+ * The table reads no clock, so all replicas make the same decisions. The rules, in order:
  *
- * So the table is bounded in sessions, in answers (of a session and altogether) and in the bytes of
- * answers, and no bound makes it forget that a command was applied.
+ * 1. Sessions that have been idle for their timeout, as of this entry's log time, are removed
+ *    together with their results.
+ * 2. A command for an unknown session is rejected as *expired*. An earlier attempt may have been
+ *    applied, but this attempt and later ones are not. Such a command never opens a session.
+ * 3. Any other command renews its session, even if the command is then rejected.
+ * 4. A sequence number below the lowest awaited number is rejected as *answered*, because the
+ *    client already has the result or has abandoned the command. A long-delayed duplicate is
+ *    therefore harmless.
+ * 5. A command that was already applied is a *duplicate*. The client receives the original result,
+ *    or an error if that result was too large to cache.
+ * 6. A command is rejected as *tooMany* if its session has too many outstanding commands, or as
+ *    *full* if all sessions together have too many cached results.
+ * 7. Any other command is *new*.
+ *
+ * The table limits the number of sessions, and the number and size of results, both per session and
+ * in total. No limit makes the table forget that a command was applied.
  *
  * @module
  */
@@ -42,21 +44,20 @@ import type { SessionCommandId } from "./command_id.ts";
 import type { FirstAnswer } from "./deduplication.ts";
 import { ownerIn } from "./session_owner.ts";
 
-/** The bounds of the table. All replicas must have the same. */
+/** The limits of the session table. They must be the same on all replicas. */
 export interface SessionLimits {
-  /** The most sessions. */
   readonly sessionsMax: number;
-  /** The most answers of a session. */
+  /** The maximum number of cached results per session. */
   readonly answersMax: number;
-  /** The most answers of all sessions. */
+  /** The maximum number of cached results across all sessions. */
   readonly answersTotalMax: number;
-  /** The most bytes of answers of a session. */
+  /** The maximum total size of the cached results of one session. */
   readonly answerBytesMax: number;
-  /** The most bytes of answers of all sessions. */
+  /** The maximum total size of the cached results across all sessions. */
   readonly answerBytesTotalMax: number;
 }
 
-/** The bounds of a cluster. */
+/** The limits that are used in production. */
 export const SESSION_LIMITS: SessionLimits = {
   sessionsMax: SESSIONS_MAX,
   answersMax: SESSION_ANSWERS_MAX,
@@ -65,35 +66,35 @@ export const SESSION_LIMITS: SessionLimits = {
   answerBytesTotalMax: SESSION_ANSWER_BYTES_TOTAL_MAX,
 };
 
-/** What is to be done with a command of a session; see the rules above. */
+/** The table's decision about a session command. See the rules at the top of this file. */
 export type SessionAdmission = "new" | "duplicate" | "expired" | "answered" | "tooMany" | "full";
 
-/** What a session is, but for its answers. */
+/** The state of a session, without its cached results. */
 interface SessionFields {
-  /** The index of the entry that opened it. */
+  /** The session number, which is the index of the log entry that opened the session. */
   readonly number: Index;
-  /** The term of that entry. */
+  /** The term of the log entry that opened the session. */
   readonly term: Term;
-  /** The nonce that it was opened with, as a byte string. */
+  /** The nonce from the request that opened the session, as a byte string. */
   readonly nonce: string;
-  /** How long it may be silent, in log time. */
+  /** How long the session may be idle before it expires, in log time. */
   readonly timeoutMs: number;
-  /** When it expires unless it is used before. */
+  /** The log time at which the session expires unless it is renewed. */
   readonly deadlineMs: LogTimeMs;
-  /** Answers below this sequence number are not asked for again. */
+  /** The lowest sequence number that the client may still retry. Results below it are discarded. */
   readonly lowestUnanswered: number;
 }
 
-/** A session as it was at one moment. */
+/** A point-in-time copy of a session. */
 export interface SessionView extends SessionFields {
   readonly answers: readonly (readonly [sequence: number, answer: FirstAnswer])[];
 }
 
-/** The table as it was at one moment. */
+/** A point-in-time copy of the session table, used to write a snapshot. */
 export interface SessionTableView {
-  /** The largest log time seen. */
+  /** The highest log time that the table has seen. */
   readonly nowMs: LogTimeMs;
-  /** Ascending by number. */
+  /** The sessions, in ascending order of session number. */
   readonly sessions: readonly SessionView[];
 }
 
@@ -101,58 +102,58 @@ interface Session extends SessionFields, QueuedDeadline {
   deadlineMs: LogTimeMs;
   lowestUnanswered: number;
   answerBytes: number;
-  /** The sum of the hashes of its answers. */
+  /** The sum of the hashes of the session's cached results. */
   answersHash: number;
-  /** By sequence number. An answer never changes, so that a view may hold it. */
+  /** The cached results by sequence number. They are immutable, so views can share them. */
   readonly answers: Map<number, FirstAnswer>;
 }
 
 export class SessionTable {
   readonly limits: SessionLimits;
-  /** By number, ascending, for numbers only grow. */
+  /**
+   * The sessions by number. Session numbers only increase, so the map iterates in ascending order.
+   */
   readonly #sessions = new Map<Index, Session>();
   readonly #byNonce = new Map<string, Session>();
   readonly #queue = new DeadlineQueue<Session>((a, b) => a.number < b.number);
   #nowMs: LogTimeMs = 0;
   #answerCount = 0;
   #answerBytes = 0;
-  /** The session and the sequence number of the command that was admitted last. */
+  /** The command in the last `admit` call, saved for `remember` and `firstAnswer`. */
   #admitted: { readonly session: Session; readonly sequence: number } | null = null;
 
-  /** Creates an empty table. */
   constructor(limits: SessionLimits = SESSION_LIMITS) {
     assert(limits.sessionsMax > 0, () => `the table has room for ${limits.sessionsMax} sessions`);
     this.limits = limits;
   }
 
-  /** How many sessions there are. */
   get count(): number {
     return this.#sessions.size;
   }
 
-  /** A hash of everything that the table remembers (content_hash.ts); looks at each session. */
+  /** A hash of the whole table (see content_hash.ts). Computing it iterates over all sessions. */
   get hash(): number {
     let sum = 0;
     for (const session of this.#sessions.values()) sum = (sum + hashOfSession(session)) | 0;
     return hashInteger(hashInteger(hashInteger(HASH_SEED, this.#nowMs), this.count), sum);
   }
 
-  /** How many answers all sessions keep. */
+  /** The number of cached results across all sessions. */
   get answerCount(): number {
     return this.#answerCount;
   }
 
-  /** The bytes of the answers that all sessions keep. */
+  /** The total size of the cached results across all sessions. */
   get answerBytes(): number {
     return this.#answerBytes;
   }
 
-  /** When the next session expires unless it is used before; null where there is none. */
+  /** The earliest deadline of any session, or null if there are no sessions. */
   get nextDeadlineMs(): LogTimeMs | null {
     return this.#queue.first()?.deadlineMs ?? null;
   }
 
-  /** Forgets the sessions whose time has passed. */
+  /** Advances the table's log time and removes the sessions that have expired. */
   expire(logTimeMs: LogTimeMs): void {
     this.#nowMs = Math.max(this.#nowMs, logTimeMs);
     for (;;) {
@@ -163,11 +164,11 @@ export class SessionTable {
   }
 
   /**
-   * Opens a session, or finds the one that this nonce opened.
+   * Opens a session. If a session with this nonce already exists, renews and returns that session.
+   * Returns null if the table has too many sessions.
    *
    * @param nonce The nonce as a byte string.
-   * @param open The time-out that is asked for, and where the entry stands.
-   * @returns The session, or null where there are too many.
+   * @param open The requested timeout, and the index, term and log time of the entry.
    */
   open(
     nonce: string,
@@ -197,7 +198,7 @@ export class SessionTable {
     });
   }
 
-  /** Renews a session; false where it is not there. */
+  /** Renews a session. Returns false if the session does not exist. */
   keepAlive(number: Index, logTimeMs: LogTimeMs): boolean {
     this.expire(logTimeMs);
     const session = this.#sessions.get(number);
@@ -206,23 +207,26 @@ export class SessionTable {
     return true;
   }
 
-  /** Whether there is a session with this number, as of the last entry. */
+  /** True if the session exists as of the last applied entry. */
   has(number: Index): boolean {
     return this.#sessions.has(number);
   }
 
-  /** Whose session it is by its nonce; see session_owner.ts. Null where it is gone. */
+  /**
+   * Returns the owner id from the session's nonce (see session_owner.ts), or null if the session
+   * does not exist.
+   */
   ownerOf(number: Index): number | null {
     const session = this.#sessions.get(number);
     return session === undefined ? null : ownerIn(fromByteString(session.nonce));
   }
 
-  /** Whether this command was applied, as far as that matters. */
+  /** True if the command was applied and the client has not yet acknowledged its result. */
   knows({ session, sequence }: SessionCommandId): boolean {
     return this.#sessions.get(session)?.answers.has(sequence) ?? false;
   }
 
-  /** Forgets a session; false where it is not there. */
+  /** Removes a session. Returns false if the session does not exist. */
   close(number: Index, logTimeMs: LogTimeMs): boolean {
     this.expire(logTimeMs);
     const session = this.#sessions.get(number);
@@ -232,8 +236,9 @@ export class SessionTable {
   }
 
   /**
-   * Decides on the command of the next entry. Where it is new, apply it and call
-   * {@linkcode remember}; where it is a duplicate, {@linkcode firstAnswer} tells what to answer.
+   * Decides how to handle the command of the next log entry. If it is new, the caller must apply it
+   * and call {@linkcode remember}. If it is a duplicate, {@linkcode firstAnswer} returns the
+   * original result.
    */
   admit(id: SessionCommandId, logTimeMs: LogTimeMs): SessionAdmission {
     assert(id.sequence >= 1, () => `sequence number ${id.sequence} is no command`);
@@ -249,7 +254,7 @@ export class SessionTable {
     return this.#answerCount >= this.limits.answersTotalMax ? "full" : "new";
   }
 
-  /** Remembers the answer of the command that was admitted as new by the call before. */
+  /** Caches the result of the command that the last `admit` call reported as new. */
   remember(answer: {
     readonly index: Index;
     readonly term: Term;
@@ -267,14 +272,16 @@ export class SessionTable {
     );
   }
 
-  /** What the command that was admitted as a duplicate by the call before was answered. */
+  /**
+   * Returns the original result of the command that the last `admit` call reported as a duplicate.
+   */
   firstAnswer(): FirstAnswer {
     assert(this.#admitted !== null, "the answer is asked of a command that was not admitted");
     const { session, sequence } = this.#admitted;
     return session.answers.get(sequence)!;
   }
 
-  /** The table as it is now; what comes later does not change the view. */
+  /** Returns a point-in-time view. Later changes to the table do not affect the view. */
   view(): SessionTableView {
     const sessions = Array.from(this.#sessions.values(), (session): SessionView => {
       const { number, term, nonce, timeoutMs, deadlineMs, lowestUnanswered } = session;
@@ -284,7 +291,7 @@ export class SessionTable {
     return { nowMs: this.#nowMs, sessions };
   }
 
-  /** Sets the log time of a table that is being restored from a snapshot. */
+  /** Sets the log time from a snapshot. The table must still be empty. */
   restoreNow(nowMs: LogTimeMs): void {
     assert(
       this.#sessions.size === 0,
@@ -293,12 +300,18 @@ export class SessionTable {
     this.#nowMs = nowMs;
   }
 
-  /** Adds a session to a table that is being restored, ascending by number, without answers. */
+  /**
+   * Adds a session from a snapshot, without its results. Sessions must be restored in ascending
+   * order of session number.
+   */
   restoreSession(fields: SessionFields): void {
     this.#insert(fields);
   }
 
-  /** Adds an answer to a session of a table that is being restored; false where it has it. */
+  /**
+   * Adds a result from a snapshot. Returns false if the session already has a result with this
+   * sequence number.
+   */
   restoreAnswer(number: Index, sequence: number, answer: FirstAnswer): boolean {
     const session = this.#sessions.get(number);
     assert(session !== undefined, () => `session ${number} is not there to have an answer`);
@@ -342,13 +355,14 @@ export class SessionTable {
     this.#answerCount += answers;
   }
 
-  /** The client has all answers below `lowest`. */
+  /** Discards the results below sequence number `lowest`, which the client has acknowledged. */
   #dropAnswered(session: Session, lowest: number): void {
     const { answers } = session;
     const before = session.lowestUnanswered;
     if (lowest <= before) return;
     session.lowestUnanswered = lowest;
-    // Whatever is fewer: the numbers that were passed, or the answers that are kept.
+    // Iterate over the acknowledged sequence numbers or over the cached results, whichever are
+    // fewer.
     if (lowest - before <= answers.size) {
       for (let sequence = before; sequence < lowest; sequence += 1) this.#drop(session, sequence);
       return;

@@ -1,26 +1,28 @@
 /**
- * The memory of the entries of the key-value store: slots in large pages instead of objects, so
- * that millions of keys are nothing that a collector of garbage looks at, and a key costs its bytes
- * and little more.
+ * A slab allocator for the entries of the key-value store. An entry is a key with its value and
+ * metadata. Entries are stored in large pages and not as objects, so the garbage collector does not
+ * have to scan millions of keys, and the overhead per key is small.
  *
- * A page has slots of one size; an entry that is larger than the largest of them, or comes when no
- * more pages of slots can be numbered, has a page of its own, of which there may be many more. An
- * entry is known by one integer from 1 on, which is the number of its page and its place there, or
- * counts the pages of their own at the upper end:
+ * Each page holds slots of one size class. An entry gets a *dedicated page* if it is larger than
+ * the largest slot, or if no page numbers are left for slot pages. Dedicated pages have a separate
+ * and much larger range of numbers. An entry is identified by a non-zero 32-bit integer:
  *
  * ```
- * id      | page: 18 bits, not all of them ones at the upper end | place: 14 bits, in 16 bytes |
- * id      | ones: 6 bits  | number of the page of its own: 26 bits |
- * entry   0  hash of the key    4  hash of the entry    8  createRevision   16  revision
- *        24  version           32  length of the key   36  length of the value
- *        40  generation        44  flags: 3 bits, number of its change: 29 bits
- *        48  key, value at the next multiple of 4
+ * id in a slot page       | page number: 18 bits, top 6 not all ones | offset / 16: 14 bits |
+ * id of a dedicated page  | six ones | page number: 26 bits |
+ *
+ * entry    0  key hash      4  entry hash     8  createRevision    16  revision
+ *         24  version      32  key length    36  value length
+ *         40  generation   44  flags: 3 bits, number of the change that wrote it: 29 bits
+ *         48  key, then the value at the next multiple of 4
  * ```
  *
- * Copies of entries, which live for a while and go in about the order in which they came, lie in a
- * row, whatever their size: a page of them is used again once all of them went.
+ * The history and snapshot views make copies of entries. Copies are temporary and are freed in
+ * roughly the order of their creation. They are therefore appended to *copy pages*, regardless of
+ * size. A copy page is reused after all of its copies have been freed.
  *
- * While a view is drawn no room is used again, so that it can read what it has the ids of.
+ * While a view or iterator has pinned the pages, freed memory is not reused, so the ids that the
+ * reader holds stay readable.
  *
  * @module
  */
@@ -29,45 +31,46 @@ import type { Bytes, Index } from "../../../base/types.ts";
 import { copyAndHashBytes } from "../content_hash.ts";
 import type { KeyAttachment } from "./key_value_leases.ts";
 
-/** An entry by the place where it is; 0 is none. */
+/** The location of an entry, encoded as an integer. 0 means no entry. */
 export type EntryId = number;
 
-/** No entry. */
 export const NO_ENTRY: EntryId = 0;
 
-/** A key and what it holds; valid until the table changes. */
+/** A key with its value and metadata. It is only valid until the table changes. */
 export interface KeyValueEntry {
   readonly key: Bytes;
   readonly value: Bytes;
-  /** The index that created it. */
+  /** The revision at which the key was created. */
   readonly createRevision: Index;
-  /** The index that wrote it last. */
+  /** The revision at which the key was last written. */
   readonly revision: Index;
-  /** How often it was written since it was created, from 1 on. */
+  /** The number of writes since the key was created, starting at 1. */
   readonly version: number;
-  /** The lease that it belongs to, or 0. */
+  /** The id of the key's lease, or 0 if it has none. */
   readonly leaseId: Index;
-  /** What expires it, for whoever looks after that; null where nothing does. */
+  /** The key's lease or TTL (see key_value_leases.ts), or null if the key never expires. */
   readonly attachment: KeyAttachment | null;
 }
 
-/** The size of every slot is a multiple of it. */
+/** Every slot size is a multiple of this many bytes. */
 const UNIT_BYTES = 16;
-/** The largest slot. */
 const SLOT_BYTES_MAX = 16 * 1024;
 
-/** What an entry without key and value takes, and a unit more. */
+/** The smallest slot: the entry header plus 16 bytes for the key and value. */
 const SLOT_BYTES_MIN = 64;
-/** Each multiple of a unit up to here is a size, and an eighth more each from here on. */
+/**
+ * Up to this size, slot sizes increase in steps of `UNIT_BYTES`. Above it, each size is one eighth
+ * larger than the previous size.
+ */
 const FINE_BYTES_MAX = 512;
 
 /**
- * All sizes in bytes, ascending: finely graded where most entries are, so that a slot wastes
- * little.
+ * The slot size of each size class, in ascending order. The steps are smallest for small entries,
+ * which are the most common, so that little space is wasted.
  */
 const SLOT_SIZES: readonly number[] = slotSizes();
 
-/** The number of the smallest size for each multiple of a unit. */
+/** Maps a size, in multiples of `UNIT_BYTES`, to the smallest size class that can hold it. */
 const SIZE_NUMBERS = sizeNumbers();
 
 const PLACE_BITS = 14;
@@ -75,34 +78,40 @@ const PLACE_MASK = (1 << PLACE_BITS) - 1;
 const PAGE_BYTES = UNIT_BYTES << PLACE_BITS;
 const OWN_BITS = 26;
 const OWN_MASK = (1 << OWN_BITS) - 1;
-/** Pages of their own: values of 16 KiB and more, together a TiB at least. */
+/** The maximum number of dedicated pages. For values of 16 KiB or more, this is at least 1 TiB. */
 const OWN_PAGES_MAX = 1 << OWN_BITS;
-/** Pages of slots, together 63 GiB; from this number on an id means a page of its own. */
+/**
+ * The maximum number of slot pages, which hold about 63 GiB. An id with this page number or a
+ * higher one refers to a dedicated page.
+ */
 const PAGES_MAX = 2 ** (32 - PLACE_BITS) - 2 ** (OWN_BITS - PLACE_BITS);
 const HEADER_BYTES = 48;
-/** Where the value starts that follows a key of no bytes, in units of four bytes. */
+/** The offset of the value if the key were empty, in 4-byte words. */
 const VALUE_WORD = HEADER_BYTES / 4;
 
-/** How many rooms that were given back during a view are made free with each new entry. */
+/**
+ * The maximum number of deferred frees that each allocation performs. Frees are deferred while the
+ * pages are pinned.
+ */
 const RELEASES_PER_ENTRY = 16;
-/** The size of a page of its own. */
+/** The size class of a dedicated page, which holds a single entry. */
 const OWN = -1;
-/** The size of what is in a page of copies: any. */
+/** The size class of a copy page, which holds entries of any size. */
 const COPIES = -2;
-/** Page 0, which there is not. */
+/** Page numbers start at 1, so 0 means no page. */
 const NO_PAGE = 0;
 const NO_PLACE = 0xffffffff;
 
-/** The entry was removed; its place in the order of keys was not yet. */
+/** Flag: the entry was removed, but `KeyOrder` may still list its id. */
 const DEAD = 1;
-/** Something expires the entry. */
+/** Flag: the key has a lease or a TTL. */
 const ATTACHED = 2;
-/** The key went; only the history knows the entry still. */
+/** Flag: the key was deleted, and only the history still uses the entry. */
 const GONE = 4;
-/** Where the number of a change starts in the flags. */
+/** The bit position of the change number in the flags word. */
 const CHANGE_SHIFT = 3;
 
-// Where the fields are, in the units of the view that reads them.
+// Field offsets within an entry, in elements of the typed array that reads the field.
 const KEY_HASH = 0;
 const HASH = 1;
 const CREATE_REVISION = 1;
@@ -118,17 +127,17 @@ interface Page {
   readonly words: Uint32Array;
   readonly numbers: Float64Array;
   readonly sizeNumber: number;
-  /** How many slots are in use. */
+  /** The number of slots in use. */
   used: number;
-  /** Where the slots start that were never used, in bytes. */
+  /** The byte offset at which the never-used part of the page starts. */
   freshAt: number;
-  /** The place of the slot that was given back last, which has that of the one before it. */
+  /** The head of the page's free list. Each free slot stores the offset of the next free slot. */
   freePlace: number;
-  /** Whether it is among the pages of its size that have room. */
+  /** True if the page is in its size class's list of pages with free slots. */
   isListed: boolean;
 }
 
-/** Bytes among which a key and its value are. */
+/** The byte ranges of an entry's key and value within a buffer. */
 interface EntryPlace {
   readonly bytes: Uint8Array;
   readonly keyStart: number;
@@ -137,65 +146,70 @@ interface EntryPlace {
   readonly valueEnd: number;
 }
 
-/** What an entry holds besides key and value. */
+/** The metadata of an entry. */
 interface EntryFields {
   readonly createRevision: Index;
   readonly revision: Index;
   readonly version: number;
   readonly generation: number;
-  /** What expires it. */
+  /** The key's lease or TTL, or null if the key never expires. */
   readonly attachment: KeyAttachment | null;
-  /** The number of the change that wrote it; its low 29 bits are kept. */
+  /** The number of the history change that wrote the entry. Only the low 29 bits are stored. */
   readonly change: number;
 }
 
-/** A page without any. */
+/** A placeholder copy page that appears full, so that the first copy allocates a real page. */
 const NO_ROOM: Page = { ...makePage(0, COPIES), freshAt: PAGE_BYTES };
 
 export class EntryPages {
-  /** By number, from 1 on. */
+  /** The slot pages and copy pages, indexed by page number. Index 0 is unused. */
   readonly #pages: (Page | null)[] = [null];
   readonly #freeNumbers: number[] = [];
-  /** The pages of their own, by number from 0 on. */
+  /** The dedicated pages, indexed by their own numbers, which start at 0. */
   readonly #ownPages: (Page | null)[] = [];
   readonly #freeOwnNumbers: number[] = [];
   readonly #pagesMax: number;
-  /** The numbers of the pages of each size that have room. */
+  /** For each size class, the numbers of the pages that have free slots. */
   readonly #withRoom: number[][] = SLOT_SIZES.map(() => []);
-  /** The page that takes copies, and its number. */
+  /** The page to which copies are currently appended, and its number. */
   #copies = NO_ROOM;
   #copiesNumber = NO_PAGE;
-  /** An empty one, for the next of them. */
+  /** An empty page that is kept for reuse as the next copy page. */
   #spareCopies: Page | null = null;
-  /** What expires the entries that have it: few, as a rule. */
+  /** The lease or TTL of each entry that has one. Most entries have none. */
   readonly #attachments = new Map<EntryId, KeyAttachment>();
-  /** Given back while somebody held them. */
+  /** Entries that were released while the pages were pinned, and are still waiting to be freed. */
   readonly #released: EntryId[] = [];
   #holds = 0;
   #bytes = 0;
 
-  /** Creates them empty; fewer pages of slots are for tests. */
+  /** `pagesMax` limits the number of slot pages. Only tests lower it. */
   constructor(pagesMax: number = PAGES_MAX) {
     this.#pagesMax = pagesMax;
   }
 
-  /** The bytes of all pages, used and not. */
+  /** The total size of all pages, including unused space. */
   get bytes(): number {
     return this.#bytes;
   }
 
-  /** From now on no room is used again: entries that were removed stay readable. */
+  /**
+   * Pins the pages until {@linkcode EntryPages.letGo} is called. Memory is not reused in that time,
+   * so removed entries stay readable.
+   */
   hold(): void {
     this.#holds += 1;
   }
 
-  /** Ends one {@linkcode EntryPages.hold}. */
+  /** Undoes one call of {@linkcode EntryPages.hold}. */
   letGo(): void {
     assert(this.#holds > 0, "pages are let go that nobody holds");
     this.#holds -= 1;
   }
 
-  /** Makes room for an entry, of which everything but its lengths is undefined. */
+  /**
+   * Allocates an entry and stores its key and value lengths. All other fields are uninitialized.
+   */
   allocate(keyBytes: number, valueBytes: number): EntryId {
     if (this.#released.length > 0 && this.#holds === 0) this.#releaseSome();
     const size = HEADER_BYTES + align4(keyBytes) + align4(valueBytes);
@@ -207,13 +221,13 @@ export class EntryPages {
     return id;
   }
 
-  /** Gives the room of a removed entry back. */
+  /** Frees a removed entry. If the pages are pinned, this is deferred. */
   release(id: EntryId): void {
     if (this.#holds > 0) this.#released.push(id);
     else this.#release(id);
   }
 
-  /** Makes a copy of an entry with all that it holds. */
+  /** Copies an entry, including its metadata, and returns the id of the copy. */
   copy(id: EntryId): EntryId {
     if (this.#released.length > 0 && this.#holds === 0) this.#releaseSome();
     const { words } = this.#pageOf(id);
@@ -239,21 +253,23 @@ export class EntryPages {
     return copy;
   }
 
-  /** Gives the room of a copy back. */
+  /** Frees a copy. If the pages are pinned, this is deferred. */
   releaseCopy(copy: EntryId): void {
     if (this.#holds === 0) return this.discard(copy);
     this.markDead(copy);
     this.#released.push(copy);
   }
 
-  /** Gives it back at once: nobody else knows of the copy, whoever holds the pages. */
+  /**
+   * Frees a copy immediately, even if the pages are pinned. No reader may still hold the copy's id.
+   */
   discard(copy: EntryId): void {
     if (this.#attachments.size > 0) this.#attachments.delete(copy);
     const number = copy >>> PLACE_BITS;
     if (number >= PAGES_MAX) return this.#giveUpOwn(copy);
     const page = this.#pages[number]!;
     if (page.sizeNumber !== COPIES) {
-      // A snapshot has put it among the entries.
+      // Copies that were restored from a snapshot are stored in ordinary slots.
       this.markDead(copy);
       return this.#release(copy);
     }
@@ -267,7 +283,10 @@ export class EntryPages {
     this.#freeNumbers.push(number);
   }
 
-  /** Whether a value of this length fits where the entry is, without waste. */
+  /**
+   * True if a value of this length can overwrite the entry in place, without changing its size
+   * class.
+   */
   fits(id: EntryId, valueBytes: number): boolean {
     const { words, sizeNumber } = this.#pageOf(id);
     const size = HEADER_BYTES + align4(words[wordOf(id) + KEY_BYTES]!) + align4(valueBytes);
@@ -275,7 +294,9 @@ export class EntryPages {
     return size <= SLOT_BYTES_MAX && sizeNumberOf(size) === sizeNumber;
   }
 
-  /** Writes the key of an entry that was just made, from `start` on, and its hash. */
+  /**
+   * Writes the key and key hash of a newly allocated entry. The key starts at `start` in `bytes`.
+   */
   writeKey(id: EntryId, keyHash: number, bytes: Uint8Array, start = 0): void {
     const page = this.#pageOf(id);
     const word = wordOf(id);
@@ -286,7 +307,10 @@ export class EntryPages {
     for (let i = start; i < end; i += 1) page.bytes[at++] = bytes[i]!;
   }
 
-  /** Reads something of every entry that is there, in all its parts. Returns what it read. */
+  /**
+   * Prefetches the first three cache lines of each entry into the CPU cache. The return value only
+   * prevents the compiler from optimizing the reads away.
+   */
   touch(ids: Int32Array, count: number): number {
     let sum = 0;
     for (let at = 0; at < count; at += 1) {
@@ -300,9 +324,9 @@ export class EntryPages {
   }
 
   /**
-   * Writes a value that fits, from `start` to `end`.
+   * Writes the bytes from `start` to `end` as the entry's value. The value must fit in the entry.
    *
-   * @returns The hash of the key with the value added to it.
+   * @returns The combined hash of the key and the value.
    */
   writeValue(
     id: EntryId,
@@ -317,7 +341,7 @@ export class EntryPages {
     return copyAndHashBytes(words[word + KEY_HASH]! | 0, { bytes, start, end, to: words, toWord });
   }
 
-  /** Writes everything else but the hash. */
+  /** Writes the entry's metadata, except for its hash. */
   writeFields(id: EntryId, fields: EntryFields): void {
     const page = this.#pageOf(id);
     const word = wordOf(id);
@@ -333,19 +357,19 @@ export class EntryPages {
     page.words[word + FLAGS] = flags | (fields.change << CHANGE_SHIFT);
   }
 
-  /** Marks an entry as removed; it stays readable until it is released. */
+  /** Marks an entry as removed. It stays readable until it is released. */
   markDead(id: EntryId): void {
     const { words } = this.#pageOf(id);
     const word = wordOf(id) + FLAGS;
-    // Whoever holds the pages may still read what expired it.
+    // Keep the attachment while the pages are pinned, because a reader may still need it.
     if (this.#holds === 0 && (words[word]! & ATTACHED) !== 0) this.#detach(id);
     words[word]! |= DEAD;
   }
 
   /**
-   * Marks an entry whose key goes, and which the history still needs.
+   * Marks the entry of a deleted key as used only by the history.
    *
-   * @param change The number of the change by which it goes.
+   * @param change The number of the history change that deleted the key.
    */
   markGone(id: EntryId, change: number): void {
     const { words } = this.#pageOf(id);
@@ -353,86 +377,85 @@ export class EntryPages {
     words[wordOf(id) + GENERATION] = change;
   }
 
-  /** Whether the entry was removed. */
   isDead(id: EntryId): boolean {
     return (this.#pageOf(id).words[wordOf(id) + FLAGS]! & DEAD) !== 0;
   }
 
-  /** Whether the history alone still needs the entry. */
+  /** True if the key was deleted and only the history still uses the entry. */
   isGone(id: EntryId): boolean {
     return (this.#pageOf(id).words[wordOf(id) + FLAGS]! & GONE) !== 0;
   }
 
-  /** Whether the key has what the entry holds: it was not removed. */
+  /** True if the entry holds the current value of an existing key. */
   isThere(id: EntryId): boolean {
     return (this.#pageOf(id).words[wordOf(id) + FLAGS]! & (DEAD | GONE)) === 0;
   }
 
-  /** Whether something expires the entry. */
+  /** True if the key has a lease or a TTL. */
   isAttached(id: EntryId): boolean {
     return (this.#pageOf(id).words[wordOf(id) + FLAGS]! & ATTACHED) !== 0;
   }
 
-  /** What expires the entry. */
+  /** Returns the key's lease or TTL, or null if the key never expires. */
   attachmentOf(id: EntryId): KeyAttachment | null {
     return this.isAttached(id) ? this.#attachments.get(id)! : null;
   }
 
-  /** The low 29 bits of the number of the change that wrote the entry. */
+  /** Returns the low 29 bits of the number of the history change that wrote the entry. */
   change(id: EntryId): number {
     return this.#pageOf(id).words[wordOf(id) + FLAGS]! >>> CHANGE_SHIFT;
   }
 
-  /** Notes the number of the change that wrote the entry. */
   setChange(id: EntryId, change: number): void {
     const { words } = this.#pageOf(id);
     const word = wordOf(id) + FLAGS;
     words[word] = (words[word]! & ((1 << CHANGE_SHIFT) - 1)) | (change << CHANGE_SHIFT);
   }
 
-  /** The hash of its key. */
   keyHash(id: EntryId): number {
     return this.#pageOf(id).words[wordOf(id) + KEY_HASH]! | 0;
   }
 
-  /** What it adds to the hash of the store. */
+  /** Returns the entry's hash. The hash of the table is the sum of these hashes. */
   hash(id: EntryId): number {
     return this.#pageOf(id).words[wordOf(id) + HASH]! | 0;
   }
 
-  /** Notes what it adds to the hash of the store. */
   setHash(id: EntryId, hash: number): void {
     this.#pageOf(id).words[wordOf(id) + HASH] = hash;
   }
 
-  /** The index that created it. */
   createRevision(id: EntryId): Index {
     return this.#pageOf(id).numbers[(wordOf(id) >>> 1) + CREATE_REVISION]!;
   }
 
-  /** The index that wrote it last. */
   revision(id: EntryId): Index {
     return this.#pageOf(id).numbers[(wordOf(id) >>> 1) + REVISION]!;
   }
 
-  /** How often it was written. */
   version(id: EntryId): number {
     return this.#pageOf(id).numbers[(wordOf(id) >>> 1) + VERSION]!;
   }
 
-  /** The count of views that were begun before it was written last; of one that went, its end. */
+  /**
+   * Returns the number of snapshot views that were created before the entry was last written. After
+   * `markGone`, returns the number of the change that deleted the key instead.
+   */
   generation(id: EntryId): number {
     return this.#pageOf(id).words[wordOf(id) + GENERATION]!;
   }
 
-  /** Its key: a view, valid until the entry is released. */
+  /** Returns the key without copying it. The bytes are valid until the entry is released. */
   key(id: EntryId): Bytes {
     const { bytes, words } = this.#pageOf(id);
     const start = 4 * wordOf(id) + HEADER_BYTES;
     return bytes.subarray(start, start + words[wordOf(id) + KEY_BYTES]!);
   }
 
-  /** Its value: a view, valid until the entry is written again or released. */
+  /**
+   * Returns the value without copying it. The bytes are valid until the entry is overwritten or
+   * released.
+   */
   value(id: EntryId): Bytes {
     const { bytes, words } = this.#pageOf(id);
     const word = wordOf(id);
@@ -440,7 +463,10 @@ export class EntryPages {
     return bytes.subarray(start, start + words[word + VALUE_BYTES]!);
   }
 
-  /** All that it holds; the same holds for key and value as for the views of them. */
+  /**
+   * Returns the entry as an object. The key and value are not copied, so they are only valid until
+   * the entry is overwritten or released.
+   */
   entry(id: EntryId): KeyValueEntry {
     const attachment = this.attachmentOf(id);
     return {
@@ -454,19 +480,21 @@ export class EntryPages {
     };
   }
 
-  /** How long its value is. */
   valueBytes(id: EntryId): number {
     return this.#pageOf(id).words[wordOf(id) + VALUE_BYTES]!;
   }
 
-  /** How long key and value are together. */
+  /** Returns the combined length of the key and the value. */
   contentBytes(id: EntryId): number {
     const { words } = this.#pageOf(id);
     const word = wordOf(id);
     return words[word + KEY_BYTES]! + words[word + VALUE_BYTES]!;
   }
 
-  /** Where its key and its value lie; the same holds for those as for the views of them. */
+  /**
+   * Returns the byte ranges of the key and the value. They are valid until the entry is overwritten
+   * or released.
+   */
   place(id: EntryId): EntryPlace {
     const { bytes, words } = this.#pageOf(id);
     const word = wordOf(id);
@@ -477,7 +505,7 @@ export class EntryPages {
     return { bytes, keyStart, keyEnd, valueStart, valueEnd };
   }
 
-  /** Whether it has the key that other bytes have from `start` to `end`. */
+  /** True if the entry's key equals the bytes from `start` to `end` in `other`. */
   hasKey(id: EntryId, other: Uint8Array, start: number, end: number): boolean {
     const { bytes, words } = this.#pageOf(id);
     const word = wordOf(id);
@@ -487,7 +515,6 @@ export class EntryPages {
     return true;
   }
 
-  /** Whether its key starts with `prefix`. */
   startsWith(id: EntryId, prefix: Uint8Array): boolean {
     const { bytes, words } = this.#pageOf(id);
     const word = wordOf(id);
@@ -497,14 +524,20 @@ export class EntryPages {
     return true;
   }
 
-  /** Four bytes of its key from `offset` on as an integer, zeros behind the end. */
+  /**
+   * Returns four bytes of the key at `offset` as a big-endian integer, padded with zeros after the
+   * end of the key.
+   */
   keyWord(id: EntryId, offset: number): number {
     const { bytes, words } = this.#pageOf(id);
     const start = 4 * wordOf(id) + HEADER_BYTES;
     return bigEndianWord(bytes, start + offset, start + words[wordOf(id) + KEY_BYTES]!);
   }
 
-  /** Below, at or above 0 as the key of `one` comes before that of `other`, is it, or follows. */
+  /**
+   * Compares the keys of two entries bytewise. Returns a negative number if the key of `one` sorts
+   * first, 0 if the keys are equal, and a positive number otherwise.
+   */
   compareKeys(one: EntryId, other: EntryId): number {
     const first = this.#pageOf(one);
     const second = this.#pageOf(other);
@@ -520,7 +553,7 @@ export class EntryPages {
     return firstBytes - secondBytes;
   }
 
-  /** The same for the key of an entry and a key. */
+  /** Like `compareKeys`, but compares an entry's key with `key`. */
   compareTo(id: EntryId, key: Uint8Array): number {
     const { bytes, words } = this.#pageOf(id);
     const keyBytes = words[wordOf(id) + KEY_BYTES]!;
@@ -543,13 +576,15 @@ export class EntryPages {
     return number < PAGES_MAX ? this.#pages[number]! : this.#ownPages[id & OWN_MASK]!;
   }
 
-  /** Some at a time, for they may be many. */
+  /**
+   * Performs a limited number of deferred frees, so that a large backlog does not delay one
+   * command.
+   */
   #releaseSome(): void {
     const countMin = Math.max(0, this.#released.length - RELEASES_PER_ENTRY);
     while (this.#released.length > countMin) this.#release(this.#released.pop()!);
   }
 
-  /** Begins another page of copies. */
   #turnCopies(): void {
     const number = this.#freeNumbers.pop() ?? this.#pages.length;
     assert(number < PAGES_MAX, () => `there are more than ${PAGES_MAX} pages`);
@@ -613,7 +648,7 @@ export class EntryPages {
     this.#freeOwnNumbers.push(number);
   }
 
-  /** The number of a new page, or NO_PAGE where all that there may be are in use. */
+  /** Allocates a slot page and returns its number, or `NO_PAGE` if no page numbers are left. */
   #newPage(sizeNumber: number): number {
     const number = this.#freeNumbers.pop() ?? this.#pages.length;
     if (number >= this.#pagesMax) return NO_PAGE;
@@ -633,7 +668,8 @@ export class EntryPages {
     const { isListed, sizeNumber } = this.#pages[number]!;
     if (isListed) {
       const listed = this.#withRoom[sizeNumber]!;
-      // The last page of a size stays, or a store of one key would make and drop it all the time.
+      // Keep the last available page of a size class. Otherwise a store with a single key would
+      // repeatedly allocate and free that page.
       if (listed.length === 1) return;
       listed.splice(listed.indexOf(number), 1);
     }
@@ -643,7 +679,10 @@ export class EntryPages {
   }
 }
 
-/** Four bytes as an integer that compares as they do; what is not before `end` counts as zero. */
+/**
+ * Reads four bytes as a big-endian integer, so that integer order matches byte order. Bytes at or
+ * after `end` count as zero.
+ */
 export function bigEndianWord(bytes: Uint8Array, at: number, end: number): number {
   if (at + 4 <= end) {
     return ((bytes[at]! << 24) | (bytes[at + 1]! << 16) | (bytes[at + 2]! << 8) |
@@ -686,7 +725,7 @@ function wordOf(id: EntryId): number {
   return id >>> PLACE_BITS < PAGES_MAX ? (id & PLACE_MASK) << 2 : 0;
 }
 
-/** The number of the smallest size that has room for so many bytes. */
+/** Returns the smallest size class that can hold this many bytes. */
 function sizeNumberOf(bytes: number): number {
   return SIZE_NUMBERS[(bytes + UNIT_BYTES - 1) >>> 4]!;
 }

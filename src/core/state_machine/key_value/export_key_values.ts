@@ -1,9 +1,9 @@
 /**
- * The export of the keys from the state that a snapshot carries, without a store: in the memory of
- * one frame, however many there are.
+ * Exports the keys from a snapshot without restoring a store. The keys are streamed one frame at a
+ * time, so memory use does not grow with their number.
  *
- * All keys of an export are as of one index, which pages of a list cannot be; and it costs a whole
- * snapshot, also where few keys are wanted.
+ * Unlike a paginated list, an export returns all keys as of a single log index. It always reads the
+ * whole snapshot, even if only a few keys are needed.
  *
  * @module
  */
@@ -23,30 +23,38 @@ import {
 } from "./key_value_snapshot.ts";
 import { restoreSettings, SETTINGS_FORMAT } from "./key_value_settings.ts";
 
-/** The settings of the keys have less, with an id for each lease. */
+/**
+ * An upper bound for the size of the store's settings in a snapshot, including an etcd id for every
+ * lease.
+ */
 const SETTINGS_BYTES_MAX = 32 * 1024 * 1024;
 
-/** A key and all that is known of it. */
+/** An exported key with its value and metadata. */
 export interface ExportedItem {
   readonly key: Uint8Array;
   readonly value: Uint8Array;
   readonly revision: Index;
   readonly createRevision: Index;
   readonly version: number;
-  /** The lease that it belongs to, or null. */
+  /** The id of the key's lease, or null if it has none. */
   readonly leaseId: Index | null;
-  /** How long that lives from each sign of life on, or null. */
+  /**
+   * The TTL of the key's lease, which restarts at each keep-alive. Null if the key has no lease.
+   */
   readonly leaseTtlMs: number | null;
-  /** The id that a client of etcd's API has chosen for it, or null. */
+  /** The id that an etcd API client chose for the key's lease, or null if there is none. */
   readonly etcdId: bigint | null;
-  /** How long it still lives unless its lease is kept alive, at least 1; null for ever. */
+  /**
+   * The time until the key expires, at least 1, assuming that its lease is not renewed. Null if the
+   * key never expires.
+   */
   readonly remainingMs: number | null;
 }
 
 /**
- * The keys in the state of a snapshot, ascending, in batches.
+ * Yields the keys of a snapshot in ascending order, in batches.
  *
- * @throws {BadDataError} If it is not the state of a key-value store.
+ * @throws {BadDataError} If the snapshot is not from a key-value store.
  */
 export async function* exportKeyValues(
   chunks: AsyncIterable<Uint8Array>,
@@ -75,15 +83,15 @@ export async function* exportKeyValues(
 }
 
 /**
- * Reads the answers, and the settings of the keys behind them: these have the ids that clients of
- * etcd's API have chosen for leases.
+ * Returns the ids that etcd API clients chose for leases. These ids are part of the store's
+ * settings, which follow the deduplication cache in the snapshot.
  */
 async function readEtcdIds(source: ByteSource): Promise<ReadonlyMap<Index, bigint>> {
   const ids = new Map<Index, bigint>();
   const settings: Uint8Array[] = [];
   let bytes = 0;
   await restoreDeduplication(source, DEDUPLICATION_LIMITS, (piece) => {
-    // The history follows, which may be long.
+    // Limit the buffering, because the settings are followed by the history, which can be large.
     if (bytes < SETTINGS_BYTES_MAX) settings.push(piece);
     bytes += piece.length;
   });
@@ -97,7 +105,7 @@ async function readEtcdIds(source: ByteSource): Promise<ReadonlyMap<Index, bigin
   return ids;
 }
 
-/** The keys of one frame. */
+/** Collects the keys of one snapshot frame. */
 class Batch implements KeyValueRecordSink {
   readonly #etcdIds: ReadonlyMap<Index, bigint>;
   readonly #leases = new Map<Index, Pick<KeyLeaseView, "ttlMs" | "deadlineMs">>();

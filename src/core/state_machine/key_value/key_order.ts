@@ -1,65 +1,77 @@
 /**
- * The order of the keys: sorted runs of ids, as in a log-structured merge tree.
+ * Keeps the keys in sorted order, as sorted runs of entry ids, like a log-structured merge tree.
  *
- * A new key waits among a few thousand others that are in no order. When they are enough they are
- * sorted into a run; two runs of about the same length are merged into one of twice that. So a key
- * is moved once for each doubling of their number, always in a row with its neighbors: a tenth of
- * what it costs to find its place in a tree of a million keys.
+ * New keys go into an unsorted buffer of a few thousand keys. When the buffer is full, it is sorted
+ * into a run. Two runs of similar length are merged into one run of the next level. Each key is
+ * therefore moved once per doubling of the key count, with sequential memory access. This costs
+ * about a tenth as much as inserting it into a tree of a million keys.
  *
- * Merging goes on a little with each run that comes, at every length at once: no command pays for
- * a merge of millions. Whoever reads in order merges the runs as it goes.
+ * Merging is incremental. Each new run advances the merges on all levels by one step, so no single
+ * command has to merge millions of keys. A reader merges the runs on the fly with a `KeyCursor`.
  *
- * A key that is removed is marked, and dropped with the next merge of its run; where more than half
- * are marked, runs are merged with nothing, to be rid of them.
+ * A removed entry is only marked, and is dropped when its run is next merged. If more than half of
+ * the entries are marked, single runs are also rewritten to drop them.
  *
  * @module
  */
 import { assert } from "../../../base/assert.ts";
 import { bigEndianWord, type EntryId, type EntryPages, NO_ENTRY } from "./entry_pages.ts";
 
-/** How many keys wait to be sorted at most. */
+/** The maximum number of new keys that are buffered before they are sorted into a run. */
 const UNSORTED_MAX = 4096;
-/** So few that a reader sorts them for itself. */
+/**
+ * Up to this many buffered keys, a reader sorts a temporary copy and leaves the buffer unchanged.
+ */
 const UNSORTED_FEW = 64;
-/** How many entries are handed over at once to those who want them in no order. */
+/** The number of ids per batch in `KeyCursor.rest`. */
 const AT_ONCE = 64;
-/** How many entries are merged at each level with each run that comes: it brings half of them. */
+/**
+ * The number of entries that each level merges per new run. This is twice the size of a new run, so
+ * that merging keeps up with insertions.
+ */
 const STEP = 2 * UNSORTED_MAX;
 
-/** Runs of about one length. */
+/** One level of the merge tree, with runs of similar length. */
 interface Level {
-  /** Complete ones, oldest first. */
+  /** The completed runs, oldest first. */
   runs: KeyRun[];
-  /** What makes one of the first two, or rids the first of removed entries. */
+  /**
+   * The merge in progress, or null. It either combines the first two runs, or drops the removed
+   * entries from the first run.
+   */
   merge: RunMerge | null;
-  /** How many runs `merge` takes. */
+  /** The number of input runs of `merge`: 1 or 2. */
   merging: number;
 }
 
 export class KeyOrder {
   readonly #pages: EntryPages;
-  /** Runs of 2^n times UNSORTED_MAX keys or so. */
+  /** Level n holds runs of about 2^n * `UNSORTED_MAX` keys. */
   readonly #levels: Level[] = [];
-  /** Keys that were sorted early, for a reader; fewer than UNSORTED_MAX with those that wait. */
+  /**
+   * Buffered keys that were sorted early because a reader needed them. Together with `#unsorted`,
+   * there are fewer than `UNSORTED_MAX`.
+   */
   #young: KeyRun = EMPTY_RUN;
   #unsorted: EntryId[] = [];
-  /** The entries that have a place, removed ones included, and how many were removed. */
+  /**
+   * The number of listed entries, including removed entries. `#deadCount` counts only the removed
+   * entries.
+   */
   #count = 0;
   #deadCount = 0;
   #removedSinceWork = 0;
 
-  /** Creates the order of the entries in `pages`: there are none. */
   constructor(pages: EntryPages) {
     this.#pages = pages;
   }
 
-  /** Takes a new entry. */
   add(id: EntryId): void {
     this.#unsorted.push(id);
     this.#count += 1;
     if (this.#unsorted.length + this.#young.count < UNSORTED_MAX) return;
     this.#sort();
-    // Most may have been removed meanwhile.
+    // Keep a small run in the buffer. It can be small because sorting drops removed entries.
     if (this.#young.count >= UNSORTED_MAX / 2) {
       this.#addRun(0, this.#young);
       this.#young = EMPTY_RUN;
@@ -67,7 +79,7 @@ export class KeyOrder {
     this.#work();
   }
 
-  /** Marks an entry as removed; its room is given back when no run has it any more. */
+  /** Marks an entry as removed. Its memory is freed after a merge has dropped it from its run. */
   remove(id: EntryId): void {
     this.#pages.markDead(id);
     this.#deadCount += 1;
@@ -75,14 +87,16 @@ export class KeyOrder {
     if (this.#removedSinceWork >= UNSORTED_MAX) this.#work();
   }
 
-  /** All runs as they are now; together they hold every entry, and some that were removed. */
+  /**
+   * Returns the current runs. Together they contain every entry, and possibly some removed entries.
+   */
   runs(): KeyRun[] {
     if (this.#unsorted.length > UNSORTED_FEW) this.#sort();
     const last = sortedRun(this.#pages, this.#unsorted);
     return [...this.#levels.flatMap(({ runs }) => runs), this.#young, last];
   }
 
-  /** Sorts what waits. */
+  /** Sorts the buffered keys and merges them into `#young`. */
   #sort(): void {
     const sorted = sortedRun(this.#pages, this.#unsorted);
     this.#unsorted = [];
@@ -105,7 +119,7 @@ export class KeyOrder {
     if (run.count > 0) this.#levels[level]!.runs.push(run);
   }
 
-  /** Goes on with every merge, and begins those that are due. */
+  /** Advances the merge on every level by one step, and starts new merges if they are due. */
   #work(): void {
     this.#removedSinceWork = 0;
     const isHalfDead = 2 * this.#deadCount > this.#count;
@@ -136,21 +150,26 @@ export class KeyOrder {
   }
 }
 
-/** A run and how far a walk has come in it. */
+/** A cursor's position in one run. */
 interface Walked {
   readonly run: KeyRun;
   place: number;
-  /** The place behind the last key that is wanted. */
+  /** The position after the last key that the cursor should return. */
   readonly end: number;
 }
 
-/** Walks through runs in the order of the keys; removed entries included. */
+/** Iterates over several runs in key order. It also returns removed entries. */
 export class KeyCursor {
   readonly #pages: EntryPages;
-  /** In the order of their next keys: most keys are in the longest, so it rarely moves far. */
+  /**
+   * The unfinished runs, sorted by their next key. Most keys are in the longest run, so the order
+   * rarely changes much.
+   */
   readonly #walked: Walked[] = [];
 
-  /** Starts at the first key that is not before `from`, and ends before `until` if there is one. */
+  /**
+   * Iterates from `from` (inclusive) to `until` (exclusive). A null `until` means no upper bound.
+   */
   constructor(
     pages: EntryPages,
     runs: readonly KeyRun[],
@@ -167,7 +186,7 @@ export class KeyCursor {
     }
   }
 
-  /** The next entry, or none. */
+  /** Returns the next entry, or `NO_ENTRY` at the end. */
   next(): EntryId {
     const first = this.#walked[0];
     if (first === undefined) return NO_ENTRY;
@@ -178,7 +197,7 @@ export class KeyCursor {
     return id;
   }
 
-  /** All that `next` would return, some at a time and in no order. */
+  /** Yields all remaining entries in batches, not in key order. */
   *rest(): Generator<Uint32Array, void> {
     for (const { run, place, end } of this.#walked) {
       for (let at = place; at < end; at += AT_ONCE) {
@@ -187,7 +206,7 @@ export class KeyCursor {
     }
   }
 
-  /** Moves the first run behind those whose next keys come before its own. */
+  /** Moves the first run to its sorted position, according to its next key. */
   #putInOrder(): void {
     const walked = this.#walked;
     const moved = walked[0]!;
@@ -202,22 +221,21 @@ export class KeyCursor {
 }
 
 /**
- * Ids in the order of their keys: typed arrays that never change once they are made. The first
- * bytes of each key lie beside the ids, so that most comparisons read memory in a row; only keys
- * that begin alike are looked up.
+ * Entry ids sorted by key. A run is immutable once it is built. It also stores the first eight
+ * bytes of each key, so that most comparisons read memory sequentially. The full keys are only read
+ * if those bytes are equal.
  */
 export interface KeyRun {
   readonly ids: Uint32Array;
-  /** The first four bytes of each key, and the four behind them. */
+  /** Bytes 0 to 3 of each key, as a big-endian integer. `low` holds bytes 4 to 7. */
   readonly high: Uint32Array;
   readonly low: Uint32Array;
   readonly count: number;
 }
 
-/** A run of nothing. */
 const EMPTY_RUN: KeyRun = createRun(0);
 
-/** Makes a run of entries in any order; sorts `ids`, of which it keeps none. */
+/** Returns a new run with the entries in `ids`, sorted by key. Does not modify or keep `ids`. */
 function sortedRun(pages: EntryPages, ids: readonly EntryId[]): KeyRun {
   const count = ids.length;
   const unsorted = createRun(count);
@@ -238,7 +256,10 @@ function sortedRun(pages: EntryPages, ids: readonly EntryId[]): KeyRun {
   return sorted;
 }
 
-/** Below, at or above 0 as the key at a place of one run is before, equal to or behind another. */
+/**
+ * Compares the keys at two run positions. Returns a negative number if the first key sorts first, 0
+ * if the keys are equal, and a positive number otherwise.
+ */
 function compareAt(
   pages: EntryPages,
   one: KeyRun,
@@ -252,7 +273,7 @@ function compareAt(
   return low === 0 ? pages.compareKeys(one.ids[at]!, other.ids[otherAt]!) : low;
 }
 
-/** The place of the first key of a run that is not before `key`. */
+/** Returns the position of the first key in the run that is greater than or equal to `key`. */
 function placeInRun(pages: EntryPages, run: KeyRun, key: Uint8Array): number {
   const high = bigEndianWord(key, 0, key.length);
   const low = bigEndianWord(key, 4, key.length);
@@ -270,23 +291,26 @@ function placeInRun(pages: EntryPages, run: KeyRun, key: Uint8Array): number {
 }
 
 /**
- * Two runs that become one, without the entries that were removed. The two stay as they are, and
- * are to be read until it is done; only then may the rooms of what was left out be used again.
+ * An incremental merge of two runs that drops removed entries. The input runs are not modified, and
+ * readers keep using them until the merge is done. The dropped entries must not be freed before
+ * then.
  */
 class RunMerge {
-  /** The entries that were left out. */
+  /** The removed entries that were left out of the merged run. */
   readonly dropped: EntryId[] = [];
   readonly #pages: EntryPages;
   readonly #one: KeyRun;
   readonly #other: KeyRun;
   readonly #merged: KeyRun;
-  /** Every key of the second run is behind those of the first, as where keys ascend. */
+  /**
+   * True if every key of the second run sorts after all keys of the first run. This is the case if
+   * keys are inserted in ascending order.
+   */
   readonly #isInOrder: boolean;
   #at = 0;
   #otherAt = 0;
   #count = 0;
 
-  /** Begins; nothing is merged yet. */
   constructor(pages: EntryPages, one: KeyRun, other: KeyRun) {
     this.#pages = pages;
     this.#one = one;
@@ -296,15 +320,14 @@ class RunMerge {
       compareAt(pages, one, one.count - 1, other, 0) < 0;
   }
 
-  /** Whether all is merged. */
   get isDone(): boolean {
     return this.#at === this.#one.count && this.#otherAt === this.#other.count;
   }
 
   /**
-   * Goes on, by at most so many entries.
+   * Merges up to `countMax` more entries.
    *
-   * @param hasDead Whether any entry may have been removed.
+   * @param hasDead False if no entry is marked as removed, so that the check can be skipped.
    */
   step(countMax: number, hasDead: boolean): void {
     const one = this.#one;
@@ -327,7 +350,7 @@ class RunMerge {
     }
   }
 
-  /** Copies at most so many entries: nothing is to be compared. */
+  /** Copies up to `countMax` entries without comparing keys, because the runs do not overlap. */
   #copy(countMax: number): void {
     const count = Math.min(countMax, this.#one.count - this.#at);
     copyRange(this.#one, this.#at, this.#merged, { toAt: this.#count, count });
@@ -340,7 +363,7 @@ class RunMerge {
     this.#count += otherCount;
   }
 
-  /** What the two became. */
+  /** Returns the merged run. The merge must be done. */
   take(): KeyRun {
     assert(this.isDone, "a merge is taken that is not done");
     const { ids, high, low } = this.#merged;
@@ -381,7 +404,10 @@ function copyRange(
   to.low.set(from.low.subarray(at, at + count), toAt);
 }
 
-/** The numbers below `count`, sorted. The sort of the engine would make them numbers on a heap. */
+/**
+ * Returns the integers from 0 to `count` − 1, sorted by `isInOrder`. The built-in sort is not used
+ * because it would allocate the numbers on the heap.
+ */
 function mergeSort(count: number, isInOrder: (one: number, other: number) => boolean): Uint32Array {
   let from = Uint32Array.from({ length: count }, (_, at) => at);
   let to = new Uint32Array(count);

@@ -1,9 +1,12 @@
 /**
- * Ranges of keys, as transactions, ranges and watches name them: `key` and `end`, both bytes.
+ * Key ranges, as used by transactions, range queries and watches. A range has two byte arrays,
+ * `key` and `end`:
  *
- * An empty `end` means the one key, and a single zero byte every key from `key` on; else the range
- * has the keys from `key` up to `end`, that one left out. Keys are never empty, so the empty `key`
- * stands for the first there can be.
+ * - If `end` is empty, the range contains only `key`.
+ * - If `end` is a single zero byte, the range contains `key` and all greater keys.
+ * - Otherwise the range is from `key` (inclusive) to `end` (exclusive).
+ *
+ * Keys are never empty, so an empty `key` means that the range has no lower bound.
  *
  * @module
  */
@@ -18,12 +21,12 @@ import { comesBefore } from "../byte_string.ts";
 const ONE_KEY = new Uint8Array(0);
 const NO_END = new Uint8Array(1);
 
-/** The range of one key. */
+/** Returns the range that contains only `key`. */
 export function keyRange(key: Uint8Array): KvKeys {
   return { key, end: ONE_KEY };
 }
 
-/** The range of the keys that start with `prefix`; of all keys where it is empty. */
+/** Returns the range of all keys that start with `prefix`. An empty prefix matches every key. */
 export function prefixRange(prefix: Uint8Array): KvKeys {
   let length = prefix.length;
   while (length > 0 && prefix[length - 1] === 255) length -= 1;
@@ -33,28 +36,27 @@ export function prefixRange(prefix: Uint8Array): KvKeys {
   return { key: prefix, end };
 }
 
-/** The range that a list stands for. */
+/** Converts a list query to the equivalent range query. */
 export function rangeOfList({ prefix, after, limit, withValues }: KvList): KvRange {
   const key = comesBefore(after, prefix) ? prefix : endOfRange(keyRange(after))!;
   return { ...PLAIN_RANGE, keys: { key, end: prefixRange(prefix).end }, limit, withValues };
 }
 
-/** Whether a range is of one key. */
 export function isOneKey({ end }: KvKeys): boolean {
   return end.length === 0;
 }
 
-/** Whether a range has no end. */
+/** True if the range has no upper bound. */
 export function isWithoutEnd({ end }: KvKeys): boolean {
   return end.length === 1 && end[0] === 0;
 }
 
-/** Whether a range has every key that there can be. */
+/** True if the range contains every possible key. */
 export function isEverything(range: KvKeys): boolean {
   return range.key.length === 0 && isWithoutEnd(range);
 }
 
-/** The first key that there can be behind a range; null where it has no end. */
+/** Returns the exclusive upper bound of a range, or null if it has no upper bound. */
 export function endOfRange(range: KvKeys): Uint8Array | null {
   if (isWithoutEnd(range)) return null;
   if (!isOneKey(range)) return range.end;
@@ -63,7 +65,6 @@ export function endOfRange(range: KvKeys): Uint8Array | null {
   return end;
 }
 
-/** Whether a key is in a range. */
 export function isInRange(key: Uint8Array, range: KvKeys): boolean {
   if (comesBefore(key, range.key)) return false;
   if (isOneKey(range)) return !comesBefore(range.key, key);

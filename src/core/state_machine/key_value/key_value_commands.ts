@@ -1,6 +1,6 @@
 /**
- * The execution of the key-value store's commands. Whatever a command says, its effect or its
- * refusal is an answer, the same on every replica; nothing here throws.
+ * Executes the commands of the key-value store. These functions do not throw. A rejected command
+ * also returns a result, which is the same on every replica.
  *
  * @module
  */
@@ -61,16 +61,18 @@ import { applyTransaction } from "./key_value_transaction.ts";
 import { isFarAbove } from "./undone_revisions.ts";
 
 const NO_BYTES = new Uint8Array(0);
-/** An integer as increment writes it: no sign but a minus, no leading zeros. */
+/**
+ * The format in which `increment` stores an integer: decimal, with no plus sign and no leading
+ * zeros.
+ */
 const DECIMAL_INTEGER = /^(?:0|-?[1-9][0-9]{0,15})$/;
 const DECIMAL_INTEGER_BYTES_MAX = 17;
 
 /**
- * Applies a command and returns its answer, or the work whose result that is: nothing else may be
- * applied or asked before it is done.
+ * Applies a command and returns its result. For a long command, returns a generator that produces
+ * the result. No other command or query may run until that generator finishes.
  *
- * @param data What the command changes.
- * @param revision That which it writes.
+ * @param revision The revision of the command's writes.
  */
 export function applyKeyValueCommand(
   data: KeyValueData,
@@ -102,7 +104,7 @@ export function applyKeyValueCommand(
     case "setAccess":
       return data.settings.setAccess(command, revision);
     case "setQuota":
-      // What is full is judged anew.
+      // Reset `fullness`, so that it is recomputed for the new quota.
       Object.assign(data.settings, { quotaBytes: command.quotaBytes, fullness: 0 });
       return describeQuota(data, revision);
     case "raiseRevision":
@@ -175,13 +177,13 @@ function applyIncrement(data: KeyValueData, command: KvIncrement, revision: Inde
         `the amount ${command.amount}`,
     );
   }
-  // What expires the key goes on doing so: it is counted, not written anew.
+  // Unlike a put, an increment keeps the key's lease or TTL.
   const attachment = found === NO_ENTRY ? null : table.attachmentOf(found);
   table.put(command.key, { found, value: fromByteString(String(value)), revision, attachment });
   return { type: "increment", revision, value };
 }
 
-/** The integer that a value spells, or null where it spells none. */
+/** Parses a value as a decimal integer. Returns null if it is not a safe integer. */
 function readInteger(value: Uint8Array): number | null {
   if (value.length > DECIMAL_INTEGER_BYTES_MAX) return null;
   const text = toByteString(value);
@@ -213,7 +215,10 @@ function conditionFailed(table: KeyValueTable, found: EntryId): KvConditionFaile
   return { type: "conditionFailed", revision: entry.revision, current: itemOf(entry) };
 }
 
-/** What an answer says of an entry whose key the command named; the value is a copy. */
+/**
+ * Converts an entry to a result item with a copy of the value. The key is left empty, because the
+ * client already knows it.
+ */
 function itemOf(entry: KeyValueEntry): KvItem {
   const { revision, createRevision, version } = entry;
   return { key: NO_BYTES, value: entry.value.slice(), revision, createRevision, version };
@@ -254,7 +259,8 @@ function applyLeaseGrant(
     return invalidResult(`There are ${leases.count} leases already: want at most ${LEASES_MAX}`);
   }
   const { etcdId, remainingSeconds = 0 } = command.type === "leaseGrant" ? { etcdId: 0n } : command;
-  // The index of the command: nodes count the leases of a client by it.
+  // The lease id is the command's log index, not its revision, because nodes use that index to
+  // count each client's leases.
   const id = revision - table.history.revisionOffset;
   for (const number of [etcdId, BigInt(id)]) {
     if (leases.ours(number) !== null) return { type: "leaseIdTaken", revision, etcdId: number };
@@ -304,7 +310,8 @@ function applyRaiseRevision(
     const raised = Math.max(revision, above + REVISION_LEAP);
     history.revisionOffset += raised - revision;
     history.leapTo(raised);
-    // To the clients of the other store, earlier revisions stand for something else.
+    // Compact the history, because clients of the imported store know the earlier revision numbers
+    // with different contents.
     history.compact(raised);
   }
   return describeHistory(table);

@@ -1,6 +1,6 @@
 /**
- * The data of the key-value store, which commands change and queries read: the table of the keys,
- * and what expires them. The two always change together, here.
+ * The state of the key-value store, and helpers that commands and queries share. The helpers update
+ * the key table and the leases together, so that the two stay consistent.
  *
  * @module
  */
@@ -20,36 +20,36 @@ export interface KeyValueData {
   readonly settings: KeyValueSettings;
 }
 
-/** The answer to a command or query that cannot be carried out. */
+/** Returns the result for an invalid command or query. */
 export function invalidResult(message: string): KvInvalid {
   return { type: "invalid", message };
 }
 
-/** Says what is wrong with a key, or null where nothing is. */
+/** Returns an error message if the key is invalid, or null otherwise. */
 export function keyFault(key: Uint8Array): string | null {
   if (key.length >= 1 && key.length <= KEY_BYTES_MAX) return null;
   return `The key has ${key.length} bytes: want 1 to ${KEY_BYTES_MAX}`;
 }
 
-/** Says what is wrong with the first bytes of keys, or null where nothing is. */
+/** Returns an error message if the key prefix is invalid, or null otherwise. */
 export function prefixFault(prefix: Uint8Array): string | null {
   if (prefix.length <= KEY_BYTES_MAX) return null;
   return `The prefix has ${prefix.length} bytes: want at most ${KEY_BYTES_MAX}`;
 }
 
-/** Says what is wrong with a value, or null where nothing is. */
+/** Returns an error message if the value is invalid, or null otherwise. */
 export function valueFault(value: Uint8Array): string | null {
   if (value.length <= VALUE_BYTES_MAX) return null;
   return `The value has ${value.length} bytes: want at most ${VALUE_BYTES_MAX}`;
 }
 
-/** Says what is wrong with a time to live, or null where nothing is. */
+/** Returns an error message if the TTL is invalid, or null otherwise. */
 export function ttlFault(ttlMs: number): string | null {
   if (ttlMs >= 1 && ttlMs <= TTL_MS_MAX) return null;
   return `The time to live is ${ttlMs} ms: want 1 to ${TTL_MS_MAX}`;
 }
 
-/** Why a key cannot have this lifetime, or null where it can. */
+/** Returns an error result if the TTL is invalid or the lease does not exist, or null otherwise. */
 export function lifetimeRefusal(
   leases: KeyValueLeases,
   lifetime: KvLifetime,
@@ -63,7 +63,10 @@ export function lifetimeRefusal(
   return leases.get(leaseId) === undefined ? { type: "leaseNotFound", revision, leaseId } : null;
 }
 
-/** What expires a key that gets this lifetime now; null for nothing. */
+/**
+ * Creates the expiry record for a key that is written now with this lease or TTL. Returns null if
+ * the key should never expire.
+ */
 export function attachmentOf(
   leases: KeyValueLeases,
   key: Uint8Array,
@@ -75,7 +78,7 @@ export function attachmentOf(
   return createAttachment(name, { deadlineMs: leases.nowMs + lifetime.ttlMs });
 }
 
-/** Sets a key; see {@linkcode KeyValueTable.put}. */
+/** Sets a key and updates its lease or TTL. See {@linkcode KeyValueTable.put}. */
 export function putKey(
   { table, leases }: KeyValueData,
   key: Uint8Array,
@@ -87,14 +90,13 @@ export function putKey(
   if (before !== attachment) leases.replace(before, attachment);
 }
 
-/** Removes a key that is there. */
+/** Deletes an existing key and detaches it from its lease or TTL. */
 export function deleteKey({ table, leases }: KeyValueData, found: EntryId, revision: Index): void {
   const attachment = table.attachmentOf(found);
   table.delete(found, { op: "delete", revision });
   if (attachment !== null) leases.replace(attachment, null);
 }
 
-/** How many keys a range has. */
 export function* countKeys({ table }: KeyValueData, keys: KvKeys): LongWork<number> {
   if (isEverything(keys)) return table.count;
   let count = 0;
@@ -105,7 +107,7 @@ export function* countKeys({ table }: KeyValueData, keys: KvKeys): LongWork<numb
   return count;
 }
 
-/** Removes the keys of a range, and returns how many there were. */
+/** Deletes the keys in a range, and returns how many were deleted. */
 export function* deleteKeys(
   data: KeyValueData,
   keys: KvKeys,

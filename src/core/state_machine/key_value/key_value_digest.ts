@@ -1,10 +1,13 @@
 /**
- * Digests of what commands of the key-value store mean, by which a command that comes again is told
- * from another one with the same request id. They are remembered, part of snapshots, and the same
- * in all versions: a command may get new fields, and one without them keeps its digest.
+ * Computes digests of key-value commands. The deduplication cache uses them to distinguish a retry
+ * from a different command that reuses the request id.
  *
- * What a command asks to be told (the value before) is no part of it: the effect is the same. Nor
- * are defaults that older versions left away.
+ * Digests are stored in snapshots, so they must be the same in all releases. If a command type gets
+ * a new field, commands that do not use the field must keep their digest.
+ *
+ * A digest covers only the effect of a command. It excludes options that only change the response,
+ * such as returning the previous value. It also excludes default values that older releases
+ * omitted.
  *
  * @module
  */
@@ -22,7 +25,8 @@ import type {
 import { halvesOf } from "../../wire/messages/etcd_id.ts";
 import { HASH_SEED, hashBytes, hashInteger, hashKey, toDigest } from "../content_hash.ts";
 
-// A plain put has no tag: its hash is the one that the store makes of key and value anyway.
+// A plain put has no tag, so that its digest can reuse the hash of key and value that the table
+// already computes.
 const TAGS = {
   delete: 1,
   deletePrefix: 2,
@@ -59,7 +63,7 @@ const TAGS = {
 
 const UTF_8 = new TextEncoder();
 
-/** The digest of a command; never 0. */
+/** Returns the digest of a command, which is never 0. */
 export function digestOfCommand(command: KvCommand): number {
   return toDigest(hashCommand(command));
 }
@@ -102,7 +106,7 @@ function hashCommand(command: KvCommand): number {
   }
 }
 
-/** `hash` with access rules added to it. */
+/** Mixes access rules into `hash`, and returns the new hash. */
 export function hashRules(hash: number, rules: readonly KvAccessRule[]): number {
   let sum = hashInteger(hash, rules.length);
   for (const { name, may, prefix } of rules) {
@@ -129,7 +133,10 @@ function withLifetime(hash: number, lifetime: KvLifetime | undefined): number {
   return hashInteger(sum, lifetime.type === "ttl" ? lifetime.ttlMs : lifetime.leaseId);
 }
 
-/** Each step has a tag, and each list its length: what means something else is hashed otherwise. */
+/**
+ * Hashes a tag for each step and the length of each list, so that transactions with a different
+ * structure get different hashes.
+ */
 function withTransaction(hash: number, transaction: KvTransaction): number {
   let sum = hashInteger(hash, TAGS.transaction);
   sum = hashInteger(sum, transaction.compares.length);
@@ -152,7 +159,7 @@ function withCompare(hash: number, compare: KvCompare): number {
 function withStep(hash: number, step: KvOperation): number {
   switch (step.type) {
     case "range":
-      // What it reads is asked to be told: the effect is the same.
+      // A read only affects the response, so its keys are not part of the digest.
       return hashInteger(hash, TAGS.range);
     case "put": {
       let sum = hashInteger(hashBytes(hashKey(hash, step.key), step.value), TAGS.put);

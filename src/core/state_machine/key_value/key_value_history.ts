@@ -1,10 +1,10 @@
 /**
- * The last changes of the key-value store, in their order: what watches are told, and what lets a
- * range be read as of an older revision.
+ * The history of the key-value store: its most recent changes, in order. The history feeds watches
+ * and allows reads at an earlier revision.
  *
- * **What is kept.** A change has its revision, the entry that it wrote, and the one before. The
- * newest entry of a key is that of the table; an older one is a copy, made when it was overwritten,
- * which belongs to the change that did so:
+ * **Storage.** A change records its revision, the entry that it wrote, and the key's previous
+ * entry. The newest entry of a key is the entry in the table. An older entry is a copy, which was
+ * made when the entry was overwritten and is owned by the overwriting change:
  *
  * ```
  * change 7: previous –        written ─┐   key a, put
@@ -12,18 +12,19 @@
  * change 9: previous a at 8 ◄───────────────────────┘   key a, deleted; written –
  * ```
  *
- * An entry knows the number of the change that wrote it, so there is a way back as well. The entry
- * of a key that was deleted keeps its place in the order of the keys until its change is forgotten:
- * a reader of an older revision walks the same order, and goes back from each entry.
+ * Each entry also stores the number of the change that wrote it, so the versions of a key form a
+ * chain from newest to oldest. The entry of a deleted key stays in `KeyOrder` until its change is
+ * compacted. A read at an earlier revision therefore iterates over the same key order, and follows
+ * the chain back from each entry.
  *
- * **One change a key and revision.** Where an entry of the log first expires a key and then writes
- * it, the two are one change, the write, with the place of the first: at no revision was the key
+ * **One change per key and revision.** If a log entry expires a key and then writes it, the history
+ * records a single write, at the position of the expiry. There is no revision at which the key was
  * absent.
  *
- * **Bounds.** The oldest changes are forgotten, whole revisions at a time, as soon as there are too
- * many or their entries have too many bytes. The last revision is kept whatever its size, until the
- * next one needs room: so whoever is up to date hears of every change. What is kept depends on the
- * log alone and is the same on every node.
+ * **Limits.** If the history exceeds its count or size limit, the oldest changes are compacted, one
+ * whole revision at a time. The latest revision is retained regardless of its size until the next
+ * revision needs the space, so an up-to-date watcher receives every change. Retention depends only
+ * on the log, so it is the same on every node.
  *
  * @module
  */
@@ -35,66 +36,77 @@ import type { LongWork } from "../long_work.ts";
 import { type EntryId, type EntryPages, type KeyValueEntry, NO_ENTRY } from "./entry_pages.ts";
 import type { KeyOrder } from "./key_order.ts";
 
-/** What a change costs besides key and value of the entry that it keeps, in bytes. */
+/**
+ * The overhead that each change counts towards the size limit, in addition to the key and value of
+ * its previous entry.
+ */
 export const CHANGE_BYTES = 80;
 
-/** How many entries of forgotten changes are given back with each new change. */
+/** The maximum number of compacted changes whose memory is freed for each new change. */
 const RELEASES_PER_CHANGE = 32;
 
-/** How many changes there is room for at first, a power of two. */
+/** The initial capacity of the ring buffer of changes. Must be a power of two. */
 const ROOM_FIRST = 256;
 
 /**
- * What happened to a key, by the numbers that snapshots have. The last is a write behind an expiry
- * of the same revision: what was before belongs to a key that went.
+ * The kinds of change, indexed by their code in snapshots. Code 3 is a put that follows an expiry
+ * of the same key in the same revision. Its previous entry belongs to the expired key.
  */
 const OPS = ["put", "delete", "expire", "put"] as const;
-/** See {@linkcode Change.op}. */
 export type ChangeOp = typeof OPS[number];
 const PUT = 0;
 const DELETE = 1;
 const PUT_ANEW = 3;
 
-/** What became of a key at a revision; valid until the next command. */
+/** One change of a key. It is only valid until the next command. */
 export interface Change {
   readonly op: ChangeOp;
   readonly key: Bytes;
   readonly revision: Index;
-  /** What the key holds since; null where it went. */
+  /** The key's entry after the change, or null if the key was deleted or expired. */
   readonly entry: KeyValueEntry | null;
-  /** What it held before that revision; null where it did not exist. */
+  /** The key's entry before the change, or null if the key did not exist. */
   readonly previous: KeyValueEntry | null;
 }
 
-/** How much is kept. */
+/** The retention limits of the history. */
 export interface HistoryBounds {
   readonly changesMax: number;
-  /** Of the entries that changes keep: their keys, their values, and a little more each. */
+  /** The size limit. Each change counts as its previous key and value, plus a fixed overhead. */
   readonly bytesMax: number;
 }
 
-/** The changes as they were at one moment, in their order. */
+/**
+ * A point-in-time view of the history, used to write a snapshot. Each array has one element per
+ * change, oldest first.
+ */
 export interface HistoryView {
   readonly pages: EntryPages;
   readonly revisions: Float64Array;
-  /** What the keys held before. */
+  /** The id of each change's previous entry, or `NO_ENTRY` if the key did not exist. */
   readonly previous: Uint32Array;
-  /** What they wrote, by the ids of that moment: only the keys there stay as they were. */
+  /**
+   * The id of the entry that each change wrote. Only read the keys of these entries, because their
+   * values may have been overwritten since the view was created.
+   */
   readonly written: Uint32Array;
   readonly ops: Uint8Array;
-  /** The number of the next change. */
+  /** The number that the next change will get. */
   readonly end: number;
   readonly keptFrom: Index;
   readonly lastRevision: Index;
   readonly revisionOffset: number;
   readonly bounds: HistoryBounds;
-  /** How many of the changes nobody reads any more: whoever draws them counts on. */
+  /**
+   * The number of changes that the reader has finished with. The reader increments it, so that
+   * their memory can be freed early.
+   */
   drawnCount: number;
-  /** Is to be called once. */
+  /** Releases the view. Must be called exactly once. */
   readonly close: () => void;
 }
 
-/** Where entries are. */
+/** The table's entry storage and key order, which the history shares. */
 interface EntryPlaces {
   readonly pages: EntryPages;
   readonly order: KeyOrder;
@@ -102,19 +114,21 @@ interface EntryPlaces {
 
 export class KeyValueHistory {
   /**
-   * Of this node alone: {@linkcode KeyValueHistory.beforeForget} is called before the change of
-   * this number is forgotten, the first of a revision, or a later one.
+   * The number of the first change that this node's watches may still need.
+   * {@linkcode KeyValueHistory.beforeForget} is called before compacting a revision that starts at
+   * or after this change. This field is not replicated.
    */
   watchedFrom = Infinity;
   /**
-   * Has to read what it wants of all changes below `end`, which may be gone afterwards, and to set
-   * {@linkcode KeyValueHistory.watchedFrom} to `end`. What is behind that is of the present entry,
-   * which is not yet applied to its end. So it is called in the middle, and must change nothing.
+   * Lets watches read changes before they are compacted. The callback must read everything it needs
+   * from the changes below `end`, and set {@linkcode KeyValueHistory.watchedFrom} to `end`. Changes
+   * from `end` on belong to the log entry that is still being applied. The callback runs in the
+   * middle of that entry, so it must not modify the store.
    */
   beforeForget: ((end: number) => void) | null = null;
   /**
-   * By how much the revision of an entry is higher than its index: 0 until an import raises it,
-   * from format 5 of the cluster on.
+   * The difference between a log entry's revision and its index. It is 0 unless an import has
+   * raised the revisions, which requires cluster format 5.
    */
   revisionOffset = 0;
 
@@ -126,18 +140,19 @@ export class KeyValueHistory {
   #start = 0;
   #end = 0;
   /**
-   * The changes from this number on still have their entries. What a command did to a million keys
-   * is forgotten at once with the next one, and given back little by little.
+   * The number of the first change whose memory has not been freed. Freeing lags behind compaction,
+   * because one revision can have a million changes, which are compacted at once but freed
+   * gradually.
    */
   #heldFrom = 0;
   #keptFrom: Index = 0;
   #lastRevision: Index = 0;
-  /** The number of the first change of the last revision. */
+  /** The number of the first change of the latest revision. */
   #lastStart = 0;
   #bytes = 0;
   #hash = 0;
 
-  // The changes, each at the place that the low bits of its number say.
+  // A ring buffer of changes, stored as parallel arrays. A change's slot is `number & #mask`.
   #mask = ROOM_FIRST - 1;
   #revisions = new Float64Array(ROOM_FIRST);
   #previous = new Uint32Array(ROOM_FIRST);
@@ -145,66 +160,71 @@ export class KeyValueHistory {
   #hashes = new Int32Array(ROOM_FIRST);
   #ops = new Uint8Array(ROOM_FIRST);
   /**
-   * The changes before this number know where what they wrote is now. A later one may have the
-   * place that it had before it was overwritten: whoever writes does not look for the change that
-   * wrote before, as only readers need it.
+   * `#link` has processed the changes before this number. If a later change overwrote an entry,
+   * `#written` still points to the entry and not to its copy. Writers do not update that pointer,
+   * because only readers need it.
    */
   #linkedTo = 0;
-  /** What they add to the bytes. */
+  /** The number of bytes that each change counts towards the size limit. */
   #sizes = new Uint32Array(ROOM_FIRST);
-  /** Those that are not closed. */
+  /** The open views. */
   #views: HistoryView[] = [];
 
-  /** Creates the history of these entries; it keeps nothing until it begins. */
+  /** The history records nothing until `begin` is called. */
   constructor({ pages, order }: EntryPlaces) {
     this.#pages = pages;
     this.#order = order;
   }
 
-  /** Whether changes are kept: from format 3 of the cluster on. */
+  /** True if changes are being recorded, which requires cluster format 3 or later. */
   get isOn(): boolean {
     return this.#isOn;
   }
 
-  /** The revision of the last change, or of a leap behind it. */
+  /** The revision of the last change, or a later revision that was set by `leapTo`. */
   get lastRevision(): Index {
     return this.#lastRevision;
   }
 
-  /** All changes from this revision on are kept. */
+  /**
+   * The first revision whose changes are retained. The changes of all later revisions are retained
+   * too.
+   */
   get keptFrom(): Index {
     return this.#keptFrom;
   }
 
-  /** Ranges can be read as of this revision and later ones: of what came since all is known. */
+  /**
+   * The oldest revision at which keys can be read. All changes after it are retained, so its state
+   * can be reconstructed.
+   */
   get readableFrom(): Index {
     return Math.max(0, this.#keptFrom - 1);
   }
 
-  /** The number of the first change that is kept. */
+  /** The number of the oldest retained change. */
   get start(): number {
     return this.#start;
   }
 
   /**
-   * The number that the next change gets. Changes are numbered for ever, and have the same numbers
-   * on every node.
+   * The number that the next change will get. Change numbers are never reused, and are the same on
+   * every node.
    */
   get end(): number {
     return this.#end;
   }
 
-  /** The bytes of what is kept, as the bounds count them. */
+  /** The size of the retained changes, as counted towards the size limit. */
   get bytes(): number {
     return this.#bytes;
   }
 
-  /** How much is kept at most. */
   get bounds(): HistoryBounds {
     return { changesMax: this.#changesMax, bytesMax: this.#bytesMax };
   }
 
-  /** The hash of all that is kept (content_hash.ts); 0 while it has not begun. */
+  /** A hash of the history (see content_hash.ts), or 0 if recording has not started. */
   get hash(): number {
     if (!this.#isOn) return 0;
     let hash = hashInteger(this.#hash, this.#end);
@@ -215,7 +235,7 @@ export class KeyValueHistory {
     return hashInteger(hash, this.#bytesMax);
   }
 
-  /** The number of the first change at a revision or behind it; the end where there is none. */
+  /** Returns the number of the first change at or after `revision`, or `end` if there is none. */
   firstOf(revision: Index): number {
     let start = this.#start;
     let end = this.#end;
@@ -227,7 +247,7 @@ export class KeyValueHistory {
     return start;
   }
 
-  /** What a change did; valid until the next command. */
+  /** Returns the change with this number. The result is only valid until the next command. */
   change(number: number): Change {
     const place = this.#placeOf(number);
     this.#link();
@@ -243,17 +263,16 @@ export class KeyValueHistory {
     };
   }
 
-  /** The revision of a change. */
   revisionOf(number: number): Index {
     return this.#revisions[this.#placeOf(number)]!;
   }
 
-  /** The key of a change: a view, valid until the next command. */
+  /** Returns the key of a change without copying it. The bytes are valid until the next command. */
   keyOf(number: number): Bytes {
     return this.#pages.key(this.#entryAt(this.#placeOf(number)));
   }
 
-  /** Begins: changes behind this revision are kept. */
+  /** Starts recording the changes after `revision`. */
   begin(revision: Index): void {
     assert(!this.#isOn, "the history begins twice");
     this.#isOn = true;
@@ -261,15 +280,15 @@ export class KeyValueHistory {
     this.#keptFrom = revision + 1;
   }
 
-  /** Makes a later revision the last one, by which nothing changes. */
+  /** Advances the latest revision without recording a change. */
   leapTo(revision: Index): void {
     assert(revision > this.#lastRevision, () => `from ${this.#lastRevision} to ${revision}`);
     this.#lastRevision = revision;
   }
 
-  /** Forgets the changes before a revision. */
+  /** Discards the changes before `revision`. */
   compact(revision: Index): void {
-    // The present entry changes no key from here on.
+    // The current log entry changes no more keys, so watches may read all changes.
     this.#lastStart = this.#end;
     while (this.#start < this.#end && this.#revisions[this.#start & this.#mask]! < revision) {
       this.#forgetRevision();
@@ -277,7 +296,9 @@ export class KeyValueHistory {
     this.#keptFrom = Math.max(this.#keptFrom, revision);
   }
 
-  /** Sets the bounds, and forgets what is beyond them. */
+  /**
+   * Sets the retention limits, and compacts the oldest changes until the history is within them.
+   */
   keep({ changesMax, bytesMax }: HistoryBounds): void {
     this.#changesMax = changesMax;
     this.#bytesMax = bytesMax;
@@ -285,14 +306,16 @@ export class KeyValueHistory {
     while (this.#isBeyond(0, 0)) this.#forgetRevision();
   }
 
-  /** Gives back the memory of all that was forgotten, which new changes do little by little. */
+  /**
+   * Frees the memory of all compacted changes. Without this call, new changes free it gradually.
+   */
   *giveBack(): LongWork<void> {
     for (; this.#heldFrom < this.#start; yield) this.#release();
   }
 
   /**
-   * The version of an entry that was there as of a revision, or none; `id` is one of those in the
-   * order of the keys, and the revision a readable one.
+   * Returns the version of an entry that was current at `revision`, or `NO_ENTRY` if it did not
+   * exist then. `id` must come from `KeyOrder`, and `revision` must be at least `readableFrom`.
    */
   versionOf(id: EntryId, revision: Index): EntryId {
     const pages = this.#pages;
@@ -308,11 +331,7 @@ export class KeyValueHistory {
     return version;
   }
 
-  /**
-   * A new entry was made for a key that had none.
-   *
-   * @returns The number of its change.
-   */
+  /** Records the creation of a key, and returns the number of the change. */
   created(id: EntryId, revision: Index): number {
     if (revision === this.#lastRevision) {
       const number = this.#expiryOf(id);
@@ -323,9 +342,8 @@ export class KeyValueHistory {
   }
 
   /**
-   * An entry is about to be overwritten, and has another id then if it does not fit.
-   *
-   * @returns The number of the change.
+   * Records that an entry is about to be overwritten, and returns the number of the change. If the
+   * new value moves the entry to another id, the caller must report that id with `wrote`.
    */
   overwriting(id: EntryId, revision: Index): number {
     const pages = this.#pages;
@@ -336,14 +354,16 @@ export class KeyValueHistory {
     return this.#add(revision, { previous: pages.copy(id), written: id, op: PUT, bytes });
   }
 
-  /** An entry that a change wrote has this id. */
+  /** Sets the id of the entry that a change wrote. Does nothing if the change is not retained. */
   wrote(number: number, id: EntryId): void {
     if (number < this.#start || number >= this.#end) return;
     this.#written[number & this.#mask] = id;
     this.#pages.setChange(id, number);
   }
 
-  /** A key is about to go; its entry stays here. */
+  /**
+   * Records that a key is about to be deleted or expired. The history takes ownership of its entry.
+   */
   removing(id: EntryId, op: Exclude<ChangeOp, "put">, revision: Index): void {
     const pages = this.#pages;
     const before = pages.revision(id);
@@ -354,7 +374,10 @@ export class KeyValueHistory {
     pages.markGone(id, this.#add(revision, change));
   }
 
-  /** Entries are in other places from now on. */
+  /**
+   * Switches to the new entry storage of a cleared table. Only allowed before recording has
+   * started.
+   */
   moveTo({ pages, order }: EntryPlaces): void {
     assert(!this.#isOn, "the history loses its entries");
     this.#pages = pages;
@@ -362,8 +385,9 @@ export class KeyValueHistory {
   }
 
   /**
-   * The changes as they are now; what comes later does not change the view. Until it is closed the
-   * rooms of what was forgotten are not used again, but for copies that it has drawn or never had.
+   * Returns a point-in-time view. Later changes do not affect it. Until the view is closed, the
+   * memory of compacted changes is not reused, except for copies that the view has already read or
+   * does not contain.
    */
   view(): HistoryView {
     const pages = this.#pages;
@@ -390,7 +414,10 @@ export class KeyValueHistory {
     return view;
   }
 
-  /** Tells the revisions and the bytes of another one, and has none of its changes. */
+  /**
+   * Makes this history a placeholder for `other`, with the same revisions, size and watch callback,
+   * but without any changes.
+   */
   standFor(other: KeyValueHistory): void {
     if (other.isOn) this.restoreBeginning(other);
     this.#bytes = other.bytes;
@@ -398,7 +425,7 @@ export class KeyValueHistory {
     this.beforeForget = other.beforeForget;
   }
 
-  /** Begins as a snapshot says; the changes that are kept follow, by `restore`. */
+  /** Initializes the history from a snapshot header. Call `restore` for each change afterwards. */
   restoreBeginning(
     { start, keptFrom, lastRevision, bounds }:
       & Pick<HistoryView, "keptFrom" | "lastRevision" | "bounds">
@@ -414,11 +441,11 @@ export class KeyValueHistory {
   }
 
   /**
-   * Adds a change of a snapshot.
+   * Appends a change from a snapshot, and returns its number. The caller must later report the
+   * entry that the change wrote with `wrote`.
    *
-   * @param op Its number in the view.
-   * @param previous What the key held before, an entry made for this; or none.
-   * @returns The number of the change. What it wrote is to be told, by `wrote`.
+   * @param op The code of the kind of change, an index into `OPS`.
+   * @param previous A newly allocated entry with the key's previous state, or `NO_ENTRY`.
    */
   restore(revision: Index, op: number, previous: EntryId): number {
     const isNew = previous === NO_ENTRY;
@@ -430,7 +457,7 @@ export class KeyValueHistory {
     return this.#add(revision, { previous, written: NO_ENTRY, op, bytes });
   }
 
-  /** Fills `to` with what a field of the changes has, oldest first. */
+  /** Copies the retained part of the ring buffer `from` into `to`, oldest change first. */
   #inOrder<Numbers extends Float64Array | Uint32Array | Uint8Array>(
     from: Numbers,
     to: Numbers,
@@ -442,14 +469,17 @@ export class KeyValueHistory {
     return to;
   }
 
-  /** Tells the changes whose entries were overwritten since where those are. */
+  /**
+   * Updates `#written` for changes whose entry has since been overwritten, so that it points to the
+   * copy of that entry.
+   */
   #link(): void {
     const pages = this.#pages;
     for (let number = Math.max(this.#linkedTo, this.#start); number < this.#end; number += 1) {
       const previous = this.#previous[number & this.#mask]!;
       if (previous === NO_ENTRY) continue;
       const writer = pages.change(previous) & this.#mask;
-      // Else that change was forgotten, and its place may be that of another one.
+      // If the revisions differ, the writing change was compacted and its slot has been reused.
       if (this.#revisions[writer] === pages.revision(previous)) this.#written[writer] = previous;
     }
     this.#linkedTo = this.#end;
@@ -469,14 +499,18 @@ export class KeyValueHistory {
     return number & this.#mask;
   }
 
-  /** The change by which the key of a new entry has expired at the present revision. */
+  /**
+   * Returns the number of the change that expired this entry's key in the current revision, or null
+   * if there is none.
+   */
   #expiryOf(id: EntryId): number | null {
     const pages = this.#pages;
     const keyHash = pages.keyHash(id);
     for (let number = this.#lastStart; number < this.#end; number += 1) {
       const place = number & this.#mask;
       const op = this.#ops[place]!;
-      // What expires does so first; a transaction may have deleted many keys since.
+      // Expiries come first in a revision, so stop here. A transaction may have added many deletes
+      // after them.
       if (op === PUT || op === DELETE) return null;
       if (this.#written[place] !== NO_ENTRY) continue;
       const previous = this.#previous[place]!;
@@ -487,7 +521,7 @@ export class KeyValueHistory {
     return null;
   }
 
-  /** Makes the expiry of a key the write that followed it. */
+  /** Turns the expiry of a key into a put, because the same revision wrote the key again. */
   #revive(number: number, id: EntryId): number {
     const place = number & this.#mask;
     this.#written[place] = id;
@@ -525,7 +559,8 @@ export class KeyValueHistory {
     const previous = this.#previous[place]!;
     const before = previous === NO_ENTRY ? 0 : this.#pages.hash(previous);
     const op = this.#ops[place]!;
-    // What a put wrote has its revision in its own hash. An odd factor loses nothing of the other.
+    // A put's revision is already covered by the hash of the entry that it wrote. The factor is odd
+    // so that the multiplication loses no bits.
     const hash = Math.imul(
       op === PUT ? before : finishHash(hashInteger(before + op, this.#revisions[place]!)),
       2 * number + 1,
@@ -536,7 +571,8 @@ export class KeyValueHistory {
 
   #grow(): void {
     const to = this.#mask = 2 * this.#mask + 1;
-    // A place is in the first half or in the second, by one more bit of the number.
+    // The new mask has one more bit, so each change moves to either half. Copy the old array into
+    // both.
     const moved = <Numbers extends Float64Array | Uint32Array | Int32Array | Uint8Array>(
       old: Numbers,
       grown: Numbers,
@@ -558,7 +594,10 @@ export class KeyValueHistory {
       this.#bytes + bytes > this.#bytesMax;
   }
 
-  /** Forgets so much that another change fits, but for what the present entry did. */
+  /**
+   * Compacts old revisions until another change fits. Changes of the current revision are never
+   * compacted.
+   */
   #makeRoom(revision: Index, bytes: number): void {
     if (revision !== this.#lastRevision) {
       this.#lastRevision = revision;
@@ -570,20 +609,23 @@ export class KeyValueHistory {
     }
   }
 
-  /** Gives back what the oldest change has that was forgotten. */
+  /** Frees the memory of the oldest compacted change. */
   #release(): void {
     const place = this.#heldFrom & this.#mask;
     const previous = this.#previous[place]!;
     if (this.#ops[place] !== PUT) this.#order.remove(previous);
     else if (previous !== NO_ENTRY) {
-      // Views of the keys and walks hold the pages too, but know no copy of a forgotten change.
+      // Only history views can refer to this copy, so ignore pins by key views and range reads.
       if (this.#isToBeDrawn(this.#heldFrom)) this.#pages.releaseCopy(previous);
       else this.#pages.discard(previous);
     }
     this.#heldFrom += 1;
   }
 
-  /** Whether a view has yet to draw a change. Only earlier ones take their key from its copy. */
+  /**
+   * True if an open view has not read this change yet. After that, the view does not need the
+   * change's copy, because only earlier changes read their key from it.
+   */
   #isToBeDrawn(number: number): boolean {
     for (let at = 0; at < this.#views.length; at += 1) {
       const { end, ops, drawnCount } = this.#views[at]!;
@@ -592,7 +634,7 @@ export class KeyValueHistory {
     return false;
   }
 
-  /** Forgets the changes of the oldest revision. */
+  /** Compacts all changes of the oldest revision. */
   #forgetRevision(): void {
     const revision = this.#revisions[this.#start & this.#mask]!;
     if (this.#start >= this.watchedFrom) this.beforeForget?.(this.#lastStart);

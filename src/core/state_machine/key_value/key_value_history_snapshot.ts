@@ -1,22 +1,22 @@
 /**
- * The history of the key-value store in snapshots: a row of frames of its own, from format 3 of the
- * cluster on. The first record has the number of the next change, what the history
- * says of itself, and how many changes follow, oldest first:
+ * The snapshot format of the key-value store's history, which has its own frames from cluster
+ * format 3 on. A header is followed by one record per change, oldest first:
  *
  * ```
- * number | keptFrom | lastRevision | changesMax | bytesMax | count
+ * number of the next change | keptFrom | lastRevision | changesMax | bytesMax | number of changes
  *
- * revision − that of the change before | 0 put, 1 deleted, 2 expired, 3 expired and then put
- * | length of the key | length of the value | createRevision | revision − createRevision
- * | version, or 0 where the key was not there | id of its lease or 0 | deadlineMs of its own or 0
+ * revision − revision of the previous change | 0 put, 1 delete, 2 expiry, 3 put after expiry
+ * | key length | value length | createRevision | revision − createRevision
+ * | version, or 0 if the key did not exist | lease id or 0 | deadlineMs of the key's TTL or 0
  * key, value
  * ```
  *
- * A change has what the key held before it. What it wrote is what the next change of the key has,
- * or the key itself.
+ * Each record holds the state of the key *before* the change. The state after the change is in the
+ * key's next record or, for the latest change, in the key table.
  *
- * Where revisions are higher than indexes, from format 5 of the cluster on, a last record says by
- * how much. Older clients pass over these frames, and read the settings to their end.
+ * If revisions are higher than log indexes (cluster format 5 and later), a final record holds the
+ * difference. It is stored here because older clients skip the history frames, whereas they parse
+ * the settings frames to the end.
  *
  * @module
  */
@@ -35,13 +35,12 @@ import type { HistoryView } from "./key_value_history.ts";
 import { createAttachment } from "./key_value_leases.ts";
 import { type KeyValueTable, NO_ENTRY } from "./key_value_table.ts";
 
-/** The format of the frames that hold it. */
 export const HISTORY_FORMAT: SnapshotFormat = { name: "key history", kind: 4, version: 1 };
 
 const PUT = 0;
 const PUT_ANEW = 3;
 
-/** The chunks of it in a snapshot. Equal histories give equal bytes. */
+/** Encodes the history as snapshot chunks. Equal histories give identical bytes. */
 export function* encodeHistory(
   view: HistoryView,
   memory?: SnapshotFrameMemory,
@@ -83,28 +82,27 @@ export function* encodeHistory(
   for (let frame = writer.takeReady(); frame; frame = writer.takeReady()) yield frame;
 }
 
-/** Takes the bodies of the frames into a table that has all its keys. */
+/** Restores the history from snapshot frames. The table's keys must already be restored. */
 export class HistoryRestorer {
   readonly #table: KeyValueTable;
-  /** The last index that was applied. */
+  /** The store's revision when the snapshot was taken. */
   readonly #revision: Index;
   readonly #reader = new SnapshotRecordReader(HISTORY_FORMAT);
-  /** The last change of each key, unless the key went by it. */
+  /** The number of the latest change of each key, unless that change removed the key. */
   readonly #lastOf = new Map<string, number>();
   #lastRevision: Index = 0;
-  /** How many changes there will be; -1 until the first record came. */
+  /** The number of changes that remain to be read, or -1 until the header has been read. */
   #left = -1;
 
-  /** Restores the history of `table`, whose last index is `revision`. */
   constructor(table: KeyValueTable, revision: Index) {
     this.#table = table;
     this.#revision = revision;
   }
 
   /**
-   * Takes the body of the next frame.
+   * Parses the body of the next frame.
    *
-   * @throws {BadDataError} If it does not go on as a history.
+   * @throws {BadDataError} If the data is not a valid history.
    */
   push(body: Uint8Array): void {
     this.#reader.push(body);
@@ -113,9 +111,9 @@ export class HistoryRestorer {
   }
 
   /**
-   * There are no more frames.
+   * Completes the restore after the last frame.
    *
-   * @throws {BadDataError} If changes are missing, or are not of these keys.
+   * @throws {BadDataError} If changes are missing or do not match the table's keys.
    */
   finish(): void {
     if (this.#left === 0) this.#readOffset();

@@ -1,24 +1,25 @@
 /**
- * The expiry of keys in the key-value store: leases, which many keys can belong to, and times to
- * live of single keys. The rules:
+ * Key expiry in the key-value store. A key can belong to a lease, which many keys can share, or
+ * have its own TTL. The rules:
  *
- * 1. All times are log time; the clock of this file is that of the last entry that was applied.
- * 2. A lease or a key whose deadline is not later than that has *expired*. Each entry, a tick or a
- *    command, first removes what has expired, but at most {@linkcode EXPIRIES_PER_ENTRY_MAX} keys
- *    and leases. What is left is due for the next entry, which follows at once.
- * 3. A key is there until it is removed, also in the eyes of queries and conditions.
- * 4. A lease that has expired is gone at once. Its keys go with it; where they are too many for one
- *    entry the lease is *ending*, known by nobody, until the last of them went.
+ * 1. All times are log time. "Now" is the log time of the last applied log entry.
+ * 2. A lease or key has *expired* if its deadline is now or earlier. Every tick or command first
+ *    removes expired keys and leases, at most {@linkcode EXPIRIES_PER_ENTRY_MAX} of them. If more
+ *    remain, another log entry follows immediately and continues.
+ * 3. An expired key stays visible to queries and conditions until it is removed.
+ * 4. An expired lease becomes invisible immediately, and its keys are removed. If it has too many
+ *    keys for one log entry, it is kept internally as an *ending* lease until its last key is
+ *    removed.
  *
- * What is removed first does not depend on history: leases in the order of their deadlines and ids,
- * keys of ending leases by the id of the lease and the key, other keys by deadline and key. So
- * replicas that were restored from a snapshot stay equal to the others.
+ * The order of removal does not depend on insertion order, so a replica that was restored from a
+ * snapshot behaves like the others. Leases are removed by deadline and id, the keys of ending
+ * leases by lease id and key, and keys with a TTL by deadline and key.
  *
- * Clients of etcd's API know a lease by its id, or by another one that they have chosen. A number
- * names one lease at most: both kinds of clients make the names of locks of it.
+ * An etcd API client can choose its own id for a lease (the *etcd id*). Native ids and etcd ids
+ * share one namespace, because both kinds of client derive lock names from lease ids.
  *
- * What a key belongs to is an *attachment*, which the table keeps with the key: see
- * key_value_table.ts. Most keys have none and cost nothing here.
+ * An *attachment* records a key's lease or TTL. The table stores it with the key (see
+ * key_value_table.ts). Most keys have no attachment and use no memory in this module.
  *
  * @module
  */
@@ -33,11 +34,17 @@ import { DeadlineQueue, type QueuedDeadline } from "../../../base/collections/de
 import type { LeaseIds } from "../lease_ids.ts";
 import type { LongWork } from "../long_work.ts";
 
-/** The default of a CommonJS module, which type checkers too see wrapped once or twice. */
+/**
+ * Unwraps the default export of a CommonJS module. Type checkers, like runtimes, differ in whether
+ * they wrap it once or twice.
+ */
 type Unwrapped<Module> = Module extends { default: infer Inner } ? Inner : Module;
 type BTreeClass = Unwrapped<typeof sortedBtree.default>;
 
-/** The class itself: some runtimes wrap the default of a CommonJS module once more. */
+/**
+ * Returns the `BTree` class. Some runtimes wrap the default export of a CommonJS module in an extra
+ * `default` property.
+ */
 function unwrapClass(): BTreeClass {
   const exported = sortedBtree.default as unknown as { readonly default?: unknown };
   return (exported.default ?? exported) as BTreeClass;
@@ -45,43 +52,40 @@ function unwrapClass(): BTreeClass {
 
 const BTree = unwrapClass();
 
-/**
- * A map whose keys are texts in the ascending order of their UTF-16 code units: the B+ tree of
- * `sorted-btree`.
- */
+/** A map with string keys, sorted by UTF-16 code units. It is the B+ tree from `sorted-btree`. */
 type OrderedMap<Value> = InstanceType<typeof BTree<string, Value>>;
 
 function compareTexts(a: string, b: string): number {
   return a < b ? -1 : a > b ? 1 : 0;
 }
 
-/** Creates an empty map. */
 function createOrderedMap<Value>(): OrderedMap<Value> {
   return new BTree<string, Value>(undefined, compareTexts);
 }
 
-/** What expires a key. It is replaced and never changed, so that views may hold it. */
+/**
+ * The lease or TTL of a key. An attachment is replaced instead of modified, so snapshot views can
+ * share it.
+ */
 export interface KeyAttachment extends QueuedDeadline {
-  /** The key as a byte string. */
   readonly key: string;
-  /** The lease that the key belongs to; 0 where it has a deadline of its own. */
+  /** The id of the key's lease, or 0 if the key has its own TTL. */
   readonly leaseId: Index;
-  /** The deadline of its own; 0 where it belongs to a lease. */
+  /** The log time at which the key's own TTL ends, or 0 if the key belongs to a lease. */
   readonly deadlineMs: LogTimeMs;
 }
 
-/** A lease. */
 export interface KeyLease {
-  /** The index of the command that granted it. */
+  /** The log index of the command that granted the lease. */
   readonly id: Index;
   readonly ttlMs: number;
   readonly deadlineMs: LogTimeMs;
   readonly keyCount: number;
-  /** The id by which clients of etcd's API know it, where that is another one; else 0. */
+  /** The id that an etcd API client chose for the lease, or 0 if etcd clients use `id`. */
   readonly etcdId: bigint;
 }
 
-/** A lease in a view. */
+/** A point-in-time copy of a lease, as stored in snapshots. */
 export interface KeyLeaseView {
   readonly id: Index;
   readonly ttlMs: number;
@@ -95,16 +99,21 @@ interface OwnedLease extends KeyLease, QueuedDeadline {
   keyCount: number;
 }
 
-/** Removes a key of the table, which has an attachment that is dealt with here. */
+/** A callback that deletes a key from the table. The key's attachment has already been removed. */
 type RemoveKey = (key: string) => void;
 
-/** How many keys of a lease are looked up at once to be removed. */
+/** The number of keys that are looked up per batch when a lease is revoked. */
 const KEYS_AT_ONCE = 256;
 
-/** The digits of 2^53 − 1: ids as texts of one length are in the order of the numbers. */
+/**
+ * The number of hexadecimal digits in 2^53 − 1. Ids are padded to this length, so that they sort in
+ * numeric order as strings.
+ */
 const ID_DIGITS = 14;
 
-/** Creates what {@linkcode KeyValueLeases.replace} attaches. */
+/**
+ * Creates an attachment for a lease or a TTL. Register it with {@linkcode KeyValueLeases.replace}.
+ */
 export function createAttachment(
   key: string,
   until: { readonly leaseId: Index } | { readonly deadlineMs: LogTimeMs },
@@ -115,43 +124,53 @@ export function createAttachment(
 }
 
 export class KeyValueLeases implements LeaseIds {
-  /** By id, ascending, for ids only grow. */
+  /** The leases by id. Ids only increase, so the map iterates in ascending order. */
   readonly #leases = new Map<Index, OwnedLease>();
-  /** The ids of those that have another one, by that. */
+  /** Maps ids that etcd API clients chose to lease ids. */
   readonly #etcdIds = new Map<bigint, Index>();
-  /** The other ids of the last leases that are gone: older versions of keys name them still. */
+  /**
+   * The etcd ids of recently removed leases, because older versions of keys in the history still
+   * refer to those leases.
+   */
   readonly #formerIds = new Map<Index, bigint>();
-  /** By {@linkcode idText}. */
+  /** Expired or revoked leases that still have keys, keyed by {@linkcode idText} of their id. */
   #ending: OrderedMap<OwnedLease> = createOrderedMap();
-  /** The attachments to leases by the text of the id and the key. */
+  /**
+   * The attachments of all keys that belong to a lease, keyed by `idText` of the lease id followed
+   * by the key.
+   */
   #leaseKeys: OrderedMap<KeyAttachment> = createOrderedMap();
   readonly #leaseQueue = new DeadlineQueue<OwnedLease>((a, b) => a.id < b.id);
   #keyQueue = createKeyQueue();
   #nowMs: LogTimeMs = 0;
-  /** The sum of what {@linkcode hashOf} says of the leases, ending ones included. */
+  /** The sum of {@linkcode hashOf} over all leases, including those in `#ending`. */
   #hash = 0;
 
-  /** The hash of all leases (content_hash.ts); which keys belong to them the table hashes. */
+  /**
+   * A hash of all leases (see content_hash.ts). The table's hash covers which keys belong to them.
+   */
   get hash(): number {
     return this.#hash;
   }
 
-  /** The log time of the last entry that was applied. */
+  /** The log time of the last applied log entry. */
   get nowMs(): LogTimeMs {
     return this.#nowMs;
   }
 
-  /** How many leases there are. */
   get count(): number {
     return this.#leases.size;
   }
 
-  /** How many keys something expires. */
+  /** The number of keys that have a lease or a TTL. */
   get attachmentCount(): number {
     return this.#keyQueue.count + this.#leaseKeys.size;
   }
 
-  /** The log time at which the next key or lease expires; 0 for now, infinity for never. */
+  /**
+   * The log time at which the next key or lease expires. It is 0 if an ended lease still has keys
+   * to remove, and infinity if nothing expires.
+   */
   get nextDeadlineMs(): LogTimeMs {
     if (!this.#ending.isEmpty) return 0;
     const leaseMs = this.#leaseQueue.first()?.deadlineMs ?? Infinity;
@@ -160,16 +179,15 @@ export class KeyValueLeases implements LeaseIds {
   }
 
   /**
-   * Sets the clock to the log time of the next entry.
-   *
-   * @returns Whether something has expired by it, which is to be removed first.
+   * Advances the clock to the log time of the next log entry. Returns true if a key or lease has
+   * expired, in which case the caller must run `expire` first.
    */
   advance(logTimeMs: LogTimeMs): boolean {
     if (logTimeMs > this.#nowMs) this.#nowMs = logTimeMs;
     return this.nextDeadlineMs <= this.#nowMs;
   }
 
-  /** Removes what has expired, as much as one entry may. */
+  /** Removes expired leases and keys, up to the limit for one log entry. */
   *expire(removeKey: RemoveKey): LongWork<void> {
     let left = EXPIRIES_PER_ENTRY_MAX;
     for (; left > 0; left -= 1) {
@@ -193,13 +211,13 @@ export class KeyValueLeases implements LeaseIds {
     }
   }
 
-  /** A lease that has not expired. */
+  /** Returns the lease, or undefined if it does not exist or has expired. */
   get(id: Index): KeyLease | undefined {
     const lease = this.#leases.get(id);
     return lease === undefined || lease.deadlineMs <= this.#nowMs ? undefined : lease;
   }
 
-  /** The leases that have not expired, ascending by id. */
+  /** Yields the leases that have not expired, in ascending order of id. */
   *values(): Generator<KeyLease, void> {
     for (const lease of this.#leases.values()) if (lease.deadlineMs > this.#nowMs) yield lease;
   }
@@ -216,7 +234,7 @@ export class KeyValueLeases implements LeaseIds {
     return etcdId || BigInt(leaseId);
   }
 
-  /** Creates a lease, of whose ids neither names another one. */
+  /** Creates a lease. The caller must check that no other lease uses `id` or `etcdId`. */
   grant(
     { id, ttlMs, etcdId, remainingMs }: Pick<KeyLease, "id" | "ttlMs" | "etcdId"> & {
       readonly remainingMs: number;
@@ -227,7 +245,7 @@ export class KeyValueLeases implements LeaseIds {
     return lease;
   }
 
-  /** Lets a lease live for its full time from now on. */
+  /** Renews a lease for its full TTL, starting now. */
   keepAlive(id: Index): void {
     const lease = this.#leases.get(id);
     assert(lease !== undefined, () => `lease ${id} is not there to be kept alive`);
@@ -237,7 +255,7 @@ export class KeyValueLeases implements LeaseIds {
     this.#leaseQueue.moved(lease);
   }
 
-  /** Ends a lease, removes its keys and returns how many there were. */
+  /** Revokes a lease, deletes its keys, and returns how many keys were deleted. */
   *revoke(id: Index, removeKey: RemoveKey): LongWork<number> {
     const lease = this.#leases.get(id);
     assert(lease !== undefined, () => `lease ${id} is not there to be revoked`);
@@ -250,7 +268,7 @@ export class KeyValueLeases implements LeaseIds {
     return count;
   }
 
-  /** Notes that a key has another attachment, or none, than before. */
+  /** Records that a key's attachment changed from `before` to `after`. Null means no attachment. */
   replace(before: KeyAttachment | null, after: KeyAttachment | null): void {
     if (before !== null) this.#detach(before);
     if (after === null) return;
@@ -263,7 +281,7 @@ export class KeyValueLeases implements LeaseIds {
     this.#leaseKeys.set(idText(lease.id) + after.key, after);
   }
 
-  /** Notes that all keys were removed. */
+  /** Removes all attachments, after all keys have been deleted from the table. */
   detachAll(): void {
     this.#keyQueue = createKeyQueue();
     this.#leaseKeys = createOrderedMap();
@@ -272,7 +290,10 @@ export class KeyValueLeases implements LeaseIds {
     for (const lease of this.#leases.values()) lease.keyCount = 0;
   }
 
-  /** Calls `visit` with the keys of a lease that are behind `after`, until it returns false. */
+  /**
+   * Calls `visit` for each key of the lease that sorts after `after`, in order. Stops if `visit`
+   * returns false.
+   */
   visitKeys(
     id: Index,
     options: { readonly after: string; readonly visit: (key: string) => boolean },
@@ -284,7 +305,7 @@ export class KeyValueLeases implements LeaseIds {
     });
   }
 
-  /** The leases as they are now, ascending by id; what comes later does not change the view. */
+  /** Returns a point-in-time copy of the leases, in ascending order of id. */
   view(): KeyLeaseView[] {
     const views: KeyLeaseView[] = [];
     for (const lease of this.#leases.values()) views.push(viewOf(lease, false));
@@ -294,8 +315,8 @@ export class KeyValueLeases implements LeaseIds {
   }
 
   /**
-   * The other ids of leases by their own, also of those that are gone and may still be named. To be
-   * restored in this order, which says who is forgotten first.
+   * Returns a map from lease ids to etcd ids, including removed leases that the history may still
+   * refer to. Restore the ids in the same order, because it determines which id is evicted first.
    */
   etcdIds(): ReadonlyMap<Index, bigint> {
     const ids = new Map(this.#formerIds);
@@ -305,14 +326,14 @@ export class KeyValueLeases implements LeaseIds {
     return ids;
   }
 
-  /** Sets the clock where the state is being restored from a snapshot. */
+  /** Sets the log time from a snapshot. */
   restoreNow(nowMs: LogTimeMs): void {
     this.#nowMs = nowMs;
   }
 
   /**
-   * Adds a lease of a snapshot, ascending by id. Its keys follow, by {@linkcode replace}, and its
-   * other id behind all of them.
+   * Adds a lease from a snapshot. Leases must be restored in ascending order of id. Their keys are
+   * added afterwards with {@linkcode replace}, and their etcd ids last.
    */
   restore(view: KeyLeaseView): void {
     const lease = this.#insert(view);
@@ -322,7 +343,7 @@ export class KeyValueLeases implements LeaseIds {
     this.#beginEnding(lease);
   }
 
-  /** Gives a lease of a snapshot its other id, or notes that of one that is gone. */
+  /** Restores an etcd id from a snapshot, for either an existing lease or a removed lease. */
   restoreEtcdId(id: Index, etcdId: bigint): void {
     const lease = this.#leases.get(id);
     if (lease !== undefined) return this.#giveEtcdId(lease, etcdId);
@@ -334,7 +355,10 @@ export class KeyValueLeases implements LeaseIds {
     this.#hash = (this.#hash + hashOf(ending, true)) | 0;
   }
 
-  /** Whether keys may belong to a lease: it is there, or ending. */
+  /**
+   * True if keys may still belong to this lease: it exists, or it has ended and its keys are being
+   * removed.
+   */
   isKnown(id: Index): boolean {
     return this.#leases.has(id) || this.#ending.has(idText(id));
   }
@@ -361,7 +385,7 @@ export class KeyValueLeases implements LeaseIds {
     this.#subtract(lease, false);
     lease.etcdId = etcdId;
     this.#hash = (this.#hash + hashOf(lease, false)) | 0;
-    // It may have been that of a lease that has expired and is still to be removed.
+    // This may take over the etcd id of a lease that has expired but has not been removed yet.
     this.#etcdIds.set(etcdId, lease.id);
   }
 
@@ -384,7 +408,7 @@ export class KeyValueLeases implements LeaseIds {
     if (lease.keyCount === 0 && this.#ending.delete(id)) this.#subtract(lease, true);
   }
 
-  /** The lease is gone, but for its keys. */
+  /** Removes an expired or revoked lease. If it still has keys, it moves to `#ending`. */
   #end(lease: OwnedLease): void {
     this.#leases.delete(lease.id);
     this.#leaseQueue.remove(lease);
@@ -401,7 +425,7 @@ export class KeyValueLeases implements LeaseIds {
     this.#formerIds.delete(oldest!);
   }
 
-  /** A lease that is among the others no more lives on until the last of its keys is removed. */
+  /** Keeps a removed lease in `#ending` until its last key has been deleted. */
   #beginEnding(lease: OwnedLease): void {
     this.#subtract(lease, false);
     this.#ending.set(idText(lease.id), lease);
@@ -412,7 +436,7 @@ export class KeyValueLeases implements LeaseIds {
     this.#hash = (this.#hash - hashOf(lease, isEnding)) | 0;
   }
 
-  /** Removes the first `countMax` keys of an ending lease. */
+  /** Deletes the first `countMax` keys of an expired or revoked lease. */
   *#removeKeysOf(
     lease: OwnedLease,
     { countMax, removeKey }: { readonly countMax: number; readonly removeKey: RemoveKey },

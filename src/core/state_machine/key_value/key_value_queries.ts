@@ -1,6 +1,6 @@
 /**
- * The answers to the key-value store's queries. Nothing here throws: a query that cannot be
- * answered is told so.
+ * Executes the queries of the key-value store. These functions do not throw: an invalid query
+ * returns an error result.
  *
  * @module
  */
@@ -40,24 +40,26 @@ import { keysFault } from "./transaction_fault.ts";
 import { revisionBehindUndone } from "./undone_revisions.ts";
 
 const NO_BYTES = new Uint8Array(0);
-/** See {@linkcode KeyValueTable.history}. */
+/**
+ * The result for queries that need {@linkcode KeyValueTable.history} before the cluster format
+ * supports it.
+ */
 const NO_HISTORY = invalidResult(
   "Transactions and history are unavailable until every node is upgraded: see the cluster status",
 );
 
-/** When a query is answered. */
+/** The revision and log time at which a query runs. */
 interface Moment {
-  /** The last index that was applied. */
+  /** The revision of the last applied command or tick. */
   readonly revision: Index;
-  /** The log time as the node that answers knows it. */
+  /** The serving node's estimate of the current log time. */
   readonly nowMs: LogTimeMs;
 }
 
 /**
- * Answers a query, or returns the work whose result is the answer. The table must not change before
- * that is done, nor before the answer is encoded: its values are views.
- *
- * @param data What is read.
+ * Runs a query and returns its result. For a long query, returns a generator that produces the
+ * result. The result shares memory with the table, so the table must not change until the result
+ * has been encoded.
  */
 export function answerKeyValueQuery(
   data: KeyValueData,
@@ -98,16 +100,16 @@ function answerGet(table: KeyValueTable, query: KvGet): KvResult {
   return { type: "get", found: true, revision, createRevision, version, value };
 }
 
-/** A list is a range under its older name, which also a store without a history answers. */
+/** A list is the older form of a range query. It also works in a store that has no history. */
 function* answerList(table: KeyValueTable, query: KvList, revision: Index): LongWork<KvResult> {
   const fault = prefixFault(query.prefix);
   if (fault !== null) return invalidResult(fault);
-  // Its pages are cut by the bytes of keys and values alone.
+  // The page size of a list counts only keys and values, with no overhead per entry.
   const { entries, more } = yield* answerRange(table, rangeOfList(query), { entryBytes: 0 });
   return { type: "list", revision, items: entries, more };
 }
 
-/** Answers what came with the history. */
+/** Runs the query types that are only available if the store has a history. */
 function answerLater(
   data: KeyValueData,
   query: KvRange | KvTransaction | KvHistoryQuery | KvAccessQuery | KvQuotaQuery | KvCopyQuery,
@@ -147,8 +149,9 @@ function* answerCopy(
 }
 
 /**
- * The keys cannot be read as of what a backup has undone. Commands go on to read them: every node
- * has to give the same answer, also one that is yet to be upgraded.
+ * Rejects a query at a revision that was lost when the cluster was restored from a backup (see
+ * undone_revisions.ts). Commands skip this check, because their results must be the same on every
+ * node, including nodes that have not been upgraded yet.
  */
 function undoneRefusal(
   { history }: KeyValueTable,
@@ -209,20 +212,20 @@ function countMaxOf({ limit }: { readonly limit: number }): number {
   return limit === 0 ? LIST_ITEMS_MAX : Math.min(limit, LIST_ITEMS_MAX);
 }
 
-/** A lease as answers have it. */
+/** Converts a lease to the form that is used in results. */
 export function describeLease(lease: KeyLease, nowMs: LogTimeMs): KvLease {
   const { id, ttlMs, deadlineMs, keyCount, etcdId } = lease;
   const described = { id, ttlMs, remainingMs: Math.max(0, deadlineMs - nowMs), keyCount };
   return etcdId === 0n ? described : { ...described, etcdId: formatEtcdId(etcdId) };
 }
 
-/** What is kept of the last changes. */
+/** Returns the current size and the retention limits of the history. */
 export function describeHistory({ history }: KeyValueTable): KvResult {
   const { lastRevision: revision, bounds, start, end, bytes, keptFrom } = history;
   return { type: "history", revision, ...bounds, changes: end - start, bytes, keptFrom };
 }
 
-/** How large the store is, and may get. */
+/** Returns the current size and the quota of the store. */
 export function describeQuota(data: KeyValueData, revision: Index): KvQuotaResult {
   const { usedBytes, quotaBytes, fullness } = quotaState(data);
   return { type: "quota", revision, usedBytes, quotaBytes, isFull: fullness === 2 };

@@ -1,12 +1,16 @@
 /**
- * The size of the store and its quota, beyond which it takes nothing that writes. Keys go as
- * before, and so do leases that end.
+ * The size and the storage quota of the key-value store. A full store rejects writes, but keys can
+ * still be deleted and leases can still end.
  *
- * The size is that of all keys and values as they are now, with what surrounds them: the same on
- * every node, whatever came before. The history has bounds of its own. The store is *nearly full*
- * from nine tenths of its quota on, and *full* from the whole of it on, each until there is some
- * more room than that: so neither comes and goes with every key. Both are replicated, and no
- * command is judged by them when it is applied: what is in the log by then is written.
+ * The size counts the current keys and values plus fixed overheads. It depends only on the current
+ * contents, so it is the same on every node. The history is not counted, because it has its own
+ * limits.
+ *
+ * The store is *nearly full* from 90% of its quota, and *full* from 100%. Each state ends only at a
+ * lower threshold, so that it does not flap with every write. The state is replicated.
+ *
+ * The quota is checked before a command is appended to the log. A command that is already in the
+ * log is always applied.
  *
  * @module
  */
@@ -24,32 +28,41 @@ const ROOMY = 0;
 const NEARLY_FULL = 1;
 const FULL = 2;
 
-/** From which share of the quota on it is so, and below which it is so no more. */
+/**
+ * Hysteresis thresholds, as fractions of the quota. A state starts at `from` and ends below
+ * `until`.
+ */
 const FULL_SHARE = { from: 1, until: 0.95 };
 const NEAR_SHARE = { from: 0.9, until: 0.85 };
 
-/** What a key takes in memory besides its bytes, and what a lease takes, or the end of a key. */
+/**
+ * The estimated memory overhead per key. `EXPIRY_BYTES` is the overhead per lease and per key that
+ * expires.
+ */
 const KEY_BYTES = 64;
 const EXPIRY_BYTES = 256;
 
-/** A command that is no longer than this is not weighed before the store is full. */
+/**
+ * Until the store is full, a write may exceed the quota by this many bytes. Small commands
+ * therefore pass without being decoded.
+ */
 const LIGHT_BYTES = 64 * 1024;
 
-/** How large the store is, and may get. */
+/** The size and the quota of the store. */
 export interface QuotaState {
   readonly usedBytes: number;
-  /** 0 for no bound. */
+  /** The quota, or 0 if the size is unlimited. */
   readonly quotaBytes: number;
   readonly fullness: Fullness;
 }
 
-/** How large the store is. */
+/** Returns the size of the store as counted towards the quota. */
 export function storeBytes({ table, leases }: KeyValueData): number {
   return table.contentBytes + KEY_BYTES * table.count +
     EXPIRY_BYTES * (leases.count + leases.attachmentCount);
 }
 
-/** How the store stands now, after what was applied. */
+/** Computes the current quota state. The previous state selects the thresholds. */
 export function quotaState(data: KeyValueData): QuotaState {
   const { quotaBytes, fullness: before } = data.settings;
   const usedBytes = storeBytes(data);
@@ -61,7 +74,10 @@ export function quotaState(data: KeyValueData): QuotaState {
   return { usedBytes, quotaBytes, fullness };
 }
 
-/** Says why a command must not enter the log of a store that has a quota; null where it may. */
+/**
+ * Returns an error if the quota does not allow this command to be appended to the log, or null
+ * otherwise. The store must have a quota.
+ */
 export function quotaRefusal(data: KeyValueData, bytes: Uint8Array): RefusedError | null {
   const state = quotaState(data);
   const { usedBytes, quotaBytes, fullness } = state;
@@ -80,18 +96,21 @@ export function quotaRefusal(data: KeyValueData, bytes: Uint8Array): RefusedErro
   );
 }
 
-/** How many bytes have to go before something is written again. */
+/** Returns how many bytes must be deleted before a full store accepts writes again. */
 function bytesToFree({ usedBytes, quotaBytes, fullness }: QuotaState): number {
   return fullness === FULL ? Math.ceil(usedBytes - FULL_SHARE.until * quotaBytes) + 1 : 0;
 }
 
-/** How many bytes a command may add; null for one that writes nothing. */
+/**
+ * Returns how many bytes of keys and values a command can add, or null if the quota does not apply
+ * to it.
+ */
 function growthBy(data: KeyValueData, bytes: Uint8Array): number | null {
   let command: KvCommand;
   try {
     command = decodeKvCommand(bytes);
   } catch (error) {
-    // The state machine answers that it is invalid.
+    // Let the command pass. The state machine will reject it as invalid when it is applied.
     if (error instanceof ProtocolError) return null;
     throw error;
   }

@@ -1,5 +1,5 @@
 /**
- * The answer to a range: what is found is filtered, sorted and cut, in this order, as etcd does.
+ * Executes range queries. As in etcd, the keys are first filtered, then sorted, and then limited.
  *
  * @module
  */
@@ -20,9 +20,10 @@ import { type KeyValueEntry, type KeyValueTable, NO_ENTRY } from "./key_value_ta
 const NO_BYTES: Bytes = new Uint8Array(0);
 
 /**
- * Why the keys cannot be read as of a revision, or null where they can.
+ * Returns an error result if `revision` is in the future or has been compacted, or null if it can
+ * be read.
  *
- * @param lastIndex The last entry that was applied: any revision up to it is one that was.
+ * @param lastIndex The revision of the last applied log entry. Higher revisions are in the future.
  */
 export function revisionRefusal(
   { history }: KeyValueTable,
@@ -30,33 +31,37 @@ export function revisionRefusal(
   lastIndex: Index,
 ): KvCompacted | KvFutureRevision | null {
   const { lastRevision, readableFrom, keptFrom } = history;
-  // Entry 1 is the first configuration, so that revision was before any command.
+  // Revision 1 is never in the future, because log entry 1 is the initial configuration and
+  // precedes every command.
   if (revision > Math.max(1, lastIndex)) return { type: "futureRevision", revision: lastIndex };
   if (revision === 0 || revision >= Math.min(readableFrom, lastRevision)) return null;
   return { type: "compacted", revision: lastRevision, keptFrom };
 }
 
-/** What an entry takes in an answer besides its key and value. */
+/** The overhead of one entry in a response, in addition to its key and value. */
 const ENTRY_BYTES = 64;
 
-/** The bytes that an entry takes in an answer. */
+/** Returns the size of an entry in a response, including its overhead. */
 export function answerBytesOf(
   { key, value }: Readonly<Record<"key" | "value", Uint8Array>>,
 ): number {
   return key.length + value.length + ENTRY_BYTES;
 }
 
-/** How an answer is cut. */
+/** Options that limit the size of a range response. */
 interface AnswerRoom {
-  /** The most bytes of entries, also where there is but one. */
+  /**
+   * A hard limit on the total size of the entries, which applies even to the first entry. Default:
+   * no limit.
+   */
   readonly bytesMax?: number;
-  /** What an entry is taken to need besides its key and value. */
+  /** The overhead to count per entry, in addition to its key and value. Default: `ENTRY_BYTES`. */
   readonly entryBytes?: number;
 }
 
 /**
- * Answers a range of a revision that can be read. The entries are views of the table: they hold
- * until it changes.
+ * Runs a range query. The caller must have checked that the revision can be read. The returned
+ * entries share memory with the table, and are only valid until it changes.
  */
 export function* answerRange(
   table: KeyValueTable,
@@ -82,7 +87,7 @@ export function* answerRange(
     if (id === NO_ENTRY) continue;
     count += 1;
     if (isByKey && !isFiltered && found.length === entriesMax) {
-      // Nothing more is wanted of this one and those behind it than how many they are.
+      // The limit is reached, so the remaining keys only need to be counted.
       if (withCount) count = yield* table.countIn(keys, revision);
       matching = count;
       break;
@@ -91,7 +96,7 @@ export function* answerRange(
     if (!isWithin(entry, range)) continue;
     matching += 1;
     if (!isByKey || found.length < entriesMax) found.push(entry);
-    // Of the others only the first are of use.
+    // To bound memory use, keep only the entries that sort first.
     if (found.length > 2 * LIST_ITEMS_MAX) found = firstOf(found, entriesMax, compare);
     if (!withCount && isByKey && matching > entriesMax) break;
   }
@@ -113,7 +118,7 @@ export function* answerRange(
   };
 }
 
-/** What an answer says of an entry: a view. */
+/** Converts an entry to the form that is used in results, without copying the key or value. */
 export function describeEntry(entry: KeyValueEntry, value: Bytes): KvEntry {
   const { key, revision, createRevision, version, leaseId } = entry;
   return { key, value, revision, createRevision, version, leaseId };
@@ -128,16 +133,19 @@ function isBetween(revision: Index, min: Index, max: Index): boolean {
   return revision >= min && (max === 0 || revision <= max);
 }
 
-/** What entries are sorted by. */
+/** The fields by which entries can be sorted. */
 type Sorted = Pick<KvEntry, KvOrder["by"]>;
 type Comparator = (one: Sorted, other: Sorted) => number;
 
-/** The first entries in an order. Those that are equal in it stay as they are: ascending by key. */
+/**
+ * Sorts `entries` and returns the first `count`. The sort is stable, so ties stay in ascending key
+ * order.
+ */
 function firstOf(entries: KeyValueEntry[], count: number, compare: Comparator): KeyValueEntry[] {
   return entries.sort(compare).slice(0, count);
 }
 
-/** Compares entries in an order, but for those that are equal in it. */
+/** Returns a comparator for a sort order. It does not break ties. */
 export function comparatorOf({ by, descending }: KvOrder): Comparator {
   const sign = descending ? -1 : 1;
   if (by === "key" || by === "value") {
@@ -146,7 +154,10 @@ export function comparatorOf({ by, descending }: KvOrder): Comparator {
   return (one, other) => sign * (one[by] - other[by]);
 }
 
-/** Below, at or above 0 as `one` is before, equal to or behind `other`, byte by byte. */
+/**
+ * Compares two arrays bytewise. Returns -1 if `one` sorts first, 0 if they are equal, and 1
+ * otherwise.
+ */
 export function compareBytes(one: Uint8Array, other: Uint8Array): number {
   if (comesBefore(one, other)) return -1;
   return comesBefore(other, one) ? 1 : 0;

@@ -1,11 +1,14 @@
 /**
- * The access rules for the keys. Without rules the role of a certificate decides alone: a reader
- * reads, everybody else does everything. With rules one of them must allow what is asked, and the
- * role still bounds it. One rule has to cover all keys of a range, so that what is found is whole:
- * an answer that left out some keys would say nothing of it.
+ * Access control for the key-value store.
  *
- * Whether something is allowed depends on the names of keys and never on whether they exist, so
- * that a refusal tells nothing of them. Only a lease is judged by the keys that belong to it.
+ * If there are no rules, only the role in the client's certificate counts: a reader can read all
+ * keys, and other roles can also write them. If there are rules, both a rule and the role must
+ * allow a request. A single rule must cover a whole range, because a filtered response would
+ * silently omit keys.
+ *
+ * Decisions depend on the names of keys and never on whether the keys exist, so a denial reveals
+ * nothing about the data. The exception is a request for a lease, which is checked against the keys
+ * that belong to the lease.
  *
  * @module
  */
@@ -41,43 +44,44 @@ const plainPut: PlainPut = { keyStart: 0, keyEnd: 0, valueStart: 0, valueEnd: 0 
 const plainGet: PlainGet = { keyStart: 0, keyEnd: 0 };
 const NOTHING = new Uint8Array(0);
 const EVERYTHING = prefixRange(NOTHING);
-/** The most bytes of a key that an error shows. */
+/** The maximum number of bytes of a key that are shown in an error message. */
 const SHOWN_BYTES = 64;
 
-/** The rules of a store. */
 export class KeyValueRules implements MachineAccess {
   /** See {@linkcode MachineAccess}. */
   rulesChanged: () => void = () => {};
   readonly #data: () => KeyValueData;
 
-  /** Creates it for the store whose data this returns. */
+  /** `data` returns the store's current data, which is replaced when a snapshot is restored. */
   constructor(data: () => KeyValueData) {
     this.#data = data;
   }
 
-  /** Whether there are any. */
   get hasRules(): boolean {
     return this.#data().settings.access.rules.length > 0;
   }
 
-  /** Whether a command changes the rules. */
+  /** True if the command changes the access rules. */
   isAboutRules(command: Uint8Array): boolean {
     return tagOfKvCommand(command) === Command_Which.SET_ACCESS;
   }
 
-  /** Judges what somebody asks. */
+  /** Returns an object that checks the permissions of one client. */
   judgeOf(caller: Caller | null): MachineJudge {
     return new KeyValueJudge(caller, this.#data);
   }
 }
 
-/** Judges one who asks. */
+/**
+ * Checks the requests of one client. Each method returns the missing permission, or null if the
+ * request is allowed.
+ */
 class KeyValueJudge implements MachineJudge {
   readonly #caller: Caller | null;
   readonly #data: () => KeyValueData;
-  /** The rules that `#own` are of. */
+  /** The rule set from which `#own` was computed, used to detect changes of the rules. */
   #access: KvAccessResult | null = null;
-  /** Those for this one. */
+  /** A cache of the rules that apply to this client. */
   #own: readonly KvAccessRule[] = [];
 
   constructor(caller: Caller | null, data: () => KeyValueData) {
@@ -87,7 +91,7 @@ class KeyValueJudge implements MachineJudge {
 
   command(bytes: Uint8Array): Missing | null {
     if (readPlainPut(bytes, plainPut)) return this.#key("write", bytes, plainPut);
-    // To read some old forms changes them.
+    // Decode a copy, because decoding some old encodings modifies the buffer.
     const command = decoded(() => decodeKvCommand(bytes.slice()));
     return command === null ? this.#keys("write", EVERYTHING) : this.#command(command);
   }
@@ -172,7 +176,8 @@ class KeyValueJudge implements MachineJudge {
       const missing = this.#keys("read", keys);
       if (missing !== null) return missing;
     }
-    // Both ways: which one is taken tells what a key holds.
+    // Check both branches. If only the executed branch were checked, a denial would reveal the
+    // contents of keys.
     for (const step of [...then, ...otherwise]) {
       const missing = this.#step(step);
       if (missing !== null) return missing;
@@ -195,7 +200,9 @@ class KeyValueJudge implements MachineJudge {
     }
   }
 
-  /** Those that a query shows, or a command removes. */
+  /**
+   * Checks access to the keys of a lease that a query would return or a revocation would delete.
+   */
   #keysOfLease(
     may: "read" | "write",
     { leaseId, after = NOTHING }: { readonly leaseId: number; readonly after?: Uint8Array },
@@ -238,7 +245,7 @@ class KeyValueJudge implements MachineJudge {
     return isAllowed && !isKept ? null : { may, what: shown(keys) };
   }
 
-  /** Those for the one who asks; null where the store has none at all. */
+  /** The rules that apply to this client, or null if the store has no rules at all. */
   get #rules(): readonly KvAccessRule[] | null {
     const { access } = this.#data().settings;
     if (access !== this.#access) {
@@ -252,7 +259,10 @@ class KeyValueJudge implements MachineJudge {
   }
 }
 
-/** What the machine cannot read it changes nothing by; only who may do everything is told so. */
+/**
+ * Returns null if decoding fails. The state machine rejects such a request without any effect, but
+ * only clients with access to all keys may send it.
+ */
 function decoded<Value>(decode: () => Value): Value | null {
   try {
     return decode();
@@ -262,7 +272,7 @@ function decoded<Value>(decode: () => Value): Value | null {
   }
 }
 
-/** Whether all keys of a range begin with a prefix. */
+/** True if every key in the range starts with `prefix`. */
 function covers(prefix: Uint8Array, keys: KvKeys): boolean {
   if (prefix.length === 0) return true;
   const { key, end } = keys;
@@ -273,7 +283,7 @@ function covers(prefix: Uint8Array, keys: KvKeys): boolean {
   return !isWithoutEnd(keys) && !comesBefore(all.end, end);
 }
 
-/** `"web/1"`, `"web/" and what follows`, for an error. */
+/** Describes a key range for an error message, such as `"web/1"` or `all keys from "web/" on`. */
 function shown(keys: KvKeys): string {
   if (isEverything(keys)) return "every key";
   const isCut = keys.key.length > SHOWN_BYTES;

@@ -1,23 +1,26 @@
 /**
- * The settings that operators give the key-value store: who may do what, and how large it may get.
- * All replicas know the same, from format 3 of the cluster on; commands are not judged by it when
- * they are applied, but before they get into the log.
+ * The operator settings of the key-value store: the access rules and the storage quota. They are
+ * replicated, from cluster format 3 on. Commands are checked against them before they are appended
+ * to the log, not when they are applied.
  *
- * In snapshots it is a row of frames of its own in front of the history:
+ * In a snapshot, the settings have their own frames, before the history. A header is followed by
+ * one record per rule:
  *
  * ```
- * revision of the rules | the most bytes of the store, or 0 | how full it was | count of rules
+ * revision of the rules | quota in bytes, or 0 | fullness | number of rules
  *
- * 0 to read, 1 to write | length of the name | length of the prefix
+ * 0 for read, 1 for write | name length | prefix length
  * name in UTF-8, prefix
  * ```
  *
- * Behind them stand the ids by which clients of etcd's API know leases, where there are some, from
- * format 4 of the cluster on. Those of leases that are gone are among them, as older versions of
- * keys name them. The leases themselves lie where older clients read every field.
+ * If etcd API clients have chosen ids for leases (cluster format 4 and later), those ids follow.
+ * They include the ids of removed leases, because older versions of keys still refer to them. The
+ * ids are not stored in the lease records, because older clients parse those records and do not
+ * expect more fields.
  *
  * ```
- * count | id of the lease | low half | high half
+ * number of ids
+ * lease id | low 32 bits of the etcd id | high 32 bits of the etcd id
  * ```
  *
  * @module
@@ -43,31 +46,34 @@ import {
 import { hashRules } from "./key_value_digest.ts";
 import type { KeyValueLeases } from "./key_value_leases.ts";
 
-/** The format of the frames that hold them. */
 export const SETTINGS_FORMAT: SnapshotFormat = { name: "store settings", kind: 5, version: 1 };
 
 const UTF_8 = new TextEncoder();
 const FROM_UTF_8 = new TextDecoder();
 
-/** How full the store is: there is room, it is nearly full, or full. */
+/** The quota state of the store: 0 is normal, 1 is nearly full, and 2 is full. */
 export type Fullness = 0 | 1 | 2;
 
 export class KeyValueSettings {
-  /** Who may do what. The object is replaced and never changed. */
+  /** The access rules. The object is replaced instead of modified. */
   access: KvAccessResult = { type: "access", revision: 0, rules: [] };
-  /** The most bytes of the store; 0 for no bound. */
+  /** The maximum size of the store, or 0 if the size is unlimited. */
   quotaBytes = 0;
-  /** How full it was before the last entry; see key_value_quota.ts. */
+  /**
+   * The quota state before the last log entry was applied. It is stored for hysteresis (see
+   * key_value_quota.ts).
+   */
   fullness: Fullness = 0;
 
-  /** A hash of all of them. */
   get hash(): number {
     const { revision, rules } = this.access;
     const hash = hashInteger(hashRules(hashInteger(HASH_SEED, revision), rules), this.quotaBytes);
     return hashInteger(hash, this.fullness);
   }
 
-  /** Replaces the rules, unless somebody else did so before. */
+  /**
+   * Replaces the access rules. Fails if the rules have changed since the revision in the command.
+   */
   setAccess({ rules, revision: wanted }: KvSetAccess, revision: Index): KvResult {
     if (wanted !== this.access.revision) {
       return { type: "conditionFailed", revision: this.access.revision, current: null };
@@ -80,7 +86,7 @@ export class KeyValueSettings {
   }
 }
 
-/** Says why no store takes these rules, or null where it does. */
+/** Returns an error message if the rules exceed the count or size limit, or null otherwise. */
 export function accessFault(rules: readonly KvAccessRule[]): string | null {
   if (rules.length > ACCESS_RULES_MAX) {
     return `There are ${rules.length} access rules: expected at most ${ACCESS_RULES_MAX}`;
@@ -92,7 +98,7 @@ export function accessFault(rules: readonly KvAccessRule[]): string | null {
     `${ACCESS_BYTES_MAX}`;
 }
 
-/** The chunks of them in a snapshot, with the other ids of leases. */
+/** Encodes the settings and the etcd ids of leases as snapshot chunks. */
 export function encodeSettings(
   { access, quotaBytes, fullness }: KeyValueSettings,
   etcdIds: ReadonlyMap<Index, bigint>,
@@ -122,9 +128,10 @@ export function encodeSettings(
 }
 
 /**
- * Reads them from a snapshot whose leases are there.
+ * Reads the settings from a snapshot, and passes the etcd ids to `leases`. The leases must already
+ * be restored.
  *
- * @throws {BadDataError} If the bytes that come next are none.
+ * @throws {BadDataError} If the next frames do not contain valid settings.
  */
 export async function restoreSettings(
   source: ByteSource,

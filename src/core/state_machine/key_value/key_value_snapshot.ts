@@ -1,20 +1,20 @@
 /**
- * The key-value store in snapshots. The first record has the last index and the largest log time
- * that were applied, and how many leases and keys there are; then follows a record for each lease,
- * ascending by id, and one for each key, ascending:
+ * The snapshot format of the key-value store. The header holds the last applied revision and log
+ * time, and the numbers of leases and keys. One record per lease follows, in ascending order of id,
+ * and then one record per key, in ascending key order:
  *
  * ```
- * revision | nowMs | count of leases | count of keys
+ * revision | nowMs | number of leases | number of keys
  *
- * id | ttlMs | deadlineMs | 1 where the lease has expired and only its keys are left, else 0
+ * id | ttlMs | deadlineMs | 1 if the lease has expired and only its keys remain, otherwise 0
  *
- * length of the key | length of the value | createRevision | revision − createRevision | version
- * | id of its lease or 0 | deadlineMs of its own or 0
+ * key length | value length | createRevision | revision − createRevision | version
+ * | lease id or 0 | deadlineMs of the key's TTL or 0
  * key, value
  * ```
  *
- * From format 3 of the cluster on a reader gets the settings and the history behind that:
- * key_value_settings.ts, key_value_history_snapshot.ts.
+ * From cluster format 3 on, the stream that a restore reads continues with the settings and the
+ * history. See key_value_settings.ts and key_value_history_snapshot.ts.
  *
  * @module
  */
@@ -37,7 +37,6 @@ import { createAttachment, type KeyLeaseView, KeyValueLeases } from "./key_value
 import { KeyValueSettings, restoreSettings } from "./key_value_settings.ts";
 import { type EntryId, KeyValueTable, type KeyValueView, NO_ENTRY } from "./key_value_table.ts";
 
-/** The format of the frames that hold them. */
 export const KEY_VALUE_FORMAT: SnapshotFormat = {
   name: "key-value store",
   kind: 2,
@@ -47,25 +46,25 @@ export const KEY_VALUE_FORMAT: SnapshotFormat = {
 
 const NO_KEY = new Uint8Array(0);
 
-/** What a snapshot holds. */
+/** The state of a store that was restored from a snapshot. */
 export interface KeyValueState {
   readonly table: KeyValueTable;
   readonly leases: KeyValueLeases;
   readonly settings: KeyValueSettings;
-  /** The last index that was applied. */
+  /** The revision of the last applied command or tick. */
   readonly revision: Index;
 }
 
-/** A store as it was at one moment. */
+/** A point-in-time view of a store, used to write a snapshot. */
 interface KeyValueStoreView {
   readonly entries: KeyValueView;
   readonly leases: readonly KeyLeaseView[];
   readonly nowMs: LogTimeMs;
-  /** The last index that was applied. */
+  /** The revision of the last applied command or tick. */
   readonly revision: Index;
 }
 
-/** The chunks of a snapshot. Equal stores give equal bytes. */
+/** Encodes the leases and keys as snapshot chunks. Equal stores give identical bytes. */
 export function* encodeKeyValueStore(
   view: KeyValueStoreView,
   memory?: SnapshotFrameMemory,
@@ -91,7 +90,6 @@ export function* encodeKeyValueStore(
   for (let frame = writer.takeReady(); frame; frame = writer.takeReady()) yield frame;
 }
 
-/** Writes the record of one key. */
 function putEntry(writer: SnapshotFrameWriter, entries: KeyValueView, id: EntryId): void {
   const { pages } = entries;
   const { bytes, keyStart, keyEnd, valueStart, valueEnd } = pages.place(id);
@@ -108,56 +106,58 @@ function putEntry(writer: SnapshotFrameWriter, entries: KeyValueView, id: EntryI
   writer.putPart(bytes, valueStart, valueEnd);
 }
 
-/** A key as a snapshot has it. */
+/** A key with its value and metadata, as read from a snapshot. */
 export interface KeyValueRecord {
-  /** A view, valid until the next record, as is the value. */
+  /**
+   * `key` and `value` share memory with the read buffer, and are only valid until the next record.
+   */
   readonly key: Uint8Array;
   readonly value: Uint8Array;
   readonly createRevision: Index;
   readonly revision: Index;
   readonly version: number;
-  /** The lease that it belongs to, or 0. */
+  /** The id of the key's lease, or 0 if it has none. */
   readonly leaseId: Index;
-  /** When its own time ends, in log time, or 0. */
+  /** The log time at which the key's own TTL ends, or 0 if it has none. */
   readonly deadlineMs: LogTimeMs;
 }
 
-/** Takes the records, in their order: the beginning, leases by id, keys ascending. */
+/**
+ * Receives the records of a snapshot in order: first the header, then the leases by id, then the
+ * keys in ascending order.
+ */
 export interface KeyValueRecordSink {
-  /** The largest log time that was applied. */
+  /** Receives the log time of the last applied log entry, from the header. */
   begin(nowMs: LogTimeMs): void;
-  /** A lease. */
   lease(view: KeyLeaseView): void;
-  /** A key. */
   entry(record: KeyValueRecord): void;
 }
 
 /**
- * Turns the bodies of frames into records, one by one: whoever restores a store takes them into it,
- * whoever exports one prints them.
+ * Parses snapshot frames into records and passes them to a sink. Both restore and export use this
+ * parser.
  */
 export class KeyValueRecords {
-  /** The last index that was applied, once the first record is there. */
+  /** The store's revision from the header, or 0 until the header has been read. */
   revision: Index = 0;
   readonly #sink: KeyValueRecordSink;
   readonly #reader = new SnapshotRecordReader(KEY_VALUE_FORMAT);
   readonly #leaseIds = new Set<Index>();
   #leasesLeft = 0;
   #lastLeaseId: Index = 0;
-  /** How many keys there will be; -1 until the first record came. */
+  /** The expected number of keys, or -1 until the header has been read. */
   #count = -1;
   #countRead = 0;
   #lastKey = NO_KEY;
 
-  /** Hands records to `sink`. */
   constructor(sink: KeyValueRecordSink) {
     this.#sink = sink;
   }
 
   /**
-   * Takes the body of the next frame.
+   * Parses the body of the next frame.
    *
-   * @throws {BadDataError} If it does not go on as a store.
+   * @throws {BadDataError} If the data is not a valid key-value store.
    */
   push(body: Uint8Array): void {
     this.#reader.push(body);
@@ -167,7 +167,7 @@ export class KeyValueRecords {
   }
 
   /**
-   * There are no more frames.
+   * Checks that the snapshot was complete. Call it after the last frame.
    *
    * @throws {BadDataError} If records are missing.
    */
@@ -243,9 +243,9 @@ export class KeyValueRecords {
 }
 
 /**
- * Reads a store from the chunks of a snapshot, cut at any place.
+ * Restores a store from the chunks of a snapshot. The chunks may have any size.
  *
- * @throws {BadDataError} If they are not exactly one snapshot of a store.
+ * @throws {BadDataError} If the chunks are not exactly one snapshot of a key-value store.
  */
 export async function restoreKeyValueStore(
   chunks: AsyncIterable<Uint8Array>,
@@ -267,18 +267,18 @@ export async function restoreKeyValueStore(
   }
 }
 
-/** What the first record of a snapshot says. */
+/** The revision and the counts from the header of a snapshot. */
 export interface KeyValueSummary {
-  /** The last index that was applied. */
+  /** The revision of the last applied command or tick. */
   readonly revision: Index;
   readonly keys: number;
   readonly leases: number;
 }
 
 /**
- * Reads the first record of a snapshot, and leaves the rest.
+ * Reads only the header of a snapshot.
  *
- * @throws {BadDataError} If the bytes are not of a snapshot of a store.
+ * @throws {BadDataError} If the bytes are not a snapshot of a key-value store.
  */
 export async function readKeyValueSummary(source: ByteSource): Promise<KeyValueSummary> {
   const reader = new SnapshotRecordReader(KEY_VALUE_FORMAT);
@@ -292,7 +292,7 @@ export async function readKeyValueSummary(source: ByteSource): Promise<KeyValueS
   throw badSnapshot(KEY_VALUE_FORMAT, "its first record is missing");
 }
 
-/** Builds a table record by record. */
+/** Rebuilds the table and the leases incrementally from snapshot frames. */
 class Restorer implements KeyValueRecordSink {
   readonly #table = new KeyValueTable();
   readonly #leases = new KeyValueLeases();

@@ -1,6 +1,6 @@
 /**
- * The built-in state machine: keys with values, revisions and conditions, in the order of the keys'
- * bytes, and leases that expire keys. Commands, queries and answers are the messages of
+ * The built-in state machine: a key-value store with revisions, conditional writes and leases. Keys
+ * are sorted bytewise. Its commands, queries and results are defined in
  * wire/messages/kv_messages.ts.
  *
  * @module
@@ -69,27 +69,39 @@ import { KeyValueWatches } from "./key_value_watches.ts";
 import { transactionFault } from "./transaction_fault.ts";
 import { isLeap } from "./undone_revisions.ts";
 
-// The texts say nothing of where the bytes are wrong: answers are replicated state, and builds that
-// explain a fault in other words must not differ in it.
+// The message gives no details about the decoding error. Results are replicated state, so they must
+// be identical across builds, and the details could differ.
 const UNKNOWN_COMMAND: KvResult = invalidResult("The command cannot be decoded");
-/** How many steps of long work are done before other events have their turn: some milliseconds. */
+/**
+ * The number of steps of a long command or query that run before it yields to the event loop. They
+ * take a few milliseconds.
+ */
 const STEPS_AT_ONCE = 1024;
-/** What the history may soon have more, for large values that are written anew. */
+/**
+ * Headroom in the snapshot size estimate, because overwriting large values can grow the history
+ * quickly.
+ */
 const HISTORY_GROWTH_BYTES = 32 * 1024 * 1024;
-/** Another one where the same state has another hash: see {@linkcode StateHash.version}. */
+/**
+ * Increase this version if the same state gets a different hash. See {@linkcode StateHash.version}.
+ */
 const HASH_VERSION = 2;
-/** That of a store with a history. */
+/** The hash version of a store that has a history. */
 const HISTORY_HASH_VERSION = 3;
-/** The first format of a cluster whose stores have a history. */
+/** The first cluster format in which the store records a history. */
 const HISTORY_FORMAT_MIN: Format = 3;
-/** The first one whose nodes all know undone revisions behind a leap by which no key changed. */
+/**
+ * The first cluster format in which the history's latest revision may jump after a restore without
+ * any key change. From this format on, all nodes recognize the skipped revisions as lost (see
+ * undone_revisions.ts).
+ */
 const LEAP_FORMAT_MIN: Format = 5;
 const AT_LAST_ENTRY: QueryContext = { logTimeMs: 0 };
 
 /**
- * The key-value store.
+ * The built-in key-value state machine.
  *
- * @example A node whose program looks at the store itself
+ * @example Reading the store's state from the application that runs the node
  * ```ts
  * import { KeyValueStore, Raft } from "raft";
  *
@@ -102,12 +114,12 @@ const AT_LAST_ENTRY: QueryContext = { logTimeMs: 0 };
  *     formation: { kind: "bootstrap" },
  *     stateMachine,
  *   });
- * export const countKeys = (): number => stateMachine.keyCount; // as this node has them now
+ * export const countKeys = (): number => stateMachine.keyCount; // local state, may be stale
  * ```
  */
 export class KeyValueStore implements HookedStateMachine {
   /**
-   * Who is told what changes here.
+   * The watches that clients of this node have on the store.
    *
    * @ignore
    */
@@ -116,13 +128,13 @@ export class KeyValueStore implements HookedStateMachine {
     lastCommandOf: () => this.#revision,
   });
   /**
-   * Who may do what.
+   * The store's access control.
    *
    * @ignore
    */
   readonly access: MachineAccess = new KeyValueRules(() => this.#data);
   /**
-   * The ids by which clients of etcd's API know the leases.
+   * Maps between lease ids and the ids that etcd API clients use for the same leases.
    *
    * @ignore
    */
@@ -135,23 +147,32 @@ export class KeyValueStore implements HookedStateMachine {
     leases: new KeyValueLeases(),
     settings: new KeyValueSettings(),
   };
-  /** The revision of the last command or tick that was applied, whatever it was answered. */
+  /** The revision of the last applied command or tick, even if it changed no key. */
   #revision: Index = 0;
   #format: Format = FORMAT_MIN;
-  /** Reused for every put. */
+  /**
+   * The key and value offsets of the put that is being parsed. The object is reused to avoid
+   * allocations.
+   */
   readonly #place: PlainPut = { keyStart: 0, keyEnd: 0, valueStart: 0, valueEnd: 0 };
-  /** Of the keys that are put next. */
+  /** A scratch buffer for the hashes of the keys that `prepare` prefetches. */
   readonly #hashesAhead = new Int32Array(COMMANDS_AHEAD_MAX);
-  /** What was read ahead: it serves nothing but that it was read. */
+  /**
+   * The result of prefetching. It is stored only to prevent the compiler from optimizing the reads
+   * away.
+   */
   #touched = 0;
   #lastDigest = 0;
-  /** The command that is being applied in parts; null where none is. */
+  /** The remaining work of a partially applied command, or null if there is none. */
   #work: LongWork<Uint8Array | KvResult> | null = null;
   #steps = 0;
-  /** What others are told as long as it is. */
+  /** The counts and quota state to report while a command is only partially applied. */
   #countsBefore = { keys: 0, leases: 0 };
   #quotaBefore: QuotaState = { usedBytes: 0, quotaBytes: 0, fullness: 0 };
-  /** The table is an outline, until a snapshot is restored. */
+  /**
+   * True from `dropState` until a snapshot is restored. The table is an empty placeholder in that
+   * time.
+   */
   #isDropped = false;
   readonly #removeKey = (key: string): void => {
     const { table } = this.#data;
@@ -159,34 +180,37 @@ export class KeyValueStore implements HookedStateMachine {
   };
 
   /**
-   * How many steps of long work are done at once; fewer are for tests.
+   * The number of steps of a long command or query that run before it yields to the event loop.
+   * Tests lower it.
    *
    * @ignore
    */
   stepsAtOnce: number = STEPS_AT_ONCE;
 
   /**
-   * See {@linkcode HookedStateMachine.dropsState}: for a store that no program looks at itself.
+   * Enables {@linkcode HookedStateMachine.dropsState}. Only set it if the application does not read
+   * the store directly.
    *
    * @ignore
    */
   dropsState = false;
 
   /**
-   * Called when the store may have another quota.
+   * Called when the quota may have changed.
    *
    * @ignore
    */
   quotaChanged: () => void = () => {};
 
-  /** How many keys there are. */
+  /** The number of keys in this node's copy of the store. */
   get keyCount(): number {
     return this.#work === null ? this.#data.table.count : this.#countsBefore.keys;
   }
 
   /**
-   * Whether it is sure that there has never been a key: the history knows it, if that is as old as
-   * the store. A program that extends this class may keep more than keys.
+   * True if the store has certainly never contained a key. This is only known if the history has
+   * been recording since the store was created. It is false for a subclass that overrides `apply`,
+   * because the subclass may hold other state.
    *
    * @ignore
    */
@@ -195,7 +219,7 @@ export class KeyValueStore implements HookedStateMachine {
   }
 
   /**
-   * The last changes. Another object after a snapshot was restored, with the same
+   * The recent changes of keys. Restoring a snapshot replaces this object, but preserves
    * {@linkcode KeyValueHistory.watchedFrom} and {@linkcode KeyValueHistory.beforeForget}.
    *
    * @ignore
@@ -205,7 +229,7 @@ export class KeyValueStore implements HookedStateMachine {
   }
 
   /**
-   * What operators have said: who may do what, and how large the store may get.
+   * The operator settings: access rules and storage quota.
    *
    * @ignore
    */
@@ -214,7 +238,7 @@ export class KeyValueStore implements HookedStateMachine {
   }
 
   /**
-   * The lease that a key belongs to; 0 for none.
+   * Returns the id of the key's lease, or 0 if the key has no lease or does not exist.
    *
    * @ignore
    */
@@ -225,21 +249,21 @@ export class KeyValueStore implements HookedStateMachine {
     return id === NO_ENTRY ? 0 : table.attachmentOf(id)?.leaseId ?? 0;
   }
 
-  /** How many leases there are. */
+  /** The number of leases in this node's copy of the store. */
   get leaseCount(): number {
     return this.#work === null ? this.#data.leases.count : this.#countsBefore.leases;
   }
 
   /**
-   * Applies a command; see {@linkcode StateMachine.apply}.
+   * Applies a command. See {@linkcode StateMachine.apply}.
    *
-   * @throws {BadDataError} If only a newer program knows the command: this node must stop.
+   * @throws {BadDataError} If only a newer release supports the command. The node must then stop.
    */
   apply(bytes: Uint8Array, context: ApplyContext): Uint8Array {
     return this.applyAt(bytes, 0, bytes.length, context);
   }
 
-  /** The same for a command from `start` to `end` of `bytes`. */
+  /** Like `apply`, but takes the command as the range from `start` to `end` in `bytes`. */
   applyAt(bytes: Uint8Array, start: number, end: number, context: ApplyContext): Uint8Array {
     for (;;) {
       const answer = this.applyPart(bytes, start, end, context);
@@ -248,8 +272,8 @@ export class KeyValueStore implements HookedStateMachine {
   }
 
   /**
-   * Whether a node may apply commands in parts: not to a machine of a program that extends this one
-   * and wants to see each command and its answer.
+   * True if the node may apply long commands in steps. False if a subclass overrides `apply` or
+   * `applyAt`, because the override must see every command and its result.
    *
    * @ignore
    */
@@ -259,7 +283,7 @@ export class KeyValueStore implements HookedStateMachine {
   }
 
   /**
-   * See {@linkcode HookedStateMachine.applyPart}; all commands come through here.
+   * The common entry point for all commands. See {@linkcode HookedStateMachine.applyPart}.
    *
    * @ignore
    */
@@ -283,7 +307,10 @@ export class KeyValueStore implements HookedStateMachine {
     return this.#workOn(answer);
   }
 
-  /** Goes on with a command: null where it was for so long that others are to have their turn. */
+  /**
+   * Continues a long command and returns its result. Returns null if the step budget runs out
+   * first, so that the caller can yield to the event loop.
+   */
   #workOn(work: LongWork<Uint8Array | KvResult>): Uint8Array | null {
     for (; this.#steps < this.stepsAtOnce; this.#steps += 1) {
       const step = work.next();
@@ -305,7 +332,10 @@ export class KeyValueStore implements HookedStateMachine {
     return answer instanceof Uint8Array ? answer : yield* answer;
   }
 
-  /** Applies a command, or returns the work that it takes. */
+  /**
+   * Applies a command and returns its encoded result. For a long command, returns a generator that
+   * does the work.
+   */
   #apply(bytes: Uint8Array, start: number, end: number): Uint8Array | LongWork<KvResult> {
     if (readPlainPut(bytes, this.#place, start, end)) {
       const answer = this.#applyPlainPut(bytes);
@@ -334,8 +364,8 @@ export class KeyValueStore implements HookedStateMachine {
   }
 
   /**
-   * Applies a put as readPlainPut finds it, the command of which there are most, and returns its
-   * answer; null where it is not that simple, and nothing was done.
+   * The fast path for a simple put, the most common command, after `readPlainPut` has parsed it.
+   * Returns the result, or null without changing anything if the put needs the general path.
    */
   #applyPlainPut(bytes: Uint8Array): Uint8Array | null {
     const { keyStart, keyEnd, valueStart, valueEnd } = this.#place;
@@ -350,12 +380,14 @@ export class KeyValueStore implements HookedStateMachine {
     return encodePutResult(this.#revision, created);
   }
 
-  /** The digest of the command applied last; see {@linkcode HookedStateMachine.lastDigest}. */
+  /** The digest of the last applied command. See {@linkcode HookedStateMachine.lastDigest}. */
   get lastDigest(): number {
     return this.#lastDigest;
   }
 
-  /** The digest of what a command says, however it is encoded. */
+  /**
+   * Returns a digest of the command's meaning, which does not depend on how the command is encoded.
+   */
   digestOf(bytes: Uint8Array): number {
     try {
       return digestOfCommand(decodeKvCommand(bytes));
@@ -365,7 +397,10 @@ export class KeyValueStore implements HookedStateMachine {
     }
   }
 
-  /** Reads what the next puts read; see {@linkcode HookedStateMachine.prepare}. */
+  /**
+   * Prefetches the data for upcoming puts into the CPU cache. See
+   * {@linkcode HookedStateMachine.prepare}.
+   */
   prepare({ bytes, starts, ends, count }: CommandsAhead): void {
     const place = this.#place;
     const hashes = this.#hashesAhead;
@@ -378,7 +413,11 @@ export class KeyValueStore implements HookedStateMachine {
     this.#touched = this.#data.table.touch(hashes, puts);
   }
 
-  /** Keeps out of the log what only a newer program knows, and transactions that can never be. */
+  /**
+   * Validates a command before it is appended to the log. Returns an error message for a command
+   * that needs a newer release, an invalid transaction or invalid access rules. Returns null
+   * otherwise.
+   */
   refusal(bytes: Uint8Array): string | null {
     if (readPlainPut(bytes, this.#place)) return null;
     if (isNewerKvCommand(bytes)) return NEWER_COMMAND;
@@ -393,13 +432,16 @@ export class KeyValueStore implements HookedStateMachine {
     }
   }
 
-  /** Keeps writes out of the log of a full store; see {@linkcode HookedStateMachine.shortage}. */
+  /**
+   * Returns an error if a write would exceed the storage quota, or null otherwise. See
+   * {@linkcode HookedStateMachine.shortage}.
+   */
   shortage(bytes: Uint8Array): RefusedError | null {
     return this.#data.settings.quotaBytes === 0 ? null : quotaRefusal(this.#data, bytes);
   }
 
   /**
-   * How large the store is, and may get.
+   * The current size and the quota of the store.
    *
    * @ignore
    */
@@ -407,42 +449,48 @@ export class KeyValueStore implements HookedStateMachine {
     return this.#work === null ? quotaState(this.#data) : this.#quotaBefore;
   }
 
-  /** A store is full until there is some room again: so it matters how it was. */
+  /** Saves the quota state, because the thresholds for the next state depend on it (hysteresis). */
   #noteFullness(): void {
     const { settings } = this.#data;
     if (settings.quotaBytes > 0) settings.fullness = quotaState(this.#data).fullness;
   }
 
-  /** Whether a command asks for a lease; see {@linkcode HookedStateMachine.grantsLease}. */
+  /** True if the command creates a lease. See {@linkcode HookedStateMachine.grantsLease}. */
   grantsLease(bytes: Uint8Array): boolean {
     const tag = tagOfKvCommand(bytes);
     return tag === Command_Which.LEASE_GRANT || tag === Command_Which.LEASE_GRANT_AS;
   }
 
-  /** Whether there is a lease with this id. */
+  /** True if a lease with this id exists and has not expired. */
   hasLease(id: Index): boolean {
     return this.#data.leases.get(id) !== undefined;
   }
 
-  /** The format that a command needs; see {@linkcode HookedStateMachine.formatOf}. */
+  /**
+   * Returns the cluster format that a command requires. See
+   * {@linkcode HookedStateMachine.formatOf}.
+   */
   formatOf(bytes: Uint8Array): Format {
     return formatOfKvCommand(bytes);
   }
 
-  /** The same for a query. */
+  /** Returns the cluster format that a query requires. */
   formatOfQuery(bytes: Uint8Array): Format {
     return formatOfKvQuery(bytes);
   }
 
-  /** When the next key or lease expires; see {@linkcode StateMachine.nextDeadlineMs}. */
+  /**
+   * Returns the log time at which the next key or lease expires. See
+   * {@linkcode StateMachine.nextDeadlineMs}.
+   */
   nextDeadlineMs(): LogTimeMs | null {
-    // What is due is known again when the command is done that is being applied.
+    // The next deadline is unknown until the partially applied command has finished.
     if (this.#work !== null) return null;
     const deadlineMs = this.#data.leases.nextDeadlineMs;
     return deadlineMs === Infinity ? null : deadlineMs;
   }
 
-  /** Removes what has expired; see {@linkcode StateMachine.tick}. */
+  /** Removes expired keys and leases. See {@linkcode StateMachine.tick}. */
   tick(context: ApplyContext): void {
     this.#revision = context.index + this.history.revisionOffset;
     this.#noteFullness();
@@ -450,7 +498,7 @@ export class KeyValueStore implements HookedStateMachine {
     if (leases.advance(context.logTimeMs)) finish(leases.expire(this.#removeKey));
   }
 
-  /** Answers a query; see {@linkcode StateMachine.query}. */
+  /** Runs a query and returns its encoded result. See {@linkcode StateMachine.query}. */
   query(bytes: Uint8Array, context: QueryContext = AT_LAST_ENTRY): Uint8Array {
     const answer = this.#answer(bytes, context);
     return encodeKvResult("type" in answer ? answer : finish(answer));
@@ -490,7 +538,8 @@ export class KeyValueStore implements HookedStateMachine {
         if (steps % this.stepsAtOnce === 0) yield;
       }
     } finally {
-      // Where nobody wants the rest, what it holds is to be given back.
+      // If the query is abandoned, end the inner generator so that it unpins the table's memory.
+      // The argument is ignored.
       answer.return(UNKNOWN_COMMAND);
     }
   }
@@ -508,7 +557,10 @@ export class KeyValueStore implements HookedStateMachine {
     return answerKeyValueQuery(this.#data, query, { revision: this.#revision, nowMs });
   }
 
-  /** From format 3 on the last changes are kept; see {@linkcode HookedStateMachine.useFormat}. */
+  /**
+   * Sets the cluster format. From format 3 on, the store records a history of changes. See
+   * {@linkcode HookedStateMachine.useFormat}.
+   */
   useFormat(format: Format): void {
     if (format >= HISTORY_FORMAT_MIN && !this.history.isOn) this.history.begin(this.#revision);
     this.#format = format;
@@ -516,22 +568,24 @@ export class KeyValueStore implements HookedStateMachine {
   }
 
   /**
-   * Makes that index the newest revision, although no key changes by it: whoever has heard of later
-   * ones from the old cluster would else wait for them.
+   * Advances the store's revision to `index` after a restore or recovery, without changing any key.
+   * Otherwise clients that have seen higher revisions in the old cluster would wait for the new
+   * cluster to reach them.
    *
    * @ignore
    */
   renumber(index: Index): void {
     const { history } = this;
-    // Revisions are indexes again, unless an import has raised them by most of that step.
+    // Make revisions equal to log indexes again, unless an import has already raised them by more
+    // than half of the jump.
     if (isLeap(this.#revision, index)) history.revisionOffset = 0;
     this.#revision = index + history.revisionOffset;
     this.#tellLeap();
   }
 
   /**
-   * Nodes of earlier formats take all revisions up to the last one of the history for good ones.
-   * As long as they may be members, that stays the last change.
+   * Advances the history's latest revision past the jump that a restore caused. This waits for
+   * cluster format 5, because older nodes would treat all skipped revisions as valid.
    */
   #tellLeap(): void {
     const { history } = this;
@@ -539,7 +593,7 @@ export class KeyValueStore implements HookedStateMachine {
     history.leapTo(this.#revision);
   }
 
-  /** A hash of all keys and leases; see {@linkcode StateMachine.stateHash}. */
+  /** Returns a hash of the store's whole state. See {@linkcode StateMachine.stateHash}. */
   stateHash(): StateHash {
     this.#assertWhole();
     const { table, leases } = this.#data;
@@ -555,7 +609,7 @@ export class KeyValueStore implements HookedStateMachine {
     return { version: HISTORY_HASH_VERSION, value: finishHash(hash) >>> 0 };
   }
 
-  /** The state as it is now; see {@linkcode StateMachine.takeSnapshot}. */
+  /** Returns the chunks of a point-in-time snapshot. See {@linkcode StateMachine.takeSnapshot}. */
   takeSnapshot(): Iterator<Uint8Array, void> {
     const { main, apart } = this.#snapshotParts();
     if (apart === null) return main;
@@ -573,8 +627,8 @@ export class KeyValueStore implements HookedStateMachine {
   }
 
   /**
-   * The same with the history apart. A program that extends this class may see to snapshots by
-   * itself.
+   * Like `takeSnapshot`, but returns the settings and the history as a separate part. Returns null
+   * if a subclass overrides `takeSnapshot`.
    *
    * @ignore
    */
@@ -610,9 +664,12 @@ export class KeyValueStore implements HookedStateMachine {
   }
 
   /**
-   * Lets go of keys and changes; see {@linkcode HookedStateMachine.dropState}. Settings and leases
-   * stay, by which requests are judged, and all figures. The table itself is not touched: a
-   * snapshot or a long answer that has begun keeps it until its end.
+   * Discards the keys and the history before a restore. See
+   * {@linkcode HookedStateMachine.dropState}.
+   *
+   * The settings and leases are kept, because requests are still checked against them. The
+   * statistics are kept too. The old table is replaced but not modified, so a running snapshot or
+   * long query can finish reading it.
    *
    * @ignore
    */
@@ -625,7 +682,7 @@ export class KeyValueStore implements HookedStateMachine {
     assert(!this.#isDropped, "the store is read while a snapshot replaces it");
   }
 
-  /** Replaces the state; where it rejects, the state is as before. */
+  /** Replaces the state with a snapshot. If the promise rejects, the state is unchanged. */
   async restoreSnapshot(chunks: AsyncIterable<Uint8Array>): Promise<void> {
     const { table, leases, settings, revision } = await restoreKeyValueStore(chunks);
     const { watchedFrom, beforeForget } = this.history;

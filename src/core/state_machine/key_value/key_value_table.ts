@@ -1,11 +1,12 @@
 /**
- * The entries of the key-value store: their bytes lie in pages (entry_pages.ts), an index finds one
- * by its key (the way of every command), and the order of the keys is kept aside
- * (key_order.ts) for whoever walks through them.
+ * The table of keys of the key-value store. It has three parts: pages that store the entries
+ * (entry_pages.ts), a hash index for lookups by key, and a sorted key order for range reads
+ * (key_order.ts).
  *
- * **Copy on write.** An entry is changed in place. Each view starts a new generation; an entry of
- * an earlier one that is changed or removed while a view is drawn is first copied for that view. So
- * nothing outside may keep an entry or its value beyond the call that got it.
+ * **Copy on write.** Entries are modified in place. Each snapshot view starts a new generation.
+ * Before an entry of an earlier generation is modified or removed, it is copied for each open view
+ * that still needs it. Callers must not keep an entry or its value, because a later write can
+ * change those bytes.
  *
  * @module
  */
@@ -27,31 +28,34 @@ const PART_BITS = 8;
 const PARTS = 1 << PART_BITS;
 const PLACES_INITIAL = 8;
 
-/** What a put writes. */
+/** The arguments of a put. */
 interface KeyValueWrite {
-  /** What {@linkcode KeyValueTable.find} said of the key, which has not changed since. */
+  /**
+   * The result of {@linkcode KeyValueTable.find} for the key. The key must not have changed since
+   * that call.
+   */
   readonly found: EntryId;
   readonly value: Uint8Array;
   readonly revision: Index;
   readonly attachment: KeyAttachment | null;
 }
 
-/** Why an entry is removed, and when. */
+/** The cause (delete or expiry) and the revision of a key's removal. */
 interface KeyRemoval {
   readonly op: Exclude<ChangeOp, "put">;
   readonly revision: Index;
 }
 
-/** What an entry holds besides key and value. */
+/** The metadata of an entry. */
 type EntryFields = Pick<
   KeyValueEntry,
   "createRevision" | "revision" | "version" | "attachment"
 >;
 
-/** The same, and the number of the change that writes it. */
+/** The metadata of an entry, with the number of the history change that writes it. */
 type WrittenFields = EntryFields & { readonly change: number };
 
-/** A value where it comes from. */
+/** A value, given as a byte range in the caller's buffer. */
 interface BytesOfValue {
   readonly bytes: Uint8Array;
   readonly start: number;
@@ -62,59 +66,57 @@ export class KeyValueTable {
   #pages = new EntryPages();
   #index = new KeyIndex(this.#pages);
   #order = new KeyOrder(this.#pages);
-  /** The last changes, once it has begun. */
+  /** The recent changes of keys. It is empty until recording starts, with cluster format 3. */
   readonly history: KeyValueHistory = new KeyValueHistory({
     pages: this.#pages,
     order: this.#order,
   });
-  /** Those that are drawn. */
+  /** The open snapshot views. */
   #views: KeyValueView[] = [];
   #generation = 0;
   #hash = 0;
   #contentBytes = 0;
   #lastSum = 0;
 
-  /** The hash of key and value of the entry written last. */
+  /** The combined hash of the key and value that were written last. */
   get lastSum(): number {
     return this.#lastSum;
   }
 
-  /** The hash of all entries with all that they hold (content_hash.ts). */
+  /** A hash of all entries, including their metadata (see content_hash.ts). */
   get hash(): number {
     return this.#hash;
   }
 
-  /** How many keys there are. */
   get count(): number {
     return this.#index.count;
   }
 
-  /** The bytes of all keys and values, as they are now. */
+  /** The total size of the current keys and values. */
   get contentBytes(): number {
     return this.#contentBytes;
   }
 
-  /** The bytes of the pages that hold the entries. */
+  /** The total size of the pages that store the entries, including unused space. */
   get pageBytes(): number {
     return this.#pages.bytes;
   }
 
-  /** The entry of a key, or none. */
+  /** Returns the id of the key's entry, or `NO_ENTRY` if the key does not exist. */
   find(key: Uint8Array): EntryId {
     return this.#index.find(hashKey(HASH_SEED, key), key, 0, key.length);
   }
 
-  /** What an entry holds. */
   entryOf(id: EntryId): KeyValueEntry {
     return this.#pages.entry(id);
   }
 
-  /** How long key and value of an entry are together. */
+  /** Returns the combined length of an entry's key and value. */
   contentBytesOf(id: EntryId): number {
     return this.#pages.contentBytes(id);
   }
 
-  /** What expires an entry. */
+  /** Returns the key's lease or TTL, or null if the key never expires. */
   attachmentOf(id: EntryId): KeyAttachment | null {
     return this.#pages.attachmentOf(id);
   }
@@ -130,10 +132,11 @@ export class KeyValueTable {
   }
 
   /**
-   * Sets a key to a value that lie in `bytes`, as {@linkcode KeyValueTable.put} does, without an
-   * object for the way.
+   * A fast path for {@linkcode KeyValueTable.put} that reads the key and value directly from the
+   * encoded command in `bytes`, to avoid allocations.
    *
-   * @returns Whether the key was created; null, and nothing was done, where something expires it.
+   * @returns True if the key was created, and false if it was overwritten. Null if the key has a
+   *   lease or TTL, in which case nothing was changed.
    */
   putPlain(bytes: Uint8Array, place: PlainPut, revision: Index): boolean | null {
     const { keyStart, keyEnd, valueStart, valueEnd } = place;
@@ -159,15 +162,15 @@ export class KeyValueTable {
   }
 
   /**
-   * Reads what a search for the keys with these hashes reads, so that it lies in the processor's
-   * cache when they are put. Returns what it read, or it would not be.
+   * Prefetches the index slots and entries for these key hashes into the CPU cache. Overwrites
+   * `hashes`. The return value only prevents the compiler from optimizing the reads away.
    */
   touch(hashes: Int32Array, count: number): number {
     this.#index.touch(hashes, count);
     return this.#pages.touch(hashes, count);
   }
 
-  /** Adds an entry of a snapshot, with copies of key and value. */
+  /** Adds an entry from a snapshot. The key and value are copied. */
   restore(
     key: Uint8Array,
     value: Uint8Array,
@@ -177,7 +180,8 @@ export class KeyValueTable {
   }
 
   /**
-   * Makes an entry that only the history knows: what a key held before a change, in a snapshot.
+   * Allocates an entry for an older version of a key from a snapshot. Only the history refers to
+   * it, so it is not added to the index.
    */
   restoreOlder(key: Uint8Array, value: Uint8Array, fields: EntryFields): EntryId {
     const pages = this.#pages;
@@ -189,7 +193,6 @@ export class KeyValueTable {
     return id;
   }
 
-  /** Removes an entry. */
   delete(id: EntryId, { op, revision }: KeyRemoval): void {
     if (this.#views.length > 0) this.#keepForViews(id);
     const pages = this.#pages;
@@ -200,10 +203,13 @@ export class KeyValueTable {
     else this.#order.remove(id);
   }
 
-  /** Removes every key at once. Without a history alone: that would have to know each of them. */
+  /**
+   * Deletes all keys at once. This is only allowed without a history, because the history must
+   * record each deleted key.
+   */
   clear(): void {
     assert(!this.history.isOn, "the table is cleared without a word to its history");
-    // Views go on reading what there was.
+    // Replace the storage instead of clearing it, so that open views can keep reading it.
     this.#pages = new EntryPages();
     this.#index = new KeyIndex(this.#pages);
     this.#order = new KeyOrder(this.#pages);
@@ -213,7 +219,10 @@ export class KeyValueTable {
     this.history.moveTo({ pages: this.#pages, order: this.#order });
   }
 
-  /** A table that tells the size and the revisions of this one, and has none of its entries. */
+  /**
+   * Returns a placeholder table that reports the same key count, size and revisions, but contains
+   * no entries.
+   */
   outline(): KeyValueTable {
     const outline = new KeyValueTable();
     outline.#index = new KeyIndex(outline.#pages, this.count);
@@ -223,10 +232,11 @@ export class KeyValueTable {
   }
 
   /**
-   * The entries of a range, ascending: as they were as of a revision that the history has readable,
-   * or as they are, where it is 0. For a key that is not there any more it tells none, as there may
-   * be millions in a row: whoever walks wants to rest there, too. The table must not change until
-   * the walk has ended.
+   * Yields the entries of a range in ascending key order, as of `revision`. Revision 0 means the
+   * current state. Any other revision must still be readable in the history.
+   *
+   * Yields `NO_ENTRY` for each skipped entry, so that the caller can yield to the event loop even
+   * within millions of deleted keys. The table must not change until the iteration ends.
    */
   *walk(keys: KvKeys, revision: Index = 0): Generator<EntryId, void> {
     const pages = this.#pages;
@@ -238,7 +248,8 @@ export class KeyValueTable {
       return;
     }
     const cursor = new KeyCursor(pages, this.#order.runs(), keys.key, endOfRange(keys));
-    // Other readers may have the order of the keys rid of entries that are still to be passed here.
+    // Pin the pages, because another reader can trigger a merge that frees removed entries that
+    // this cursor has yet to visit.
     pages.hold();
     try {
       for (let id = cursor.next(); id !== NO_ENTRY; id = cursor.next()) {
@@ -250,7 +261,10 @@ export class KeyValueTable {
     }
   }
 
-  /** Counts the keys that `walk` finds, in no order: a tenth of the work. */
+  /**
+   * Counts the keys that `walk` would return. It ignores the key order, which makes it about ten
+   * times faster.
+   */
   *countIn(keys: KvKeys, revision: Index = 0): LongWork<number> {
     const pages = this.#pages;
     const { history } = this;
@@ -274,7 +288,9 @@ export class KeyValueTable {
     return count;
   }
 
-  /** All entries as they are now; what comes later does not change the view. */
+  /**
+   * Returns a point-in-time view of all entries. Later changes to the table do not affect the view.
+   */
   view(): KeyValueView {
     const view = new KeyValueView({
       pages: this.#pages,
@@ -306,7 +322,7 @@ export class KeyValueTable {
     } else this.#move(found, value, fields);
   }
 
-  /** Makes an entry of a key that has none; the change that does so is to be noted. */
+  /** Creates the entry for a new key. The caller must record the change in the history. */
   #insert(key: Uint8Array, value: Uint8Array, fields: EntryFields): EntryId {
     const keyHash = hashKey(HASH_SEED, key);
     const id = this.#pages.allocate(key.length, value.length);
@@ -318,7 +334,7 @@ export class KeyValueTable {
     return id;
   }
 
-  /** Writes a value where there is room for it. */
+  /** Moves an entry to a newly allocated slot, because the new value needs a different size. */
   #move(from: EntryId, value: BytesOfValue, fields: WrittenFields): void {
     const pages = this.#pages;
     const key = pages.key(from);
@@ -333,8 +349,9 @@ export class KeyValueTable {
   }
 
   /**
-   * Writes all but key and value of an entry whose hash was subtracted before, if it had one; `sum`
-   * is the hash of those.
+   * Writes an entry's metadata and adds the entry's hash to the table's hash. For an existing
+   * entry, the caller must have subtracted the old hash. `sum` is the combined hash of the key and
+   * value.
    */
   #write(
     id: EntryId,
@@ -359,7 +376,7 @@ export class KeyValueTable {
   }
 }
 
-/** The hash of an entry, of which `sum` is that of its key and value. */
+/** Returns the hash of an entry. `sum` is the combined hash of its key and value. */
 function hashOfEntry(sum: number, fields: EntryFields): number {
   const { createRevision, revision, version, attachment } = fields;
   let hash = hashInteger(sum, createRevision);
@@ -371,47 +388,47 @@ function hashOfEntry(sum: number, fields: EntryFields): number {
   return finishHash(hash);
 }
 
-/** What a view is of. */
 interface KeyValueViewOptions {
   readonly pages: EntryPages;
   readonly runs: readonly KeyRun[];
-  /** How many entries there are. */
   readonly count: number;
   readonly generation: number;
-  /** Called once, when nobody draws it any more. */
+  /** Called once, when the view is closed. */
   readonly ended: (view: KeyValueView) => void;
 }
 
 const FIRST_KEY = new Uint8Array(0);
 
 /**
- * The entries as they were at one moment, while later commands change them.
+ * A point-in-time view of the table, which can be read while later commands modify the table.
  *
- * A view has the runs of ids of that moment, which never change, and keeps copies of the entries
- * that are about to be changed or removed before they are drawn: in the pages, as they may be many.
- * While it is drawn no room of an entry is used again, but for that of a copy.
+ * The view holds the immutable sorted runs of entry ids from when it was created. Before the table
+ * modifies or removes an entry that the view has not read yet, the view copies that entry. The
+ * copies are stored in the entry pages, because there can be many. While the view is open, the
+ * memory of entries is not reused, except for that of copies.
  *
- * Nothing here makes an object for an entry: a million of them in a second or two is what keeps a
- * collector of garbage busy.
+ * The view allocates no object per entry, because a million allocations within a second or two
+ * would overload the garbage collector.
  */
 export class KeyValueView {
-  /** How many entries there are. */
   readonly count: number;
-  /** Entries that were written last in this generation, or before, are as they were. */
+  /** An entry is unchanged since the view was created if its generation is at most this value. */
   readonly generation: number;
-  /** Where the entries are. */
   readonly pages: EntryPages;
   readonly #options: KeyValueViewOptions;
   readonly #cursor: KeyCursor;
-  /** Copies of entries that were changed or removed before they were drawn. */
+  /**
+   * Copies of entries that were modified or removed before the view read them, keyed by the
+   * original id.
+   */
   readonly #kept = new Map<EntryId, EntryId>();
-  /** The entry that was drawn last, as the runs know it. */
+  /** The original id of the entry that `next` returned last. */
   #last: EntryId = NO_ENTRY;
-  /** The copy that was drawn last. */
+  /** The copy that `next` returned last, if any. The next call frees it. */
   #drawnCopy: EntryId = NO_ENTRY;
   #isOver = false;
 
-  /** Begins; it is to be drawn to its end or closed. */
+  /** Pins the pages. The caller must read the view to its end or close it. */
   constructor(options: KeyValueViewOptions) {
     this.#options = options;
     this.pages = options.pages;
@@ -421,7 +438,10 @@ export class KeyValueView {
     options.pages.hold();
   }
 
-  /** The next entry, ascending by key, valid until the table changes; none at the end. */
+  /**
+   * Returns the next entry in ascending key order, or `NO_ENTRY` at the end. The entry is only
+   * valid until the table changes.
+   */
   next(): EntryId {
     if (this.#isOver) return NO_ENTRY;
     const { pages } = this;
@@ -443,19 +463,21 @@ export class KeyValueView {
     return NO_ENTRY;
   }
 
-  /** What expires an entry that {@linkcode KeyValueView.next} told. */
+  /** Returns the lease or TTL of an entry that {@linkcode KeyValueView.next} returned. */
   attachmentOf(id: EntryId): KeyAttachment | null {
     return this.pages.attachmentOf(id);
   }
 
-  /** Keeps an entry of this view that is about to be changed, unless it was drawn already. */
+  /**
+   * Copies an entry that is about to be modified or removed, unless the view has already read it.
+   */
   keep(id: EntryId): void {
     const { pages } = this;
     if (this.#last !== NO_ENTRY && pages.compareKeys(id, this.#last) <= 0) return;
     this.#kept.set(id, pages.copy(id));
   }
 
-  /** Ends it early. */
+  /** Frees the view's copies and unpins the pages. Calling it again has no effect. */
   close(): void {
     if (this.#isOver) return;
     this.#isOver = true;
@@ -475,18 +497,21 @@ export class KeyValueView {
 }
 
 /**
- * Finds the entry of a key: a hash table (open addressing, linear probing) over typed arrays.
+ * A hash table that maps keys to entry ids. It uses open addressing with linear probing in typed
+ * arrays.
  *
  * ```
- * pair  | hash of the key | id of the entry, 0 for a free place |
+ * slot  | key hash | entry id, or 0 if the slot is free |
  * ```
  *
- * The table is many small ones, chosen by the low bits of the hash, of which each grows by itself:
- * so no command ever pays for the growth of all. They are not more than that, for each is an object
- * of its own, and where few commands find the same one, none finds it in the processor's cache. The
- * order of the pairs depends on history; nothing that is replicated may be read from it. Both
- * numbers are signed in the table, for engines keep those that do not fit into 31 bits as another
- * kind of number, and compile everything twice.
+ * The table is split into 256 partitions by the low bits of the hash. Each partition grows
+ * independently, so no command has to rehash the whole table. More partitions would be slower: each
+ * is a separate object, and rarely used objects drop out of the CPU cache.
+ *
+ * The order of the slots can differ between replicas, so replicated state must not depend on it.
+ *
+ * Hashes and ids are stored as signed integers. JavaScript engines use a different representation
+ * for larger unsigned values, and would compile the code twice.
  */
 class KeyIndex {
   readonly #pages: EntryPages;
@@ -494,18 +519,23 @@ class KeyIndex {
   readonly #counts = new Uint32Array(PARTS);
   #count: number;
 
-  /** Creates an empty table of entries in `pages`; that of an outline counts what it has not. */
+  /**
+   * Creates an empty index. A placeholder table passes `count`, to report the key count of the
+   * table that it replaces.
+   */
   constructor(pages: EntryPages, count = 0) {
     this.#pages = pages;
     this.#count = count;
   }
 
-  /** How many keys there are. */
   get count(): number {
     return this.#count;
   }
 
-  /** The entry of the key with this hash that `bytes` have from `start` to `end`, or none. */
+  /**
+   * Looks up the key from `start` to `end` in `bytes`, whose hash is `hash`. Returns `NO_ENTRY` if
+   * the key does not exist.
+   */
   find(hash: number, bytes: Uint8Array, start: number, end: number): EntryId {
     const pairs = this.#parts[hash & (PARTS - 1)]!;
     if (pairs === null) return NO_ENTRY;
@@ -518,7 +548,10 @@ class KeyIndex {
     }
   }
 
-  /** Puts in the place of each hash the first entry that a search for it looks at, or none. */
+  /**
+   * Replaces each hash in `hashes` with the entry id in its first probe slot, or with `NO_ENTRY`.
+   * This loads those slots into the CPU cache.
+   */
   touch(hashes: Int32Array, count: number): void {
     const parts = this.#parts;
     for (let at = 0; at < count; at += 1) {
@@ -530,12 +563,12 @@ class KeyIndex {
     }
   }
 
-  /** Adds an entry; the caller knows that its key is not there. */
+  /** Adds an entry. Its key must not be in the index yet. */
   add(hash: number, id: EntryId): void {
     const part = hash & (PARTS - 1);
     let pairs = this.#parts[part]!;
     if (pairs === null) this.#parts[part] = pairs = new Int32Array(2 * PLACES_INITIAL);
-    // At most three places of four are taken.
+    // Keep the load factor at or below 3/4.
     if (8 * this.#counts[part]! >= 3 * pairs.length) {
       this.#parts[part] = pairs = grown(pairs);
     }
@@ -544,13 +577,16 @@ class KeyIndex {
     this.#count += 1;
   }
 
-  /** Tells the place of an entry that it has another id now. */
+  /** Updates the index after an entry has moved to a new id. */
   replace(hash: number, change: { readonly from: EntryId; readonly to: EntryId }): void {
     const pairs = this.#parts[hash & (PARTS - 1)]!;
     pairs[2 * placeOf(pairs, hash, change.from) + 1] = change.to;
   }
 
-  /** Removes an entry and moves those behind it forward, so that no search ends too early. */
+  /**
+   * Removes an entry. Later entries of the probe sequence are shifted back into the gap, so that
+   * lookups do not stop early.
+   */
   remove(hash: number, id: EntryId): void {
     const part = hash & (PARTS - 1);
     const pairs = this.#parts[part]!;
@@ -558,7 +594,8 @@ class KeyIndex {
     let free = placeOf(pairs, hash, id);
     let scan = (free + 1) & mask;
     for (let next = pairs[2 * scan + 1]!; next !== NO_ENTRY; next = pairs[2 * scan + 1]!) {
-      // A pair may move to the free place if that is not in front of where its search starts.
+      // An entry may only move to the free slot if that slot is not before the entry's first probe
+      // slot.
       const fromHome = (scan - (pairs[2 * scan]! >>> PART_BITS)) & mask;
       if (fromHome >= ((scan - free) & mask)) {
         pairs[2 * free] = pairs[2 * scan]!;

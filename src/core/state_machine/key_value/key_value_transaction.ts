@@ -1,9 +1,11 @@
 /**
- * Transactions: compares, and what is done where all of them hold, or else. The rules are etcd's.
+ * Executes key-value transactions. A transaction runs its `then` steps if all compares succeed, and
+ * its `else` steps otherwise. The rules are the same as in etcd:
  *
- * 1. All compares, those of transactions within others too, see the state before the whole one.
- * 2. What cannot be done is found before anything is changed: then nothing is.
- * 3. The steps are taken in order, and see what those before them did.
+ * 1. All compares, including those of nested transactions, see the state before the outermost
+ *    transaction.
+ * 2. Errors are detected before the first write, so a failed transaction changes nothing.
+ * 3. The steps run in order, and each step sees the effects of the earlier steps.
  *
  * @module
  */
@@ -47,13 +49,14 @@ import {
 import { type KeyValueEntry, type KeyValueTable, NO_ENTRY } from "./key_value_table.ts";
 import { transactionFault } from "./transaction_fault.ts";
 
-// A leader says what is wrong with a transaction, and appends none like that. Answers are
-// replicated state: builds that explain a fault in other words must not differ in it.
+// This message is deliberately generic. Results are replicated state, so they must be identical in
+// builds that word a validation error differently. The leader reports the detailed error and does
+// not append an invalid transaction.
 const UNFIT = invalidResult("The transaction cannot be carried out");
 const TOO_LARGE = invalidResult("What the keys held is too large for an answer");
 const TOO_MANY = invalidResult("The transaction looks at too many keys");
 
-/** Carries out a transaction as the command at `revision`. */
+/** Executes a transaction. Its writes get the revision `revision`. */
 export function* applyTransaction(
   data: KeyValueData,
   transaction: KvTransaction,
@@ -65,11 +68,11 @@ export function* applyTransaction(
   const plan = yield* execution.plan(transaction);
   if (execution.refusal !== null) return execution.refusal;
   const result = yield* execution.carryOut(plan);
-  // One that changed nothing has the revision of the last change.
+  // If the transaction wrote nothing, it reports the revision of the most recent change.
   return { ...result, revision: data.table.history.lastRevision };
 }
 
-/** Answers a transaction that writes nothing, behind the last entry that was applied. */
+/** Executes a read-only transaction as a query, on the state after the last applied entry. */
 export function* answerTransaction(
   data: KeyValueData,
   transaction: KvTransaction,
@@ -83,27 +86,27 @@ export function* answerTransaction(
   return yield* applyTransaction(data, transaction, lastIndex + 1);
 }
 
-/** A transaction whose compares were made. */
+/** A transaction after its compares have been evaluated. */
 interface Plan {
   readonly type: "transaction";
   readonly succeeded: boolean;
-  /** Those of the way that is taken. */
+  /** The steps of the chosen branch. */
   readonly steps: readonly (Exclude<KvOperation, KvTransaction> | KvRangeFound | Plan)[];
 }
 
-/** A range that was read while the plan was made. */
+/** The result of a range read that was already executed during planning. */
 interface KvRangeFound {
   readonly type: "found";
   readonly result: KvRangeResult;
 }
 
-/** One transaction that is carried out. */
+/** The state of one running transaction. */
 class Execution {
-  /** Why nothing can be done, if so. */
+  /** The error result if the transaction cannot be executed, otherwise null. */
   refusal: KvResult | null = null;
   readonly #data: KeyValueData;
   readonly #revision: Index;
-  /** What the answer may still hold. */
+  /** The number of bytes that can still be added to the result. */
   #bytesLeft = TRANSACTION_ANSWER_BYTES_MAX;
   #keysLeft: number;
 
@@ -113,7 +116,10 @@ class Execution {
     this.#keysLeft = keysMax;
   }
 
-  /** Chooses the ways, and finds what cannot be done on them. It changes nothing. */
+  /**
+   * Evaluates the compares, chooses the branches and checks their steps for errors. Does not modify
+   * the store.
+   */
   *plan({ compares, then, else: otherwise }: KvTransaction): LongWork<Plan> {
     for (const { keys } of compares) yield* this.#lookAt(keys);
     let succeeded = this.refusal === null;
@@ -134,7 +140,8 @@ class Execution {
         if (!isShort(step)) yield* this.#lookAt(step.keys);
         if (step.revision === 0) return step;
         this.#refuse(revisionRefusal(table, step.revision, this.#revision - 1));
-        // The writes may have the history forget what was.
+        // Read an earlier revision during planning, because the transaction's own writes may evict
+        // that revision from the history.
         if (this.refusal !== null) return step;
         return { type: "found", result: yield* this.#read(step) };
       }
@@ -157,7 +164,10 @@ class Execution {
     }
   }
 
-  /** Counts the keys of a range first: nobody could end the transaction once it has begun. */
+  /**
+   * Counts the keys in a range against the limit per transaction. This check runs during planning,
+   * because a transaction cannot be aborted after it has started to write.
+   */
   *#lookAt(keys: KvKeys): LongWork<void> {
     if (this.refusal !== null || isOneKey(keys)) return;
     for (const id of this.#data.table.walk(keys)) {
@@ -166,7 +176,10 @@ class Execution {
     }
   }
 
-  /** What is told of keys before they are written is lost where the answer has no room for it. */
+  /**
+   * Reserves space in the result for the previous values of `keys`. Rejects the transaction if the
+   * values do not fit, because the write would destroy them before the client could read them.
+   */
   *#makeRoom(keys: KvKeys): LongWork<void> {
     const { table } = this.#data;
     for (const id of table.walk(keys)) {
@@ -181,7 +194,7 @@ class Execution {
     this.refusal ??= refusal;
   }
 
-  /** Does what was planned; all of it can be done. */
+  /** Executes a plan. No step can fail, because `plan` has checked them all. */
   *carryOut({ type, succeeded, steps }: Plan): LongWork<KvTransactionResult> {
     const results: KvOperationResult[] = [];
     for (const step of steps) results.push(yield* this.#carryOutStep(step));
@@ -205,7 +218,7 @@ class Execution {
     }
   }
 
-  /** Reads as much as the answer has room for. */
+  /** Reads as many entries of the range as fit into the result. */
   *#read(range: KvRange): LongWork<KvRangeResult> {
     const found = yield* answerRange(this.#data.table, range, { bytesMax: this.#bytesLeft });
     for (const entry of found.entries) this.#bytesLeft -= answerBytesOf(entry);
@@ -240,14 +253,14 @@ class Execution {
   }
 }
 
-/** Whether a range ends with the last entry that is told. */
+/** True if the scan can stop after the last returned entry, and need not visit the whole range. */
 function isShort({ order, countOnly, withCount, ...range }: KvRange): boolean {
   const { revisionMin, revisionMax, createRevisionMin, createRevisionMax } = range;
   const isFiltered = revisionMin + revisionMax + createRevisionMin + createRevisionMax > 0;
   return order.by === "key" && !order.descending && !countOnly && !withCount && !isFiltered;
 }
 
-/** What an answer says of an entry that may change before it is sent. */
+/** Copies an entry for a result, because the stored entry may change before the result is sent. */
 function describe(entry: KeyValueEntry): KvEntry {
   return copyOf(describeEntry(entry, entry.value));
 }
@@ -256,7 +269,7 @@ function copyOf(entry: KvEntry): KvEntry {
   return { ...entry, key: entry.key.slice(), value: entry.value.slice() };
 }
 
-/** What compares see of a key that does not exist. */
+/** The field values that a compare sees for a key that does not exist. */
 const NOTHING = {
   version: 0,
   createRevision: 0,
@@ -265,7 +278,7 @@ const NOTHING = {
   value: new Uint8Array(0),
 };
 
-/** Whether a compare holds for each of its keys. */
+/** Returns true if the compare succeeds for every key in its range. */
 function* holds(table: KeyValueTable, compare: KvCompare): LongWork<boolean> {
   let isThere = false;
   for (const id of table.walk(compare.keys)) {
@@ -274,7 +287,7 @@ function* holds(table: KeyValueTable, compare: KvCompare): LongWork<boolean> {
     if (!isRelated(table.entryOf(id), compare)) return false;
     isThere = true;
   }
-  // There is no value, not even an empty one.
+  // A compare on the value always fails for a missing key, even if the operand is empty.
   return isThere || (compare.target !== "value" && isRelated(NOTHING, compare));
 }
 
@@ -294,7 +307,10 @@ function isRelated(entry: typeof NOTHING, compare: KvCompare): boolean {
   }
 }
 
-/** Below, at or above 0 as what an entry has is less than, equal to or more than the operand. */
+/**
+ * Compares the target field of an entry with the operand. Returns a negative number if the field is
+ * smaller, 0 if it is equal, and a positive number if it is larger.
+ */
 function orderOf(entry: typeof NOTHING, compare: KvCompare): number {
   if (compare.target === "value") return compareBytes(entry.value, compare.operand);
   return entry[compare.target === "lease" ? "leaseId" : compare.target] - compare.operand;

@@ -1,29 +1,31 @@
 /**
- * The watches of one node on its key-value store: who is to hear of which changes, and who has.
+ * The watches on one node's key-value store: tracks their positions and delivers changes to them.
  *
- * # The rule
+ * # How it works
  *
- * A watch hears of every change of its keys from a revision on, each once and in the order of the
- * history, which numbers changes for ever and is the same on every node. So all that is known of a
- * watch is how far it has heard: nothing is queued for it, and that is what a slow reader costs.
+ * A watch receives every change of its keys from a start revision on, exactly once and in history
+ * order. The history gives each change a permanent sequence number, and is the same on every node.
+ * The only state of a watch is therefore a cursor into the history. Nothing is queued per watch, so
+ * a slow reader costs no extra memory.
  *
- * - Those who are up to date have one place in common, the _front_. What an entry changes is told
- *   to them when it is applied, before the history can forget it.
- * - Whose reader takes no more falls behind and has a place of its own. So has a watch that begins
- *   in the past. A _lap_ goes through the history from the first of these places to the front, and
- *   tells all of them what they have yet to hear; who keeps up until its end is up to date.
- *   Thousands who are behind cost one way through the history.
- * - Where the history has passed a watch, the watch ends with the first revision that is kept.
- *   Where a snapshot replaces the state, places go on to mean the same: a watch goes on, or ends
- *   like that. A node that stops, or has lost its leader, ends its watches
- *   (driver/requests/watches.ts).
- * - A watch is told up to which revision it has heard everything. The changes of one revision may
- *   be spread over several messages, and it counts as told with the last one. So whoever breaks
- *   off goes on behind that revision, at any node, and leaves out as many changes as it has heard
- *   of the next one: none is missed, doubled or out of order.
+ * - Watches that are up to date are _synced_ and share one cursor. They receive the changes of an
+ *   entry when the entry is applied, before the history can discard those changes.
+ * - A watch becomes _unsynced_ and gets its own cursor if its reader applies backpressure, or if it
+ *   starts at a past revision. A _catch-up pass_ scans the history from the oldest of these cursors
+ *   to the synced cursor, and delivers the missed changes. A watch that keeps up until the end of
+ *   the pass is synced again. One scan serves any number of unsynced watches.
+ * - If the history has discarded changes that a watch still needs, the watch ends as "compacted"
+ *   and receives the oldest retained revision. Cursors stay valid after a snapshot replaces the
+ *   state, so a watch then either continues or ends as "compacted". A node that stops or loses its
+ *   leader ends its watches (driver/requests/watches.ts).
+ * - Each message carries the revision up to which the watch has received all changes. The changes
+ *   of one revision may span several messages, and only the last of these messages reports that
+ *   revision. A disconnected client resumes after the reported revision on any node, and skips the
+ *   changes of the next revision that it has already received. No change is lost, duplicated or
+ *   reordered.
  *
- * Watches of one reader that want the same are told together, and what several readers want is
- * encoded once.
+ * Identical watches of one reader are notified together. A message for several readers is encoded
+ * only once.
  *
  * @module
  */
@@ -45,35 +47,41 @@ import type { Change, KeyValueHistory } from "./key_value_history.ts";
 import { revisionBehindUndone } from "./undone_revisions.ts";
 import { WatchedKeys, type WatchedPlace } from "./watched_keys.ts";
 
-/** What a watch costs besides its keys, roughly, in bytes. */
+/** Approximate memory use of a watch in bytes, excluding its keys. */
 const WATCH_BYTES = 256;
 
-/** What a change takes in a message besides keys and values, roughly, in bytes. */
+/** Approximate size of a change in a message in bytes, excluding keys and values. */
 const CHANGE_BYTES = 160;
 
-/** How many changes of the history are looked at in one go, for those who are behind. */
+/** The number of changes that one step of a catch-up pass scans. */
 const CATCH_UP_CHANGES = 256;
 
-/** The same for those who are up to date: more than there are in most stretches of entries. */
+/**
+ * The number of changes that one `follow` call scans for synced watches. Most batches of entries
+ * have fewer changes.
+ */
 const FOLLOW_CHANGES = 1024;
 
-/** What a key held before is left out of a message that it does not fit into with what it holds. */
+/**
+ * Limit on the combined size of a key's new and previous value. Above it, the previous value is
+ * omitted so that the change fits into one message.
+ */
 const PAIR_BYTES_MAX: number = FRAME_BYTES_MAX - 4 * KEY_BYTES_MAX;
 
 const NO_BYTES: Bytes = new Uint8Array(0);
 
-/** How far somebody has heard. */
+/** The position in the history up to which a watch has received changes. */
 interface Place {
-  /** Everything before this revision, and maybe some of its changes. */
+  /** All earlier revisions have been delivered. This revision may be partly delivered. */
   readonly revision: Index;
-  /** The number of the next change; infinite where the revision is yet to come. */
+  /** The sequence number of the next change to deliver. Infinity for a future revision. */
   readonly number: number;
 }
 
 const NO_PLACE: Place = { revision: 0, number: 0 };
 const NO_CHANGES: number[] = [];
 
-/** Something in a list without an order, which knows where. */
+/** An item of an unordered list. It stores its own index, so that removal takes constant time. */
 interface Listed {
   at: number;
 }
@@ -90,19 +98,22 @@ function removeFrom<Item extends Listed>(list: Item[], item: Item): void {
   last.at = item.at;
 }
 
-/** What some watches want to hear. There may be many: each has no more than it needs. */
+/**
+ * The key range and options that identical watches share. There can be many topics, so each stores
+ * as little as possible.
+ */
 class Topic {
   readonly name: string;
   readonly withPrevious: boolean;
   readonly #withoutPuts: boolean;
   readonly #withoutDeletes: boolean;
-  /** Where it is found by the keys that it is about. */
+  /** The position of this topic in the `WatchedKeys` index. */
   place: WatchedPlace | null = null;
-  /** Who is up to date, each reader once. */
+  /** The synced groups, at most one per reader. */
   readonly front: Party[] = [];
-  /** Who is not. */
+  /** The groups that have their own cursor. */
   readonly behind: Party[] = [];
-  /** The numbers of changes that are about to be told. */
+  /** The sequence numbers of the changes that are about to be delivered. */
   changes: number[] = NO_CHANGES;
 
   constructor(name: string, { withPrevious, withoutPuts, withoutDeletes }: KvWatch) {
@@ -112,7 +123,7 @@ class Topic {
     this.#withoutDeletes = withoutDeletes;
   }
 
-  /** Whether a change of its keys is one that it wants to hear of. */
+  /** Returns true if a change of the watched keys passes the put and delete filters. */
   wants(history: WatchedHistory, number: number): boolean {
     if (!this.#withoutPuts && !this.#withoutDeletes) return true;
     return history.change(number).op === "put" ? !this.#withoutPuts : !this.#withoutDeletes;
@@ -125,15 +136,15 @@ class Topic {
   }
 }
 
-/** Watches of one reader that want the same and have heard the same. */
+/** Watches that have the same reader, the same topic and the same cursor. */
 class Party implements Listed {
   readonly topic: Topic;
   readonly reader: WatchReader;
   readonly watches: Watch[] = [];
   at = 0;
-  /** How far they have heard; null where they are up to date. */
+  /** The group's own cursor, or null if the group is synced. */
   place: Place | null = null;
-  /** The number of the last lap in which they took part. */
+  /** The number of the last catch-up pass that included this group. */
   lap = 0;
 
   constructor(topic: Topic, reader: WatchReader) {
@@ -144,7 +155,7 @@ class Party implements Listed {
 
 class Watch implements WatchHandle, Listed {
   readonly requestId: number;
-  /** Null once it has ended. */
+  /** Null after the watch has ended. */
   party: Party | null = null;
   at = 0;
   readonly #hub: KeyValueWatches;
@@ -168,7 +179,7 @@ class Watch implements WatchHandle, Listed {
   }
 }
 
-/** The history as watches read it. */
+/** The part of the history that watches use. */
 export type WatchedHistory = Pick<
   KeyValueHistory,
   | "isOn"
@@ -184,7 +195,7 @@ export type WatchedHistory = Pick<
   | "beforeForget"
 >;
 
-/** The watches of one store. */
+/** The watches on one key-value store. */
 export class KeyValueWatches implements MachineWatches {
   readonly #historyOf: () => WatchedHistory;
   readonly #lastCommandOf: () => Index;
@@ -193,39 +204,45 @@ export class KeyValueWatches implements MachineWatches {
   readonly #topics = new Map<string, Topic>();
   readonly #keys = new WatchedKeys<Topic>();
   #count = 0;
-  /** How many each reader has. */
+  /** The number of open watches per reader. */
   readonly #countOf = new Map<WatchReader, number>();
   #bytes = 0;
   #toldCount = 0;
-  /** How far those who are up to date have heard. */
+  /** The cursor that all synced watches share. */
   #front = NO_PLACE;
-  /** Who is behind. */
+  /** The groups that need to catch up, by reader. */
   readonly #behind = new Map<WatchReader, Set<Party>>();
-  /** Those of them who wait for a revision that is yet to come. */
+  /** The groups that wait for a future revision. */
   readonly #future = new Set<Party>();
-  /** Where the lap is that is under way; null where none is. */
+  /** The position of the current catch-up pass, or null if no pass is running. */
   #lap: Place | null = null;
-  /** How many laps were begun. */
+  /** The number of catch-up passes started. It also identifies the current pass. */
   #laps = 0;
-  /** How far they are known to have heard to all who are up to date. */
+  /** The position that was last reported to all synced watches in a progress notification. */
   #progress = NO_PLACE;
-  /** How far a watch was told to be, alone: the next ones are often told the same. */
+  /**
+   * The last progress notification encoded for a single watch. It is cached because consecutive
+   * watches often get the same revision.
+   */
   #toldAlone: { readonly revision: Index; readonly result: Uint8Array } = {
     revision: -1,
     result: NO_BYTES,
   };
-  /** An entry is being applied: what it does so far is not told. */
+  /**
+   * Delivers the changes before `end` to the synced watches, because the history is about to
+   * discard them. This runs while an entry is being applied, and does not deliver the changes of
+   * that entry.
+   */
   readonly #beforeForget = (end: number): void => {
     if (end === this.#front.number) return;
     this.#tellFront({ revision: this.#historyOf().revisionOf(end - 1) + 1, number: end });
   };
 
   /**
-   * Creates the watches of a store.
-   *
-   * @param historyOf What has changed there; a snapshot may replace it.
-   * @param options Which command was applied last, what throws where the changes may not be read,
-   * and how many changes a lap goes on at once.
+   * @param historyOf Returns the current history, which a snapshot may replace.
+   * @param options `lastCommandOf` returns the revision of the last applied command. `assertWhole`
+   *   throws if the history must not be read at the moment. `changesAtOnce` is the number of
+   *   changes per catch-up step.
    */
   constructor(
     historyOf: () => WatchedHistory,
@@ -241,27 +258,27 @@ export class KeyValueWatches implements MachineWatches {
     this.#changesAtOnce = changesAtOnce;
   }
 
-  /** Whether there are changes to tell of. */
+  /** True if the store records a history, which watches require. */
   get isOn(): boolean {
     return this.#historyOf().isOn;
   }
 
-  /** How many are open. */
+  /** The number of open watches. */
   get count(): number {
     return this.#count;
   }
 
-  /** How often a watch was told of a change. */
+  /** The total number of changes delivered, counted once per watch. */
   get toldCount(): number {
     return this.#toldCount;
   }
 
-  /** Whether some have yet to hear what others know. */
+  /** True if some watches need to catch up. */
   get isBehind(): boolean {
     return this.#behind.size > 0;
   }
 
-  /** Begins a watch; see {@linkcode MachineWatches.open}. */
+  /** Opens a watch. See {@linkcode MachineWatches.open}. */
   open(
     request: Uint8Array,
     reader: WatchReader,
@@ -280,7 +297,8 @@ export class KeyValueWatches implements MachineWatches {
     }
     const history = this.#historyOf();
     const { lastRevision, end } = history;
-    // Where there is much to tell, others are still told while this one waits for what comes.
+    // `follow` may deliver only part of a large backlog to the existing watches. The new watch then
+    // waits until the synced cursor reaches its start revision.
     if (this.#count > 0) this.follow();
     else {
       this.#frontIsAt({ revision: lastRevision + 1, number: end });
@@ -313,7 +331,7 @@ export class KeyValueWatches implements MachineWatches {
     reader.told([watch], this.#toldAlone.result);
   }
 
-  /** Ends a watch. */
+  /** Removes a watch without notifying its reader. */
   forget(watch: Watch): void {
     const { party } = watch;
     if (party === null) return;
@@ -328,7 +346,7 @@ export class KeyValueWatches implements MachineWatches {
     if (this.#count === 0) this.#historyOf().watchedFrom = Infinity;
   }
 
-  /** Tells those who are up to date what was applied; see {@linkcode MachineWatches.follow}. */
+  /** Delivers new changes to the synced watches. See {@linkcode MachineWatches.follow}. */
   follow(): boolean {
     if (this.#count === 0) return false;
     this.#assertWhole();
@@ -341,16 +359,18 @@ export class KeyValueWatches implements MachineWatches {
       return true;
     }
     this.#tellFront({ revision: lastRevision + 1, number: end });
-    // Whoever has heard of nothing for long could soon not go on from there at another node.
+    // Report progress if the last reported position is in the older half of the history. Otherwise
+    // that position would soon be discarded, and an idle watch could not resume on another node.
     if (start > 0 && this.#progress.number < (start + end) / 2) this.tellProgress();
     return false;
   }
 
-  /** Tells some who are behind what they missed; see {@linkcode MachineWatches.catchUp}. */
+  /** Runs one step of the catch-up pass. See {@linkcode MachineWatches.catchUp}. */
   catchUp(): boolean {
     this.#assertWhole();
     const history = this.#historyOf();
-    // Who takes part in one that the history has passed finds that with the next.
+    // Start a new pass if the history has discarded the position of the current pass. Starting a
+    // pass ends the watches whose changes were discarded.
     const isPassed = this.#lap !== null && this.#lap.number < history.start;
     const lap = isPassed ? this.#beginLap(history) : this.#lap ?? this.#beginLap(history);
     if (lap === null) return false;
@@ -365,20 +385,26 @@ export class KeyValueWatches implements MachineWatches {
     return true;
   }
 
-  /** Tells a watch that is up to date how far that is; see {@linkcode WatchHandle.tellProgress}. */
+  /**
+   * Sends a progress notification to `watch` if it is synced. See
+   * {@linkcode WatchHandle.tellProgress}.
+   */
   tellProgressOf(watch: Watch): void {
     const { party } = watch;
     if (party?.place === null) this.#tellAlone(watch, party.reader, this.#front.revision - 1);
   }
 
-  /** Tells all who are up to date how far that is; see {@linkcode MachineWatches.tellProgress}. */
+  /**
+   * Sends a progress notification to all synced watches. See
+   * {@linkcode MachineWatches.tellProgress}.
+   */
   tellProgress(): void {
     if (this.#count === 0 || this.#progress.revision === this.#front.revision) return;
     this.#progress = this.#front;
     const revision = this.#front.revision - 1;
     const result = encodeProgress(revision);
     const named = new Set([...this.#behind.keys(), ...[...this.#future].map((one) => one.reader)]);
-    // Where all watches of a reader are up to date, it does not matter how many they are.
+    // If all watches of a reader are synced, send one notification that does not list the watches.
     for (const reader of [...this.#countOf.keys()]) {
       if (!named.has(reader) && reader.toldAll?.(result) !== true) named.add(reader);
     }
@@ -387,11 +413,14 @@ export class KeyValueWatches implements MachineWatches {
     tellProgressTo(parties.filter(({ reader }) => named.has(reader)), revision);
   }
 
-  /** Tells all who are up to date of the changes in front of `next`. */
+  /**
+   * Advances the synced cursor to `next`, and delivers the changes in between to the synced
+   * watches.
+   */
   #tellFront(next: Place): void {
     const history = this.#historyOf();
     const front = this.#front;
-    // A snapshot has replaced the state.
+    // The history can start after the synced cursor if a snapshot has replaced the state.
     const isPassed = front.number < history.start;
     const topics = isPassed
       ? []
@@ -412,7 +441,7 @@ export class KeyValueWatches implements MachineWatches {
       if (revision >= next.revision) continue;
       const isLost = revision < history.keptFrom;
       if (isLost && !isPassed) {
-        // Revisions were raised beyond it, or compacted.
+        // The awaited revision was compacted, or the store's revision was raised above it.
         this.#endAsCompacted(party, history);
         continue;
       }
@@ -431,7 +460,10 @@ export class KeyValueWatches implements MachineWatches {
     history.beforeForget = this.#beforeForget;
   }
 
-  /** Begins a lap with all who are behind and take something; null where nobody does. */
+  /**
+   * Starts a catch-up pass with the unsynced groups whose readers can accept messages. Returns the
+   * start position, or null if there is no such group.
+   */
   #beginLap(history: WatchedHistory): Place | null {
     this.#laps += 1;
     let first: Place | null = null;
@@ -449,7 +481,7 @@ export class KeyValueWatches implements MachineWatches {
     return this.#lap = first;
   }
 
-  /** Who took part until the end is up to date. */
+  /** Ends the catch-up pass. The groups that stayed in the pass until its end become synced. */
   #endLap(): void {
     this.#lap = null;
     const caughtUp = [...this.#behind.values()].flatMap((parties) =>
@@ -458,7 +490,10 @@ export class KeyValueWatches implements MachineWatches {
     tellProgressTo(caughtUp.map((party) => this.#join(party)), this.#front.revision - 1);
   }
 
-  /** Finds the topics that want one of these changes, and notes in each which. */
+  /**
+   * Returns the topics that match a change numbered from `start` to `end` (exclusive). Stores the
+   * numbers of the matching changes in each topic.
+   */
   #collect(start: number, end: number, isHeard: (topic: Topic) => boolean): Topic[] {
     const history = this.#historyOf();
     const topics: Topic[] = [];
@@ -473,12 +508,16 @@ export class KeyValueWatches implements MachineWatches {
     return topics;
   }
 
-  /** Tells those who take part in the lap; some began behind the first of these changes. */
+  /**
+   * Delivers the topic's collected changes to its groups in the current pass. A group whose cursor
+   * is after the first change receives only the changes from its cursor on.
+   */
   #tellBehind(topic: Topic, revision: Index): void {
     const changes = topic.takeChanges();
     const first = changes[0]!;
     const parties = topic.behind.filter(({ lap }) => lap === this.#laps);
-    // Chosen before anybody is told: whoever falls behind then has a later place as well.
+    // Select the late groups before delivering anything. A group that hits backpressure during the
+    // delivery also gets a later cursor, and must not be selected.
     const late = parties.filter(({ place }) => place!.number > first);
     this.#tell(parties.filter(({ place }) => place!.number <= first), changes, revision);
     for (const party of late) {
@@ -488,8 +527,9 @@ export class KeyValueWatches implements MachineWatches {
   }
 
   /**
-   * Tells some who want the same of these changes, in messages of bounded size; then they have
-   * heard everything before `revision`. Those whose reader takes no more fall behind.
+   * Delivers changes to groups of one topic, in messages of limited size. Afterwards the groups
+   * have received everything before `revision`. A group whose reader applies backpressure becomes
+   * unsynced.
    */
   #tell(parties: readonly Party[], numbers: readonly number[], revision: Index): void {
     const history = this.#historyOf();
@@ -504,7 +544,8 @@ export class KeyValueWatches implements MachineWatches {
       if (told.length === 0) return;
       const changes = this.#changesFrom(numbers, at, told[0]!.topic.withPrevious);
       at += changes.length;
-      // The next one may be of the same revision, which is not told before that is.
+      // The next change may have the same revision. A revision is reported as complete only with
+      // its last change.
       const before = at === numbers.length ? revision : history.revisionOf(numbers[at]!);
       const result = encodeKvResult({ type: "changes", revision: before - 1, changes });
       for (const { reader, watches } of told) {
@@ -514,7 +555,7 @@ export class KeyValueWatches implements MachineWatches {
     }
   }
 
-  /** As many changes as fit into a message, at least one. */
+  /** Returns as many changes as fit into one message, but at least one. */
   #changesFrom(numbers: readonly number[], start: number, withPrevious: boolean): KvChange[] {
     const history = this.#historyOf();
     const changes: KvChange[] = [];
@@ -538,7 +579,7 @@ export class KeyValueWatches implements MachineWatches {
     return topic;
   }
 
-  /** The party of those who have heard everything before `revision`. */
+  /** Finds or creates the group for a watch that starts at `revision`. */
   #partyFrom(revision: Index, topic: Topic, reader: WatchReader): Party {
     const front = this.#front;
     const number = revision > front.revision ? Infinity : this.#historyOf().firstOf(revision);
@@ -549,7 +590,8 @@ export class KeyValueWatches implements MachineWatches {
       addTo(topic.front, party);
       return party;
     }
-    // Whoever comes back after a while often has many watches that are equally far.
+    // Try to reuse the last group, because a reconnecting client often resumes many watches at the
+    // same revision.
     const last = topic.behind.at(-1);
     const isEqual = last !== undefined && last.reader === reader &&
       last.place!.revision === revision && last.place!.number === number;
@@ -561,14 +603,17 @@ export class KeyValueWatches implements MachineWatches {
     return party;
   }
 
-  /** The reader of a party takes no more: they go on from here when it does. */
+  /**
+   * Makes a group unsynced because its reader applies backpressure. Delivery resumes later at
+   * `place`.
+   */
   #fallBehind(party: Party, place: Place): void {
     if (party.place === null) removeFrom(party.topic.front, party);
     else this.#takeFromBehind(party);
     this.#putBehind(party, place);
   }
 
-  /** Gives a party that is nowhere a place of its own. */
+  /** Gives a group its own cursor. The group must not be in the synced or the unsynced list. */
   #putBehind(party: Party, place: Place): void {
     const { topic, reader } = party;
     party.place = place;
@@ -589,7 +634,10 @@ export class KeyValueWatches implements MachineWatches {
     if (parties.size === 0) this.#behind.delete(reader);
   }
 
-  /** A party is up to date: it becomes one with those of its reader that are. */
+  /**
+   * Marks a group as synced, and merges it into its reader's synced group for the topic if there is
+   * one. Returns the resulting group.
+   */
   #join(party: Party): Party {
     const { topic, reader } = party;
     this.#takeFromBehind(party);
@@ -610,7 +658,10 @@ export class KeyValueWatches implements MachineWatches {
     party.reader.ended(watches, result);
   }
 
-  /** The last watch of a party has ended. */
+  /**
+   * Removes a group after its last watch has ended. Also removes the topic if it has no other
+   * groups.
+   */
   #dissolve(party: Party): void {
     const { topic } = party;
     if (party.place === null) removeFrom(topic.front, party);
@@ -622,9 +673,9 @@ export class KeyValueWatches implements MachineWatches {
 }
 
 /**
- * Reads what a client wants to watch.
+ * Decodes and validates a watch request.
  *
- * @throws {InvalidRequestError} If it cannot be meant.
+ * @throws {InvalidRequestError} If the request is malformed or its key range is invalid.
  */
 function readWatch(request: Uint8Array): KvWatch {
   let watch: KvWatch;
@@ -646,7 +697,7 @@ function readWatch(request: Uint8Array): KvWatch {
   return watch;
 }
 
-/** A text that is the same for watches that want the same. */
+/** Returns a map key that is equal for watches with the same key range and options. */
 function nameOf({ keys, withPrevious, withoutPuts, withoutDeletes }: KvWatch): string {
   const flags = Number(withPrevious) + 2 * Number(withoutPuts) + 4 * Number(withoutDeletes);
   return `${flags} ${keys.key.length} ${toByteString(keys.key)}${toByteString(keys.end)}`;
@@ -656,7 +707,7 @@ function bytesOf(name: string): number {
   return WATCH_BYTES + 2 * name.length;
 }
 
-/** A change as watches hear of it. */
+/** Converts a change from the history to the form that is sent to watches. */
 function toldChange(
   { op, key, revision, entry, previous }: Change,
   withPrevious: boolean,
@@ -681,7 +732,10 @@ function contentBytes({ key, value }: KvItem): number {
   return key.length + value.length;
 }
 
-/** Tells these, each reader once, that they have heard everything up to and with a revision. */
+/**
+ * Notifies the groups that they have received all changes up to and including `revision`. Sends one
+ * message per reader.
+ */
 function tellProgressTo(parties: Iterable<Party>, revision: Index): void {
   const watchesOf = new Map<WatchReader, Watch[]>();
   for (const { reader, watches } of new Set(parties)) {

@@ -1,9 +1,10 @@
 /**
- * The faults that make transactions invalid, whatever the store holds. A leader refuses those
- * before they reach the log.
+ * Validates transactions independently of the store's contents. The leader rejects an invalid
+ * transaction before it reaches the log.
  *
- * No key may be written twice, nor written and deleted: a revision changes a key once. Deletes may
- * overlap. The two ways of a transaction are judged apart, as one alone is taken.
+ * A revision changes each key at most once. A transaction therefore must not put a key twice, or
+ * both put and delete it. Deletes may overlap. The two branches are checked separately, because
+ * only one of them runs.
  *
  * @module
  */
@@ -13,7 +14,7 @@ import { fromByteString, toByteString } from "../byte_string.ts";
 import { isOneKey } from "./key_range.ts";
 import { keyFault, prefixFault, ttlFault, valueFault } from "./key_value_data.ts";
 
-/** Says what is wrong with a transaction, or null where nothing is. */
+/** Returns an error message if the transaction is invalid, otherwise null. */
 export function transactionFault(transaction: KvTransaction): string | null {
   const count = countParts(transaction);
   if (count > TRANSACTION_PARTS_MAX) {
@@ -29,7 +30,7 @@ export function transactionFault(transaction: KvTransaction): string | null {
     "only once";
 }
 
-/** A key that a transaction writes twice on one way, or null where there is none. */
+/** Returns a key that the transaction writes twice in one branch, or null if there is none. */
 export function findRepeatedKey(transaction: KvTransaction): Uint8Array | null {
   const key = addWrites([transaction], new Writes());
   return key === null ? null : fromByteString(key);
@@ -43,7 +44,10 @@ function countParts({ compares, then, else: otherwise }: KvTransaction): number 
   return count;
 }
 
-/** `stepsMax` is what the transactions around this one leave to it. */
+/**
+ * Validates the compares and steps. `stepsMax` is the part of the step limit that the enclosing
+ * transactions have not used.
+ */
 function partsFault(
   { compares, then, else: otherwise }: KvTransaction,
   stepsMax: number,
@@ -77,24 +81,24 @@ function stepFault(step: Exclude<KvOperation, KvTransaction>): string | null {
   return keyFault(key) ?? valueFault(value) ?? lifetimeFault;
 }
 
-/** Says what is wrong with the names of some keys, or null where nothing is. */
+/** Returns an error message if the key or key range is invalid, otherwise null. */
 export function keysFault(keys: KvKeys): string | null {
   return isOneKey(keys) ? keyFault(keys.key) : prefixFault(keys.key) ?? prefixFault(keys.end);
 }
 
-/** What steps write, as byte strings. */
+/** The keys that some steps put and the ranges that they delete, as byte strings. */
 class Writes {
   readonly puts = new Set<string>();
   readonly deletes: { readonly key: string; readonly end: string }[] = [];
 
-  /** Whether a key is among what is deleted. */
+  /** Returns true if the key is in one of the deleted ranges. */
   deletesKey(name: string): boolean {
     return this.deletes.some(({ key, end }) =>
       name >= key && (end === "" ? name === key : end === "\0" || name < end)
     );
   }
 
-  /** A key that is among what `other` writes too, but for those that both delete. */
+  /** Returns a key that both this set and `other` write. Overlapping deletes do not count. */
   findCommon(other: Writes): string | undefined {
     return [...other.puts].find((key) => this.puts.has(key) || this.deletesKey(key)) ??
       [...this.puts].find((key) => other.deletesKey(key));
@@ -106,7 +110,7 @@ class Writes {
   }
 }
 
-/** Adds what steps write to what those before them do; returns a key that is written again. */
+/** Adds the writes of `steps` to `before`. Returns the first key that is written twice, or null. */
 function addWrites(steps: readonly KvOperation[], before: Writes): string | null {
   for (const step of steps) {
     const writes = new Writes();

@@ -1,8 +1,10 @@
 /**
- * Revisions that a backup has undone. A cluster that was made of one goes on
- * {@linkcode INDEX_LEAP} behind it, so that no revision is given out twice. Whoever has heard of
- * what the old cluster wrote after the backup would keep that for ever, if a watch went on from
- * there; and would take what the backup has for what was there at such a revision.
+ * Detects revisions that were rolled back by restoring a backup.
+ *
+ * A restored cluster continues {@linkcode INDEX_LEAP} above the backup, so that no revision is used
+ * twice. A client may still hold a revision that the old cluster wrote after the backup. If its
+ * watch could resume there, the client would keep the rolled-back changes forever. A read at that
+ * revision would wrongly return the contents of the backup.
  *
  * @module
  */
@@ -10,18 +12,18 @@ import { INDEX_LEAP, REVISION_LEAP } from "../../../base/limits.ts";
 import type { Index } from "../../../base/types.ts";
 import type { KeyValueHistory } from "./key_value_history.ts";
 
-/** What is looked at. */
 type LookedAt = Pick<
   KeyValueHistory,
   "lastRevision" | "keptFrom" | "start" | "end" | "firstOf" | "revisionOf"
 >;
 
 /**
- * Where a watch may begin again that would go on from an undone revision; null where `from` is
- * none.
+ * Checks if a watch that starts at `from` would resume after a rolled-back revision. If so, returns
+ * the first revision at which a new watch may start. Otherwise returns null.
  *
- * @param last What was applied last: an entry of any kind, and a command. Lists tell the latter as
- * their revision, whether or not it has changed a key, and watches go on behind that.
+ * @param last The last applied entry of any type, and the last applied command. A list result
+ *   reports that command as its revision even if the command changed no key, and clients start
+ *   watches after that revision.
  */
 export function revisionBehindUndone(
   history: LookedAt,
@@ -31,7 +33,8 @@ export function revisionBehindUndone(
   const number = history.firstOf(from);
   const isLast = number === history.end;
   const { lastRevision } = history;
-  // Else the history does not know of the restore: an older build has made it, or may be a member.
+  // The last case is for a history that does not record the restore. This happens if an older build
+  // did the restore, or if an older build may still be a member.
   const next = !isLast
     ? history.revisionOf(number)
     : isLeap(from, lastRevision)
@@ -46,12 +49,18 @@ export function revisionBehindUndone(
   return from > before + 1 ? next : null;
 }
 
-/** Whether a revision is one of a store that was raised above another one, or above a later one. */
+/**
+ * True if `revision` is so far above `other` that the store's revision must have been raised above
+ * `other` (see `REVISION_LEAP`).
+ */
 export function isFarAbove(revision: Index, other: Index): boolean {
   return revision - other >= REVISION_LEAP / 2;
 }
 
-/** Whether a restore lies between two revisions: no cluster lives for so many entries. */
+/**
+ * True if a restore happened between two revisions. No cluster writes enough entries to cover such
+ * a gap.
+ */
 export function isLeap(from: Index, to: Index): boolean {
   return to - from >= INDEX_LEAP / 2;
 }

@@ -1,8 +1,9 @@
 /**
- * The index of watched keys, which finds who wants to hear of a key. Single keys and prefixes,
- * which is what nearly everybody wants, are found by maps, whatever their number: one for keys, and
- * one for each length that a prefix has. Other ranges are compared one by one, and there may be
- * RANGES_WATCHED_MAX of them.
+ * An index that finds the watched ranges containing a given key.
+ *
+ * Almost all watches are on single keys or prefixes. These are stored in hash maps, so their number
+ * does not affect lookup time: one map for single keys, and one map per prefix length. Other ranges
+ * are scanned linearly and are limited to `RANGES_WATCHED_MAX`.
  *
  * @module
  */
@@ -14,20 +15,20 @@ import { isOneKey, isWithoutEnd, prefixRange } from "./key_range.ts";
 
 type ByText<Value> = Map<string, Value[]>;
 
-/** Where a range belongs, as byte strings. */
+/** The position of a key range in the index. Keys are byte strings. */
 export type WatchedPlace =
   | { readonly kind: "key" | "prefix"; readonly text: string }
-  /** From `start` on to the key before `end`, or to the last one where that is null. */
+  /** From `start` (inclusive) to `end` (exclusive). A null `end` means no upper bound. */
   | { readonly kind: "other"; readonly start: string; readonly end: string | null };
 
-/** Values by ranges of keys. */
+/** Maps key ranges to values. */
 export class WatchedKeys<Value> {
   readonly #keys: ByText<Value> = new Map();
-  /** By the length of the prefix. */
+  /** One map per prefix length. */
   readonly #prefixes = new Map<number, ByText<Value>>();
   readonly #others: (WatchedPlace & { readonly kind: "other"; readonly value: Value })[] = [];
 
-  /** Adds a value; what it returns removes it. */
+  /** Adds a value for a key range. Returns the slot to pass to `remove`. */
   add(keys: KvKeys, value: Value): WatchedPlace {
     const place = placeOf(keys);
     if (place.kind !== "other") {
@@ -46,7 +47,6 @@ export class WatchedKeys<Value> {
     return place;
   }
 
-  /** Removes a value from where it was added. */
   remove(place: WatchedPlace, value: Value): void {
     if (place.kind === "other") {
       this.#others.splice(this.#others.findIndex((other) => other.value === value), 1);
@@ -59,7 +59,7 @@ export class WatchedKeys<Value> {
     if (place.kind === "prefix" && texts.size === 0) this.#prefixes.delete(place.text.length);
   }
 
-  /** Calls `visit` with the values of all ranges that have this key. */
+  /** Calls `visit` with the value of every range that contains `key`. */
   visit(key: Uint8Array, visit: (value: Value) => void): void {
     const text = toByteString(key);
     this.#keys.get(text)?.forEach(visit);
