@@ -1,5 +1,5 @@
 /**
- * The receiver of AppendEntries (Figure 2 of the paper, "Receiver implementation").
+ * The follower's handling of AppendEntries (Figure 2 of the Raft paper, "Receiver implementation").
  *
  * @module
  */
@@ -11,13 +11,13 @@ import { isVoter } from "./quorum.ts";
 import { becomeFollower } from "./role.ts";
 import type { ConsensusState } from "./state.ts";
 
-/** A leader sent entries or a heartbeat. */
 export function receiveAppendEntriesRequest(
   state: ConsensusState,
   from: NodeId,
   request: AppendEntriesRequest,
 ): void {
-  // 1. Reply false if term < currentTerm (§5.1). The answer's term makes a stale leader step down.
+  // 1. Reply false if term < currentTerm (§5.1). The term in the response makes a stale leader step
+  //    down.
   if (request.term < state.currentTerm) {
     reject(state, from, request, { hintIndex: 0, hintTerm: 0 });
     return;
@@ -44,7 +44,8 @@ export function receiveAppendEntriesRequest(
   );
   const appended = request.entries !== null && appendNew(state, request.entries);
   const lastNewIndex = request.entries?.lastIndex ?? request.prevLogIndex;
-  // Only what this request proved; the log may have a tail that the leader has never seen.
+  // Only the entries up to `lastNewIndex` are known to match the leader's log. Later entries in the
+  // local log may come from another leader.
   state.follower.verifiedIndex = Math.max(state.follower.verifiedIndex, lastNewIndex);
   // 5. If leaderCommit > commitIndex, set commitIndex = min(leaderCommit, index of last new entry).
   advanceCommitIndex(state, Math.min(request.leaderCommit, lastNewIndex));
@@ -52,7 +53,7 @@ export function receiveAppendEntriesRequest(
   else if (!request.isNotice) acknowledge(state);
 }
 
-/** Tells the leader how far this log is equal to its own, and durable. */
+/** Sends the leader an acknowledgement with the last index that matches its log and is durable. */
 export function acknowledge(state: ConsensusState): void {
   assert(state.role === "follower" && state.leaderId !== null, "there is nobody to answer");
   const response: AppendEntriesAccepted = {
@@ -70,15 +71,17 @@ export function acknowledge(state: ConsensusState): void {
     state.leaderId,
     state.health.isApplyBehind ? { ...response, isApplyBehind: true } : response,
   );
-  // What is verified and not durable is acknowledged by a later sync: of these entries, or of those
-  // that another leader had sent.
+  // If some matching entries are not durable yet, acknowledge again after the next log sync. This
+  // includes entries that were received from a previous leader.
   state.follower.acknowledgementDue = state.follower.verifiedIndex > state.log.durableIndex;
 }
 
 /**
- * What may count for this node. A learner that restores a snapshot does not tell what it has behind
- * it: it would be made a voter, and everybody would wait for a node that is busy, or be led by one
- * that cannot apply.
+ * Returns the index to acknowledge: the last entry that matches the leader's log and is durable.
+ *
+ * A learner that is restoring a snapshot acknowledges nothing after the snapshot, so that it is not
+ * promoted yet. As a voter, the busy node could delay commits, or become a leader that cannot apply
+ * entries.
  */
 export function acknowledgedIndex(state: ConsensusState): Index {
   const index = Math.min(state.follower.verifiedIndex, state.log.durableIndex);
@@ -87,7 +90,10 @@ export function acknowledgedIndex(state: ConsensusState): Index {
   return isWaiting ? Math.min(index, state.follower.restoringIndex) : index;
 }
 
-/** A message of this term that only its leader sends. */
+/**
+ * Accepts `from` as the leader of `request.term` and resets the election timer. Call this only for
+ * messages that only a leader sends.
+ */
 export function followLeader(
   state: ConsensusState,
   from: NodeId,
@@ -115,11 +121,7 @@ export function followLeader(
   }
 }
 
-/**
- * Appends what the log does not have.
- *
- * @returns Whether anything was appended.
- */
+/** Appends the entries that the log does not have yet. Returns true if any entry was appended. */
 function appendNew(state: ConsensusState, entries: EntriesSlice): boolean {
   const lastRun = entries.termRuns[entries.termRuns.length - 1];
   assert(entries.termRuns[0]?.firstIndex === entries.firstIndex, "the runs start elsewhere");
@@ -173,10 +175,12 @@ function truncate(state: ConsensusState, lastIndexKept: Index): void {
   state.outbox.record.logChanges.push({ type: "truncateSuffix", lastIndexKept });
 }
 
-/** The first index of `entries` that the log lacks or holds with another term. */
+/**
+ * Returns the first index in `entries` that is missing from the log or has a different term there.
+ */
 function firstDifference(state: ConsensusState, entries: EntriesSlice): Index {
   const log = state.log;
-  // What a snapshot covers is committed and therefore equal.
+  // Skip entries that the snapshot covers. They are committed, so they cannot differ.
   let index = Math.max(entries.firstIndex, log.baseIndex + 1);
   const runs = entries.termRuns;
   for (let i = 0; i < runs.length; i += 1) {

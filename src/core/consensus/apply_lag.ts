@@ -1,14 +1,15 @@
 /**
- * The rules for a node whose state machine is behind (driver/apply/apply_lag.ts decides that). Each
- * follower reports it in its acknowledgements. An older node reports nothing, and counts as current.
+ * The rules for a node whose state machine lags behind its log. driver/apply/apply_lag.ts detects
+ * the lag, and each follower reports it in its acknowledgements. A node of an older release does
+ * not report lag, so it counts as up to date.
  *
- * The report never affects votes, commits or elections, so it cannot prevent a failover. It has
+ * Apply lag never affects votes, commits or elections, so it cannot prevent a failover. It has
  * three effects:
  *
- * 1. A leadership transfer prefers a current voter, and waits for a target that is behind
+ * 1. A leadership transfer prefers an up-to-date voter, and waits for a lagging target
  *    (leadership_transfer.ts).
- * 2. A node that wins an election while it is behind transfers leadership to a current voter.
- * 3. The promotion of a learner is delayed for a limited time, unless its vote is needed
+ * 2. A node that wins an election while it lags transfers leadership to an up-to-date voter.
+ * 3. The promotion of a lagging learner is delayed for a limited time, unless its vote is needed
  *    (membership_change.ts).
  *
  * @module
@@ -18,17 +19,21 @@ import { acknowledge } from "./append_entries.ts";
 import { beginTransfer, bestTransferTarget } from "./leadership_transfer.ts";
 import type { ConsensusState } from "./state.ts";
 
-/** The state machine of this node has fallen behind, or has caught up. */
+/** Records that the local state machine has started to lag, or has caught up. */
 export function stepApplyLag(state: ConsensusState, isBehind: boolean): void {
   state.health.isApplyBehind = isBehind;
   if (isBehind) return;
   state.leader.isBehindSinceElection = false;
-  // A promotion or a transfer may be waiting for this report.
+  // Notify the leader immediately. A promotion or leadership transfer may be waiting for this node
+  // to catch up.
   const isFollowing = state.role === "follower" && state.leaderId !== null;
   if (isFollowing && state.follower.verifiedIndex > 0) acknowledge(state);
 }
 
-/** The members that are known to be behind: this node, and at a leader the reachable others. */
+/**
+ * Returns the ids of the members whose state machine lags. A leader checks itself and its reachable
+ * followers. Other nodes check only themselves.
+ */
 export function membersApplyBehind(state: ConsensusState): NodeId[] {
   const ids = [...state.leader.progress].filter(([, { isApplyBehind, isUp }]) =>
     isApplyBehind && isUp
@@ -38,8 +43,11 @@ export function membersApplyBehind(state: ConsensusState): NodeId[] {
 }
 
 /**
- * Rule 2; tried once per election timeout. A leader that falls behind later keeps its leadership:
- * the load that slows it down would slow down the next leader too.
+ * Transfers leadership if the leader's state machine has lagged ever since the election. Runs once
+ * per election timeout.
+ *
+ * A leader that starts to lag later keeps its leadership, because the same load would slow down the
+ * next leader too.
  */
 export function handOverWhileBehind(state: ConsensusState): void {
   if (state.role !== "leader" || !state.leader.isBehindSinceElection || state.transfer !== null) {

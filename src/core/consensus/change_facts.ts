@@ -1,35 +1,46 @@
 /**
- * The facts by which a change of the members is judged.
+ * The information that the leader needs to validate a membership change.
  *
  * @module
  */
 import type { Format, Index, InstanceId, NodeId } from "../../base/types.ts";
 import type { UpgradeWait } from "./change_refusal.ts";
 
-/** What the leader knows of the members besides the configuration. */
+/** The status of the members and the options of the request, for validating a membership change. */
 export interface ChangeFacts {
-  /** Whether a member is taken to be there. */
+  /** True if the leader considers the member reachable. */
   readonly isUp: (id: NodeId) => boolean;
-  /** Whether a member that gets another address is reached there already. */
+  /** For a member whose address changes: true if it already responds at the new address. */
   readonly isReached: (id: NodeId) => boolean;
-  /** Whether the members are found by a name, at whatever addresses; not unless given. */
+  /** True if the members discover their addresses through a name (`--find`). Default: false. */
   readonly isFound?: boolean;
-  /** Whether a member was asked just now and has not answered yet: it may be there. */
+  /**
+   * True if the leader has only just contacted the member, so its reachability is still unknown.
+   */
   readonly isAwaited: (id: NodeId) => boolean;
-  /** Whether a learner has what is committed, but for what came just now, and is up. */
+  /** True if the learner is reachable and has all committed entries, except possibly the newest. */
   readonly isCaughtUp: (id: NodeId) => boolean;
-  /** The data directories that a member which comes back on another one may be known by. */
+  /**
+   * For a rejoin: the instance ids of the old data directories that the new directory may replace.
+   */
   readonly replaces: readonly InstanceId[];
-  /** The configuration that took in before who asks to join now, or 0. */
+  /**
+   * For a repeated join request: the index of the configuration that added the node. Otherwise 0.
+   */
   readonly joinIndex: Index;
-  /** Skips what protects from a loss of quorum. */
+  /** Skips the checks that prevent a loss of quorum. */
   readonly force: boolean;
-  /** Who is demoted is drained, who rejoins stays so, and a spare that is promoted stays one. */
+  /**
+   * True if the request belongs to a drain or undrain. `demote` then marks the member as drained,
+   * and `rejoin` keeps that mark. `promote` on a spare only clears the mark.
+   */
   readonly isDrain: boolean;
-  /** The newest format that who asks to join reads; null where nobody does. */
+  /**
+   * The newest data format that the joining node can read, or null if this is not a join request.
+   */
   readonly joinerFormatMax: Format | null;
-  /** Who asks to rejoin is a witness; a server unless given. */
+  /** True if the rejoining node is a witness. Default: false. */
   readonly isWitness?: boolean;
-  /** Whom the next format waits for; nobody unless given. */
+  /** The members that block the upgrade to the next data format. Default: none. */
   readonly formatWaits?: readonly UpgradeWait[];
 }

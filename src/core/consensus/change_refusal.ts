@@ -6,7 +6,10 @@
  */
 import type { Address, Format, InstanceId, Member, NodeId } from "../../base/types.ts";
 
-/** A member that blocks the next data format or state machine version. */
+/**
+ * A member that blocks the upgrade to the next data format or state machine version, and the
+ * reason.
+ */
 export type UpgradeWait =
   & { readonly id: NodeId }
   & (
@@ -14,7 +17,7 @@ export type UpgradeWait =
     | { readonly cause: "lacks_version"; readonly version: number }
   );
 
-/** The causes that need no data. */
+/** Refusal codes that carry no additional data. */
 type PlainCode =
   | "not_leader"
   | "change_in_progress"
@@ -25,7 +28,7 @@ type PlainCode =
   | "ids_exhausted"
   | "last_voter";
 
-/** The causes that concern one member. */
+/** Refusal codes that carry the id of one member. */
 type MemberCode =
   | "changed_twice"
   | "member_is_server"
@@ -38,10 +41,10 @@ type MemberCode =
   | "address_unknown"
   | "not_caught_up";
 
-/** How many of the voters are reachable, and how many a quorum needs. */
+/** The number of reachable voters, of all voters, and of voters needed for a quorum. */
 type QuorumCount = { up: number; voters: number; needed: number };
 
-/** The check that failed, with the facts that explain it. */
+/** Identifies the check that rejected a membership change, with the data for the error message. */
 export type RefusalCause = Readonly<
   | { code: PlainCode }
   | { code: MemberCode; id: NodeId }
@@ -78,12 +81,11 @@ export type RefusalCause = Readonly<
 
 /** Why a membership change was not started. */
 export interface ChangeRefusal {
-  /** Selects the error that the client receives. Incident files store it. */
+  /** Selects the error that the client receives. These values are stored in incident files. */
   readonly reason: "not_leader" | "in_progress" | "not_found" | "invalid" | "refused";
   readonly cause: RefusalCause;
 }
 
-/** Creates a refusal. */
 export function refuse(reason: ChangeRefusal["reason"], cause: RefusalCause): ChangeRefusal {
   return { reason, cause };
 }

@@ -1,11 +1,11 @@
 /**
- * A checkpoint is the complete state of a core between two records of effects, as plain data. A
- * core that resumes from it produces the same effects for the same inputs. Incident replay relies
- * on this.
+ * Saves and restores checkpoints. A checkpoint is the complete state of the consensus core as plain
+ * data, taken right after `takeEffects`. A core that resumes from a checkpoint produces the same
+ * effects for the same inputs. Incident replay relies on this.
  *
  * Public fields are stored under the names in stored_names.ts. A class with private fields lists
- * them in its `save` and `load`. A later release can resume an earlier checkpoint: missing fields
- * keep their initial values, and unknown fields are ignored.
+ * them in its `save` and `load` methods. A newer release can resume an older checkpoint: missing
+ * fields keep their initial values, and unknown fields are ignored.
  *
  * @module
  */
@@ -36,13 +36,15 @@ interface StoredProgress {
   readonly own: SavedProgress;
 }
 
-/** Shares its arrays with the core, so serialize it before the next step. */
+/**
+ * The saved state of a core. It shares arrays with the core, so serialize it before the next step.
+ */
 export interface Checkpoint {
   readonly fields: Omit<Stored<ConsensusState, typeof STATE_NAMES>, "waitingChange"> & {
     readonly waitingChange: { target: Configuration; asker: { source: unknown } | null } | null;
   };
   readonly own: ReturnType<ConsensusState["save"]>;
-  /** The sequence number of the next record of effects. */
+  /** The sequence number of the next `Effects` record. */
   readonly sequence: number;
   readonly log: SavedLog;
   readonly membership: SavedMembership;
@@ -57,7 +59,9 @@ export interface Checkpoint {
   };
 }
 
-/** Takes a checkpoint. The keys of the result are stored names. */
+/**
+ * Takes a checkpoint. The keys of the result are stored in incident files, so they must not change.
+ */
 export function saveState(state: ConsensusState): Checkpoint {
   const { waiting } = state.change;
   const waitingChange = waiting && { target: waiting.target, asker: waiting.requester };
@@ -76,7 +80,7 @@ export function saveState(state: ConsensusState): Checkpoint {
   };
 }
 
-/** The options for constructing the core that {@linkcode loadState} then completes. */
+/** Extracts the constructor options from a checkpoint. {@linkcode loadState} restores the rest. */
 export function optionsOf({ fields, own, log, membership }: Checkpoint): ConsensusOptions {
   const { nodeId, currentTerm, votedFor, commitIndex } = fields;
   const { configurations } = membership;

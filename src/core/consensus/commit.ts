@@ -1,5 +1,5 @@
 /**
- * The commit rule, whole.
+ * Advances the commit index, and releases committed entries to the state machine.
  *
  * @module
  */
@@ -12,13 +12,15 @@ import { quorumIndex } from "./quorum.ts";
 import type { ConsensusState } from "./state.ts";
 
 /**
- * "If there exists an N such that N > commitIndex, a majority of matchIndex[i] ≥ N, and
- * log[N].term == currentTerm: set commitIndex = N (§5.3, §5.4)." An entry of an older term is never
- * committed by counting, only by a later one of this term (Figure 8).
+ * "If there exists an N such that N > commitIndex, a majority of matchIndex[i] ≥ N, and log[N].term
+ * == currentTerm: set commitIndex = N (§5.3, §5.4)."
+ *
+ * An entry of an older term is never committed by counting replicas. It is committed only together
+ * with a later entry of the current term (Figure 8).
  */
 export function maybeCommit(state: ConsensusState): void {
   assert(state.role === "leader", "a {} does not commit by counting", state.role);
-  // A change that waits for servers to have what is committed lets nothing more be committed.
+  // Commit nothing while a membership change waits for the servers to reach the commit index.
   if (state.change.waiting !== null && !beginWaitingChange(state)) return;
   if (state.commitIndex === state.log.lastIndex) return;
   const index = quorumIndex(state.membership.latest.configuration, (id) => storedIndex(state, id));
@@ -33,12 +35,12 @@ export function maybeCommit(state: ConsensusState): void {
     state.leader.commitNoticeArmed = true;
     state.outbox.arm("commitNotice");
   }
-  // Reads wait for the first entry that is committed in a term.
+  // Reads may have been waiting for the first commit of this term.
   if (state.reads.waiting.length > 0) maybeStartReadRound(state);
   advanceMembership(state);
 }
 
-/** Notes that everything up to `index` is committed. Never falls. */
+/** Marks all entries up to `index` as committed. The commit index never decreases. */
 export function advanceCommitIndex(state: ConsensusState, index: Index): void {
   assert(
     index <= state.log.lastIndex,
@@ -52,7 +54,7 @@ export function advanceCommitIndex(state: ConsensusState, index: Index): void {
   offerAppliable(state);
 }
 
-/** Lets entries be applied that are committed and durable here. */
+/** Allows the driver to apply the entries that are both committed and durable on this node. */
 export function offerAppliable(state: ConsensusState): void {
   const index = Math.min(state.commitIndex, state.log.durableIndex);
   if (index <= state.appliableIndex) return;

@@ -1,14 +1,15 @@
 /**
- * The configuration that results from some changes: what each does to its member is in
- * member_draft.ts, and what the result must fulfil in target_checks.ts.
+ * Computes the configuration that results from a membership change request. member_draft.ts applies
+ * each change to its member, and target_checks.ts validates the result.
  *
- * Nobody gives or takes the vote of a witness: every configuration that is made here settles it.
+ * A request cannot promote or demote a witness. Its vote is recomputed for every new configuration.
  *
- * A data directory that asks for any id gets the one that it has, or else one above all that there
- * were: the configuration remembers the highest when its member leaves.
+ * A node that requests `ANY_ID` keeps its id if its data directory is already a member. Otherwise
+ * it gets an id above all ids used so far. If the member with the highest id is removed, the
+ * configuration keeps that id in `lastId`.
  *
- * A request changes each member once, with one exception: `demote` directly followed by `addSpare`
- * makes that member a spare. Leaders of older versions reject this pair as invalid.
+ * A request may change each member once, with one exception: `demote` directly followed by
+ * `addSpare` makes that member a spare. Leaders of older releases reject this pair as invalid.
  *
  * @module
  */
@@ -28,15 +29,19 @@ import { applyChange, type Drafts } from "./member_draft.ts";
 import { allMembers, isSameMembers, memberOf } from "./quorum.ts";
 import { checkTarget } from "./target_checks.ts";
 
-/** The format from which on a configuration says who is drained. */
+/** The first data format in which a configuration lists the drained members. */
 const DRAINED_FORMAT: Format = 2;
 
-/** The configuration to reach, never joint; or why it is not to be reached. */
+/**
+ * Either the final (non-joint) configuration of a change, or the reason why the change is refused.
+ */
 type ChangePlan =
   | { readonly target: Configuration; readonly refusal: null }
   | { readonly target: null; readonly refusal: ChangeRefusal };
 
-/** Works out what `changes` make of `current`, which is not joint. */
+/**
+ * Applies the requested changes to `current` and validates the result. `current` must not be joint.
+ */
 export function planChange(
   current: Configuration,
   asked: readonly MemberChange[],
@@ -84,7 +89,10 @@ export function planChange(
   return refusal === null ? { target, refusal } : { target: null, refusal };
 }
 
-/** Only a data directory that is added can ask for any id, and only by itself. */
+/**
+ * Validates `ANY_ID` and `addSpare`, which both need `SPARE_FORMAT`. `ANY_ID` is allowed only in a
+ * request that adds a single node with a known instance id.
+ */
 function checkAnyId(
   { format }: Configuration,
   changes: readonly MemberChange[],
@@ -100,7 +108,10 @@ function checkAnyId(
   return refuse("in_progress", { code: "needs_format", feature, format: SPARE_FORMAT, waits });
 }
 
-/** There must be an id left, and two data directories must not come to vote as one. */
+/**
+ * Refuses an `ANY_ID` request if no id is left, or if it comes from a copy of a member's data
+ * directory. Two directories must never vote under the same id.
+ */
 function checkAssignedId(
   current: Configuration,
   [change]: readonly MemberChange[],
@@ -109,25 +120,30 @@ function checkAssignedId(
   if (change?.id !== ANY_ID) return null;
   const { id } = withId(current, change);
   if (id > INTEGER_MAX) return refuse("refused", { code: "ids_exhausted" });
-  // Who asks has no identity yet, and so has never answered a leader.
+  // The requester has no node id yet, so it has never responded to a leader. If a member with the
+  // same instance id is responding, the requester must be a copy.
   const holder = memberOf(current, id);
   if (holder?.instanceId !== change.instanceId || !facts.isUp(id)) return null;
   return refuse("refused", { code: "copied_directory", id, address: holder.address });
 }
 
-/** The change with the id that its data directory has, or gets. */
+/**
+ * Replaces `ANY_ID` in `change` with the id that its data directory already has, or with a new id.
+ */
 function withId(current: Configuration, change: MemberChange): MemberChange {
   if (change.id !== ANY_ID) return change;
   const known = allMembers(current).find(({ instanceId }) => instanceId === change.instanceId);
   return { ...change, id: known?.id ?? lastIdOf(current) + 1 };
 }
 
-/** The highest id that a member has had, as far as the configuration remembers. */
+/**
+ * Returns the highest node id that the configuration records as used, including removed members.
+ */
 function lastIdOf(configuration: Configuration): NodeId {
   return Math.max(configuration.lastId ?? 0, ...allMembers(configuration).map(({ id }) => id));
 }
 
-/** Whether two configurations say the same. */
+/** True if both configurations have the same members, member roles and data format. */
 export function isSame(a: Configuration, b: Configuration): boolean {
   const lists = (one: Configuration) => [one.voters, one.votersOld, one.learners];
   return lists(a).every((list, i) => isSameMembers(list, lists(b)[i]!)) &&
@@ -135,27 +151,33 @@ export function isSame(a: Configuration, b: Configuration): boolean {
     isSameIds(a.spares ?? [], b.spares ?? []) && a.format === b.format && a.witness === b.witness;
 }
 
-/** The first entry of a change of voters. A witness that leaves is one until the second. */
+/**
+ * Returns the joint configuration, the first of the two entries that change the voters. A voting
+ * witness that is being removed stays marked as the witness until the second entry.
+ */
 export function jointOf(current: Configuration, target: Configuration): Configuration {
   const votersOld = current.voters;
   const witness = target.witness ?? votersOld.find(({ id }) => id === current.witness)?.id;
   return { ...target, votersOld, ...(witness !== undefined && { witness }) };
 }
 
-/** The second entry of a change of voters. */
+/** Returns the final configuration that follows a joint configuration. */
 export function withoutJoint({ witness, ...joint }: Configuration): Configuration {
   const alone = { ...joint, votersOld: [] };
   return witness !== undefined && memberOf(alone, witness) !== null ? { ...alone, witness } : alone;
 }
 
-/** The configuration in which these voters are learners until they have caught up. */
+/**
+ * Returns a configuration in which the voters `ids` are demoted to learners. They are promoted
+ * again after they have caught up.
+ */
 export function withoutVotes(current: Configuration, ids: readonly NodeId[]): Configuration {
   const drafts = draftsOf(current);
   for (const id of ids) drafts.set(id, { ...drafts.get(id)!, voter: false, promote: true });
   return configurationOf(drafts, current, false);
 }
 
-/** The configuration in which these learners have become voters. */
+/** Returns a configuration in which the learners `ids` are promoted to voters. */
 export function withPromoted(
   current: Configuration,
   ids: readonly NodeId[],
@@ -185,8 +207,11 @@ function draftsOf(configuration: Configuration): Drafts {
 }
 
 /**
- * The configuration of these members. A witness has a vote exactly while the voting servers are
- * even (witness.ts, rule 9); one that has none gets it only when it knows that it is a member.
+ * Builds a configuration from the member drafts.
+ *
+ * The witness votes only if the number of voting servers is even (witness.ts, rule 9). A non-voting
+ * witness also needs `isWitnessReady`, which means that it has stored a configuration that includes
+ * it.
  */
 function configurationOf(
   drafts: Drafts,
@@ -205,7 +230,7 @@ function configurationOf(
   const lastId = lastIdOf(before);
   const isLastGone = current.format >= SPARE_FORMAT && lastId > (all.at(-1)?.member.id ?? 0);
   return {
-    // Format and version stay.
+    // Keep the data format and the state machine version.
     ...current,
     ...(spares.length > 0 && { spares }),
     ...(isLastGone && { lastId }),
@@ -214,14 +239,17 @@ function configurationOf(
     votersOld: [],
     learners: all.filter(({ voter }) => !voter).map(({ member }) => member),
     promotions: all.filter(({ promote }) => promote).map(({ member }) => member.id),
-    // The first format has no place for them: there a drained member is a learner like others.
+    // Format 1 cannot store this list, so it treats a drained member as an ordinary learner.
     drained: current.format < DRAINED_FORMAT
       ? []
       : all.filter(({ drained }) => drained).map(({ member }) => member.id),
   };
 }
 
-/** A cluster has one witness at most, and a member stays what it is. */
+/**
+ * Validates changes that involve a witness. A cluster has at most one witness, and a member cannot
+ * switch between server and witness.
+ */
 function checkWitness(
   current: Configuration,
   changes: readonly MemberChange[],

@@ -1,47 +1,53 @@
 /**
- * Rounds by which a leader learns that it still led when it sent them: a quorum has answered
- * messages that carry the round's number, or a later one. Three things rest on them.
+ * Confirmation rounds, which prove that a node was still the leader when it started the round. Each
+ * AppendEntries carries the number of the current round (`readSequence`), and the responses echo
+ * it. A round is confirmed after a quorum has responded with that number or a higher one. Three
+ * features use these rounds.
  *
  * # Linearizable reads: ReadIndex (dissertation §6.4)
  *
- * A read without a log entry. The leader takes its commit index first, then has a quorum confirm
- * that it still leads by answering messages that were sent after that, and only then lets the read
- * wait for the index to be applied.
+ * A read needs no log entry. The leader first records its commit index, and then starts a round.
+ * After the round is confirmed, the read waits until the recorded index is applied.
  *
- * # Leases (dissertation §6.4.1)
+ * # Leader leases (dissertation §6.4.1)
  *
- * A leader's lease is a quorum's promise to elect nobody for a while; the core says which round of
- * messages those promises answer, and the driver, which has the clock, how long they last: see
- * driver/leader_lease.ts.
+ * With each response, a follower promises not to vote for a limited time. The leader holds a lease
+ * while the promises of a quorum last. The core reports which round the promises belong to. The
+ * driver has the clock, so it computes when the lease ends (driver/leader_lease.ts).
  *
- * Who could be elected while the promises of a quorum last? A quorum would have to vote for it, and
- * every two quorums share a voter. If that voter is the leader itself, the leader has left its term
- * and serves no read any more; so it need not promise anything to itself. If it is another, it has
- * promised. Promises survive a crash, for a node elects nobody after its start for as long as the
- * longest one that it may have made: see node/storage/remembered_promises.ts.
+ * No other leader can be elected during a lease, because a candidate needs a quorum and any two
+ * quorums share a voter. If the shared voter is a follower, it has promised not to vote. If it is
+ * the leader, then voting ends its term and it stops serving reads, so the leader needs no promise
+ * from itself. Promises survive a crash: after a restart, a node does not vote for as long as the
+ * longest promise that it may have made (node/storage/remembered_promises.ts).
  *
- * A configuration that this leader appends voids what was promised before: only rounds that start
- * under the latest one count. Whoever stands with an older one needs voters of it, and a quorum of
- * a joint configuration contains one of the older half; once the joint one is committed, nobody is
- * elected with what was before it.
+ * When the leader appends a configuration, earlier promises stop counting. Only rounds that start
+ * under the latest configuration count. This is also safe against a candidate that still uses the
+ * older configuration, because a quorum of a joint configuration includes a quorum of the old
+ * voters. After the joint configuration is committed, no candidate can win with an older one.
  *
- * # The age of a state
+ * # Age proofs
  *
- * The core's part in saying how old the state of a node is: see requests/leader_contact.ts.
+ * An age proof puts an upper bound on how stale a node's state is (requests/leader_contact.ts).
  *
- * When a message was sent is not known to whoever receives it: it may have waited in a socket, or
- * for a process that stood still. So a time counts only from a node's own clock, by a round trip. A
- * follower's answers carry a token for a moment of its clock. Once a round of confirmation that the
- * leader started after it had the token was answered by a quorum, nobody else had committed
- * anything by then that this leader does not know: whatever was committed before that moment is at
- * or below the commit index of each later message of this leader, which tells the token with it. As
- * with ReadIndex, that index may be of an earlier term until an entry of the leader's own term is
- * committed; who uses the token waits until such an entry is applied.
+ * The arrival time of a message proves nothing, because the message may have waited in a socket or
+ * the receiving process may have been paused. A node therefore measures a round trip on its own
+ * clock:
  *
- * The leader's own token goes the same way without a journey. Tokens are opaque here.
+ * 1. The follower includes a token in its responses. The token identifies a time T on the
+ *    follower's clock, and is opaque to the core.
+ * 2. After receiving the token, the leader starts a round. If a quorum confirms the round, no other
+ *    leader has committed entries before T that this leader lacks. The token is then "proven".
+ * 3. The leader returns the proven token in its later messages. Every entry that was committed
+ *    before T is at or below the commit index of such a message.
  *
- * Only heartbeats start such rounds, one at a time: it costs no message, and next to nothing where
- * many are on their way.
+ * As with ReadIndex, the commit index may be out of date until the leader has committed an entry of
+ * its own term. Code that uses a token must wait until such an entry is applied.
+ *
+ * The leader proves its own token in the same way, but does not need to send it.
+ *
+ * Only heartbeats start age proofs, and only one proof runs at a time. Proofs therefore need no
+ * extra messages, and add almost no cost under load.
  *
  * @module
  */
@@ -52,7 +58,9 @@ import { hasQuorum, quorumIndex } from "./quorum.ts";
 import type { ConsensusState } from "./state.ts";
 import type { LeaderRead } from "./state_groups.ts";
 
-/** Begins the next round of confirmation; the next message to each follower carries its number. */
+/**
+ * Starts the next confirmation round. The next message to each follower carries the round number.
+ */
 export function startRound(state: ConsensusState): void {
   state.reads.readSequence += 1;
   if (state.lease.promiseMs === 0) return;
@@ -66,21 +74,24 @@ export function startRound(state: ConsensusState): void {
   reportPromises(state);
 }
 
-/** A follower has answered a later round than before. */
+/** Called when a follower acknowledges a newer confirmation round than before. */
 export function roundAcknowledged(state: ConsensusState): void {
   reportPromises(state);
   maybeFinishAgeProof(state);
   maybeFinishReadRound(state);
 }
 
-/** Whether a quorum has answered a round or a later one. */
+/** True if a quorum has acknowledged `round` or a later round. */
 function isConfirmed(state: ConsensusState, round: number): boolean {
   return hasQuorum(state.membership.latest.configuration, (id) => {
     return id === state.nodeId || (state.leader.progress.get(id)?.readSequence ?? 0) >= round;
   });
 }
 
-/** A read of this node's own: confirmed here by a leader, asked of the leader elsewhere. */
+/**
+ * Starts a linearizable read for this node. A leader confirms the read itself. A follower requests
+ * the read index from the leader.
+ */
 export function stepReadIndex(state: ConsensusState, readId: number): void {
   if (state.isWitness) return answer(state, { from: 0, readId }, null);
   if (state.role === "leader") {
@@ -99,7 +110,6 @@ export function stepReadIndex(state: ConsensusState, readId: number): void {
   });
 }
 
-/** A follower asks on behalf of its reads. */
 export function receiveReadIndexRequest(
   state: ConsensusState,
   from: NodeId,
@@ -112,21 +122,22 @@ export function receiveReadIndexRequest(
   addLeaderRead(state, { from, readId: request.readId });
 }
 
-/** The leader answered a read of this node. */
 export function receiveReadIndexResponse(
   state: ConsensusState,
   response: ReadIndexResponse,
 ): void {
-  // A refusal counts in any term: the leader may have left the one in which it was asked.
+  // Accept a failure response from any term, because the leader's term may have changed since the
+  // request. A successful response must be from the current term.
   if (response.readIndex !== null && response.term !== state.currentTerm) return;
   if (!state.reads.asked.delete(response.readId)) return;
   answer(state, { from: 0, readId: response.readId }, response.readIndex);
 }
 
 /**
- * Starts the next round of confirmation, carried by the next message to each follower, where none
- * is under way and reads wait. A leader that has not committed in its term cannot know what is
- * committed, so its reads wait (Raft paper §8).
+ * Starts a confirmation round for the waiting reads, unless a read round is already in progress.
+ *
+ * Reads also wait until the leader has committed an entry in its term. Before that, its commit
+ * index may be out of date (Raft paper §8).
  */
 export function maybeStartReadRound(state: ConsensusState): void {
   const reads = state.reads;
@@ -142,7 +153,7 @@ export function maybeStartReadRound(state: ConsensusState): void {
   maybeFinishReadRound(state);
 }
 
-/** Answers the round under way once a quorum confirmed it. */
+/** Completes the reads of the current round if a quorum has confirmed the round. */
 function maybeFinishReadRound(state: ConsensusState): void {
   const { round } = state.reads;
   if (round === null) return;
@@ -152,7 +163,10 @@ function maybeFinishReadRound(state: ConsensusState): void {
   maybeStartReadRound(state);
 }
 
-/** Fails every read that waits: who leads has changed, so nobody will confirm it. */
+/**
+ * Fails all pending reads. Called when a leader change or a lost connection means that they can no
+ * longer be confirmed.
+ */
 export function failReads(state: ConsensusState): void {
   for (const read of state.reads.drain()) answer(state, read, null);
   for (const readId of state.reads.asked) answer(state, { from: 0, readId }, null);
@@ -168,7 +182,10 @@ function addLeaderRead(state: ConsensusState, read: LeaderRead): void {
   maybeStartReadRound(state);
 }
 
-/** Tells whoever reads, here or at a follower, what to wait for, or that nobody confirmed it. */
+/**
+ * Delivers the read index to the local driver, or to the follower that requested it. A null
+ * `readIndex` means that the read failed.
+ */
 function answer(
   state: ConsensusState,
   { from, readId }: LeaderRead,
@@ -181,8 +198,11 @@ function answer(
 }
 
 /**
- * Whether a leader may answer from promises, as far as they last: it knows what is committed, has
- * asked nobody to lead in its place, and a round has been promised under the latest configuration.
+ * True if the leader may serve reads from its lease. The driver must still check that the lease has
+ * not expired.
+ *
+ * The leader must have committed an entry in its term, and must not be transferring leadership or
+ * have sent TimeoutNow. A quorum must have made its promises under the latest configuration.
  */
 export function mayUseLease(state: ConsensusState): boolean {
   return state.committedInTerm && state.transfer === null && !state.lease.isRevoked &&
@@ -191,7 +211,7 @@ export function mayUseLease(state: ConsensusState): boolean {
     state.lease.promisedRound >= state.lease.firstRound;
 }
 
-/** Tells the latest round that a quorum has answered with promises. */
+/** Reports to the driver the latest round for which a quorum has promised not to vote. */
 function reportPromises(state: ConsensusState): void {
   if (state.lease.promiseMs === 0) return;
   const readSequence = quorumIndex(state.membership.latest.configuration, (id) => {
@@ -201,7 +221,8 @@ function reportPromises(state: ConsensusState): void {
   });
   if (readSequence <= state.lease.promisedRound) return;
   state.lease.promisedRound = readSequence;
-  // The shortest of all is no longer than the shortest of the quorum.
+  // Use the shortest promise of all followers that acknowledged the round. This is a safe lower
+  // bound for any quorum among them.
   let promiseMs = state.lease.promiseMs;
   for (const progress of state.leader.progress.values()) {
     if (progress.promiseMs > 0 && progress.readSequence >= readSequence) {
@@ -211,9 +232,9 @@ function reportPromises(state: ConsensusState): void {
   state.outbox.record.roundPromised = { term: state.currentTerm, readSequence, promiseMs };
 }
 
-/** A round of confirmation starts: it is to prove the tokens that are known by now. */
+/** Uses the round that has just started to prove the age tokens received so far. */
 export function startAgeProof(state: ConsensusState): void {
-  // What has not been answered yet is older, and will be by the answers to this round too.
+  // A proof is already in progress. Responses to the new round will complete that proof too.
   if (state.ageProof.round !== 0) return;
   state.ageProof.round = state.reads.readSequence;
   state.ageProof.pendingToken = state.ageProof.latestToken;
@@ -221,7 +242,7 @@ export function startAgeProof(state: ConsensusState): void {
   maybeFinishAgeProof(state);
 }
 
-/** Proves the tokens of the round under way, once a quorum has answered it or a later one. */
+/** Marks the pending age tokens as proven if a quorum has confirmed their round. */
 function maybeFinishAgeProof(state: ConsensusState): void {
   const { round } = state.ageProof;
   if (round === 0) return;
@@ -233,7 +254,9 @@ function maybeFinishAgeProof(state: ConsensusState): void {
   }
 }
 
-/** This node leads from now on: nothing was proven in this term. */
+/**
+ * Clears the age proof state when this node becomes leader. Proofs of earlier terms do not count.
+ */
 export function resetAgeProof(state: ConsensusState): void {
   state.ageProof.round = 0;
   state.ageProof.provenToken = 0;

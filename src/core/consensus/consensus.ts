@@ -1,13 +1,13 @@
 /**
- * The consensus core: Raft as a function of its inputs. It does no I/O, reads no clock and draws no
- * random number; it never waits and cannot fail on the outside world.
+ * The consensus core: the Raft algorithm as a deterministic function of its inputs. It performs no
+ * I/O, reads no clock and uses no randomness, so it never blocks and has no I/O errors.
  *
- * A driver calls {@linkcode Consensus.step} for everything that happens, then takes the effects
- * once and performs them in the order that effects.ts writes down.
+ * The driver calls {@linkcode Consensus.step} for each input. It then calls `takeEffects` once, and
+ * performs the effects in the order specified in effects.ts.
  *
- * It holds no payloads: a proposal reserves indexes, a send effect names a range, and the driver
- * finds the bytes. With a storage interface to read from the core would have to wait, for files are
- * read asynchronously here.
+ * The core stores no entry payloads. A proposal only reserves indexes, and a send effect only
+ * specifies a range of entries, which the driver reads. A storage interface inside the core would
+ * make the core asynchronous, because files are read asynchronously.
  *
  * @module
  */
@@ -84,14 +84,14 @@ import { versionWaits } from "./version_upgrade.ts";
 import { handOverToServer } from "./witness.ts";
 import { activateWitnessIfNeeded } from "./witness_replication.ts";
 
-/** What a node knows of one follower, for people. */
+/** The leader's status of one follower. */
 interface FollowerStatus {
   readonly id: NodeId;
   readonly matchIndex: Index;
   readonly recentlyActive: boolean;
 }
 
-/** A view of the core for people and for tests. */
+/** A summary of the core's state, for status reports and tests. */
 export interface ConsensusStatus {
   readonly nodeId: NodeId;
   readonly role: Role;
@@ -103,37 +103,40 @@ export interface ConsensusStatus {
   readonly lastIndex: Index;
   readonly configurationIndex: Index;
   readonly configuration: Configuration;
-  /** What a leader knows of the others; empty elsewhere. */
+  /** Empty unless this node is the leader. */
   readonly followers: readonly FollowerStatus[];
-  /** Whom a leader is handing leadership to. */
+  /** The target of the leader's current leadership transfer, or null. */
   readonly transferTarget: NodeId | null;
-  /** At a leader: whom the next format waits for. */
+  /** The members that block the next data format upgrade. Empty unless this node is the leader. */
   readonly formatWaits: readonly UpgradeWait[];
-  /** Whose disk is full: this node's, and at a leader those of the others. */
+  /** The members whose disk is full. A node that is not the leader can only list itself. */
   readonly withoutRoom: readonly NodeId[];
-  /** At a leader whose cluster has a witness: how that is; left out elsewhere. */
+  /**
+   * The state of the witness. `isCalled` is true if the witness is active (storing entries).
+   * Present only on the leader of a cluster that has a witness.
+   */
   readonly witness?: { readonly isCalled: boolean; readonly isFull: boolean };
 }
 
-/** Who belongs to the cluster, as one node knows it. */
+/** The cluster membership according to this node's log. */
 export interface MembershipView {
-  /** The configuration in effect. */
+  /** The configuration in effect: the latest one in the log, even if it is not committed. */
   readonly latest: IndexedConfiguration;
-  /** The latest one that is known to be committed, or null. */
+  /** The latest configuration that is known to be committed, or null. */
   readonly committed: IndexedConfiguration | null;
-  /** The log has had a configuration with this node. */
+  /** True if the log has ever contained a configuration that includes this node. */
   readonly hasJoined: boolean;
-  /** This node was a member, and a committed configuration without it holds. */
+  /** True if this node was a member, and the latest configuration is committed and excludes it. */
   readonly isRemoved: boolean;
 }
 
-/** One node's part in the algorithm. */
+/** The Raft algorithm for one node, without I/O. */
 export class Consensus {
   readonly #state: ConsensusState;
-  /** The largest format that an effect has named, or that the node has started with. */
+  /** The highest data format that the node started with or has reported in `Effects.format`. */
   #formatReported: Format;
 
-  /** Starts as a follower, from what was durable, with the election timer armed. */
+  /** Starts as a follower from the persisted state, with the election timer armed. */
   constructor(options: ConsensusOptions) {
     this.#state = new ConsensusState(options);
     this.#formatReported = this.#state.membership.formatSeen;
@@ -144,7 +147,10 @@ export class Consensus {
     checkBasic(this.#state);
   }
 
-  /** A core that goes on as the one did that the checkpoint was taken of; it uses that up. */
+  /**
+   * Creates a core that continues from `checkpoint`. The core takes ownership of the checkpoint's
+   * data, so do not reuse the checkpoint.
+   */
   static resume(checkpoint: Checkpoint): Consensus {
     const core = new Consensus(optionsOf(checkpoint));
     core.takeEffects();
@@ -158,74 +164,74 @@ export class Consensus {
     return this.#state.nodeId;
   }
 
-  /** Whether this node is a witness: see witness.ts. */
   get isWitness(): boolean {
     return this.#state.isWitness;
   }
 
-  /** Whether this node leads. */
   get isLeader(): boolean {
     return this.#state.role === "leader";
   }
 
-  /** The current term. */
   get term(): Term {
     return this.#state.currentTerm;
   }
 
-  /** Who leads, as far as is known. */
+  /** The current leader, or null if it is unknown. */
   get leaderId(): NodeId | null {
     return this.#state.leaderId;
   }
 
-  /** The largest index known to be committed. */
   get commitIndex(): Index {
     return this.#state.commitIndex;
   }
 
-  /** Whether this node may answer reads from the promises of a quorum, while they last. */
+  /**
+   * True if this node may serve lease reads. The caller must check that the lease has not expired.
+   */
   get mayUseLease(): boolean {
     return mayUseLease(this.#state);
   }
 
   /**
-   * At a leader: its latest `ageToken` that is proven, so that everything committed before it was
-   * made is at or below the commit index; 0 for none, and elsewhere.
+   * The leader's latest proven `ageToken` (see confirmation.ts). Every entry that was committed
+   * before the token was created is at or below the commit index. 0 if no token is proven or this
+   * node is not the leader.
    */
   get provenToken(): number {
     return this.isLeader ? this.#state.ageProof.provenToken : 0;
   }
 
-  /** The index of the last entry, durable or not. */
+  /** The index of the last entry, which may not be durable yet. */
   get lastIndex(): Index {
     return this.#state.log.lastIndex;
   }
 
-  /** The term of that entry. */
+  /** The term of the last log entry. */
   get lastTerm(): Term {
     return this.#state.log.lastTerm;
   }
 
-  /** Every entry up to here is durable at this node. */
+  /** All entries up to this index are durable on this node. */
   get durableIndex(): Index {
     return this.#state.log.durableIndex;
   }
 
-  /** The entry before the first one that the log holds. */
+  /** The index just before the first entry of the log. */
   get baseIndex(): Index {
     return this.#state.log.baseIndex;
   }
 
-  /** The last stretches of one term in the log, at most so many, oldest first. */
+  /** Returns the last `countMax` runs of entries with the same term, oldest first. */
   lastTermRuns(countMax: number): readonly TermRun[] {
     return this.#state.log.lastRuns(countMax);
   }
 
   /**
-   * How far the log may be compacted, behind a snapshot, without making one necessary for a
-   * follower that keeps up or is being served: no further than what it has. The driver does not
-   * wait for ever: past some multiple of the entries that it keeps anyway, a slow follower gets a
-   * snapshot after all. A witness drops nothing (witness.ts, rule 2).
+   * The highest index up to which the log can be compacted without removing entries that a
+   * reachable follower still needs.
+   *
+   * The driver ignores this limit if the log grows to a multiple of its normal size. A slow
+   * follower then receives a snapshot. A witness never compacts its log (witness.ts, rule 2).
    */
   get compactableIndex(): Index {
     const { appliableIndex, leader, log } = this.#state;
@@ -234,13 +240,13 @@ export class Consensus {
     for (const progress of leader.progress.values()) {
       if (!progress.isUp || progress.mode === "probe" || progress.removalIndex !== null) continue;
       if (!progress.isServer) continue;
-      // One that installs a snapshot goes on behind it, and that is not below the base.
+      // Compact nothing while a follower installs a snapshot, because it needs the entries after
+      // that snapshot next.
       index = Math.min(index, progress.mode === "snapshot" ? 0 : progress.matchIndex);
     }
     return Math.max(index, log.baseIndex);
   }
 
-  /** The configuration in effect. */
   get configuration(): Configuration {
     return this.#state.membership.latest.configuration;
   }
@@ -250,7 +256,6 @@ export class Consensus {
     return this.#state.membership.version;
   }
 
-  /** Who belongs to the cluster. */
   get membership(): MembershipView {
     const state = this.#state;
     const { latest, latestCommitted: committed, isChanging } = state.membership;
@@ -263,22 +268,25 @@ export class Consensus {
     };
   }
 
-  /** The voters before an unfinished change of the voters; empty if there is none. */
+  /** The old voters of an unfinished voter change. Empty if no such change is in progress. */
   get outgoingVoters(): NodeId[] {
     return this.#state.membership.outgoingVoters;
   }
 
-  /** Everybody to whom this node may have something to say. */
+  /** All nodes to which this node may send messages. */
   get peers(): Member[] {
     return knownPeers(this.#state);
   }
 
-  /** A node that was taken in, and not born, was told so again: its membership starts there. */
+  /**
+   * Sets the index of the configuration that added this node. Called when a joining node receives a
+   * new response to its join request.
+   */
   setJoinIndex(index: Index): void {
     this.#state.setJoinIndex(index);
   }
 
-  /** Takes one input. Effects gather until they are taken. */
+  /** Processes one input. The effects accumulate until `takeEffects` is called. */
   step(input: Input): void {
     const state = this.#state;
     const before = observe(state);
@@ -287,7 +295,7 @@ export class Consensus {
     checkDelta(before, state);
   }
 
-  /** Hands out what the steps since the last call want done. */
+  /** Returns the effects that have accumulated since the previous call. */
   takeEffects(): Effects {
     const { membership, outbox } = this.#state;
     this.#state.noteJoining();
@@ -302,37 +310,47 @@ export class Consensus {
     return effects;
   }
 
-  /** All that it knows, right after its effects were taken; the next step changes it. */
+  /**
+   * Returns the complete state. Call this right after `takeEffects`, and serialize the result
+   * before the next step, which modifies it.
+   */
   checkpoint(): Checkpoint {
     return saveState(this.#state);
   }
 
-  /** A heartbeat was repeated on a way where it comes sooner: for trace and black box alone. */
+  /**
+   * Records that the transport sent an extra heartbeat ahead of queued entries. This affects only
+   * the trace and the flight recorder.
+   */
   repeated(to: NodeId, message: AppendEntriesRequest): void {
     this.#state.tracing?.sent(to, message);
   }
 
-  /** Whom a later version of the state machine waits for, the next one unless given. */
+  /**
+   * Returns the members that block the upgrade to state machine version `version`. Default: the
+   * next version.
+   */
   versionWaits(version: MachineVersion = machineVersionOf(this.configuration) + 1): UpgradeWait[] {
     return versionWaits(this.#state, version);
   }
 
-  /** At a leader: whether a member has answered within the last election timeout or two. */
+  /**
+   * On the leader: true if the member has responded within the last one or two election timeouts.
+   */
   isUp(id: NodeId): boolean {
     return isUp(this.#state, id);
   }
 
-  /** At a leader: whether a learner could be given a vote now. */
+  /** On the leader: true if the learner has caught up enough to be promoted. */
   isCaughtUp(id: NodeId): boolean {
     return isCaughtUp(this.#state, id);
   }
 
-  /** The members whose state machine is behind: this node, and at a leader the others. */
+  /** The members whose state machine lags. A node that is not the leader can only list itself. */
   get applyBehind(): NodeId[] {
     return membersApplyBehind(this.#state);
   }
 
-  /** What people and tests may know. */
   status(): ConsensusStatus {
     const state = this.#state;
     const witness = state.leader.progress.get(this.configuration.witness ?? 0);
@@ -452,7 +470,7 @@ export class Consensus {
 
   #stepTimer(timer: Timer): void {
     const state = this.#state;
-    // It expired as it was armed before: an input of this record has armed it anew or canceled it.
+    // Ignore a stale expiry. An earlier input in this batch has reset or canceled the timer.
     if (state.outbox.changesTimer(timer)) return;
     switch (timer) {
       case "election":
@@ -489,7 +507,7 @@ export class Consensus {
     const state = this.#state;
     state.log.synced(sequence);
     state.tracing?.synced();
-    // Storage made progress: this node may lead again.
+    // The sync completed, so storage works and this node may become leader again.
     state.health.storageStalled = false;
     offerAppliable(state);
     if (state.role === "leader") maybeCommit(state);

@@ -1,23 +1,24 @@
 /**
- * The effects of the core: the work that it asks for, as data with a written order.
+ * The output of the consensus core. An `Effects` record describes work for the driver, like `Ready`
+ * in etcd.
  *
- * The driver performs one record of effects before it takes the next, in this order:
+ * The driver performs one record before it takes the next, in this order:
  *
- * 1. `format` and `hardState` are made durable BEFORE anything else of the record happens.
- * 2. `logChanges` go to the log in their order, appends not durable yet.
- * 3. The time is noted at which `roundStarted` starts, then `messagesNow` are sent. They speak
- *    under a term that is durable (by 1), and of entries that need not be durable here: a leader
- *    may replicate what it has not yet synced (dissertation §10.2.1), for it counts itself only
- *    after its own sync. Where there were appends, the messages leave before the sync is started.
- * 4. A sync of the log is started if there were appends. When it completes, the driver steps
- *    `durable` with `sequence`; votes and acknowledgements that need it come out of that step.
- * 5. `appliableIndex`: entries up to there may be applied: committed, and durable at this node.
- * 6. `snapshotChunks` are stored, which takes its time.
- * 7. `roundPromised`, `reads`, `refusals`, `changes`, `transfers` and `timers`, in any order, and
- *    then `softState` is told.
+ * 1. Make `format` and `hardState` durable BEFORE doing anything else in the record.
+ * 2. Write `logChanges` to the log in order, without syncing the appends.
+ * 3. Record the start time of `roundStarted`, then send `messagesNow`. Step 1 has made the term in
+ *    these messages durable. The entries need not be durable yet: a leader may replicate before its
+ *    own sync (dissertation §10.2.1), because it counts itself towards the quorum only after that
+ *    sync. Send the messages before starting the sync.
+ * 4. If there were appends, start a log sync. When it completes, step the `durable` input with
+ *    `sequence`. That step produces the output that depends on the sync, such as acknowledgements.
+ * 5. Apply the entries up to `appliableIndex`. They are committed, and durable on this node.
+ * 6. Store `snapshotChunks` asynchronously.
+ * 7. Handle `roundPromised`, `reads`, `refusals`, `changes`, `transfers` and `timers` in any order.
+ *    Then report `softState`.
  *
- * Votes and vote requests are in `messagesNow` of a record that carries their hard state: step 1
- * makes it durable before step 3 sends them.
+ * A vote or vote request is in the same record as its hard state, so step 1 makes the vote durable
+ * before step 3 sends the message.
  *
  * @module
  */
@@ -26,27 +27,38 @@ import type { ChangeRefusal } from "./change_refusal.ts";
 import type { SnapshotSummary, Timer } from "./input.ts";
 import type { AppendEntriesRequest, InstallSnapshotRequest, Message } from "./messages.ts";
 
-/** Entries to append: from a proposal, from a leader's message, or of the core's own. */
+/**
+ * Entries to append. They come from a proposal, from the leader's message, or from the core itself.
+ */
 export interface Append {
   readonly firstIndex: Index;
   readonly lastIndex: Index;
-  /** The term of the entries, where this node creates them; 0 where a leader sent them. */
+  /**
+   * The term of the entries if this node creates them, or 0 if it received them from the leader.
+   */
   readonly term: Term;
-  /** The kind of the entries, where this node creates them; null where a leader sent them. */
+  /**
+   * The kind of the entries if this node creates them, or null if it received them from the leader.
+   */
   readonly kind: EntryKind | null;
-  /** The `source` of the proposal or message; the Configuration of such an entry; or null. */
+  /**
+   * The `source` of the proposal or message. For a configuration entry that this node creates, the
+   * Configuration. For a no-op, null.
+   */
   readonly source: unknown;
 }
 
 /**
- * AppendEntries without its entries. The driver puts records into it, from `prevLogIndex + 1` on,
- * at least one and as many as fit into a message, none after `lastIndex`; then it steps `sent`. The
- * core gives a peer no further entries before that, so the driver steps `sent` in every case, also
- * where the peer cannot be reached.
+ * An AppendEntries request for which the driver must read the entries. The driver adds as many
+ * entries as fit into one message (at least one), from `prevLogIndex + 1` up to at most
+ * `lastIndex`.
  *
- * A driver that reads the entries later than it performs the record sends nothing if the core's
- * term is no longer that of the message: another leader may have replaced the entries, and the
- * message would put them behind a `prevLogTerm` that they do not follow.
+ * The driver must then step the `sent` input, even if the peer is unreachable. Until then, the core
+ * sends no more entries to this peer.
+ *
+ * If the driver reads the entries asynchronously and the term changes in the meantime, it must not
+ * send the message. Another leader may have replaced the entries, so they may no longer follow
+ * `prevLogTerm`.
  */
 export interface SendEntries {
   readonly to: NodeId;
@@ -55,10 +67,12 @@ export interface SendEntries {
 }
 
 /**
- * The newest snapshot is to be sent: as many InstallSnapshot messages of this term and session as
- * it takes, while everything else goes on. When no more is sent, for whatever reason, the driver
- * steps `snapshotEnded`. The core asks for no second one before that, but for a new session of the
- * same member, which ends the old one without a word.
+ * Instructs the driver to send the newest snapshot in the background, as a series of
+ * InstallSnapshot messages with this term and session.
+ *
+ * The driver steps `snapshotEnded` when the transfer ends, for any reason. Until then, the core
+ * requests no other snapshot for this member, unless the member gets a new session. A new session
+ * implicitly cancels the old transfer.
  */
 export interface SendSnapshot {
   readonly to: NodeId;
@@ -67,24 +81,32 @@ export interface SendSnapshot {
 }
 
 /**
- * A base is to be sent to a witness: one InstallSnapshot, with a header and no state. The driver
- * gives it a log time no earlier than that of its entry. Nothing is stepped for it: the next
- * heartbeat repeats one that is lost.
+ * Instructs the driver to send a base (a snapshot header without data) to a witness, in one
+ * InstallSnapshot message. The driver adds a log time that is not earlier than that of the base
+ * entry.
+ *
+ * The driver does not report completion. If the message is lost, the core sends it again with the
+ * next heartbeat.
  */
 export interface SendBase extends SendSnapshot {
   readonly base: Omit<SnapshotSummary, "snapshotId">;
 }
 
-/** A chunk of a snapshot to store; the driver answers with what it has stored. */
+/**
+ * A received snapshot chunk. The driver stores it and responds with the number of bytes stored so
+ * far.
+ */
 export interface SnapshotChunk {
   readonly from: NodeId;
   readonly request: InstallSnapshotRequest;
 }
 
 /**
- * A change to the log, in the order in which they must happen. `installSnapshot` removes every
- * entry and starts the log behind the snapshot, which is durable already and replaces the state of
- * the state machine; `source` is that of the input that told of it.
+ * A change to the log. Changes must be performed in order.
+ *
+ * `installSnapshot` removes all entries and restarts the log after the snapshot. The snapshot is
+ * already durable, and replaces the state of the state machine. `source` comes from the
+ * `snapshotReceived` input.
  */
 export type LogChange =
   | { readonly type: "append"; readonly append: Append }
@@ -95,7 +117,7 @@ export type LogChange =
     readonly source: unknown;
   };
 
-/** Something to send: a message that is complete, or one whose content the driver fetches. */
+/** An outgoing message. Except for type `message`, the driver must fill in the content. */
 export type Send =
   | { readonly type: "message"; readonly to: NodeId; readonly message: Message }
   | ({ readonly type: "entries" } & SendEntries)
@@ -104,40 +126,42 @@ export type Send =
 
 /** The outcome of a `readIndex` input. */
 export type ReadOutcome =
-  /** Serve the read once `readIndex` is applied here. */
+  /** Serve the read after this node has applied `readIndex`. */
   | { readonly readId: number; readonly readIndex: Index }
-  /** Nobody confirmed: `reason` says why. */
+  /** The read failed because leadership could not be confirmed. */
   | { readonly readId: number; readonly readIndex: null; readonly reason: "no_leader" | "lost" };
 
-/** A proposal that was not taken; nothing of it was appended. */
+/** A rejected proposal. None of its entries were appended. */
 export interface Refusal {
   readonly source: unknown;
   readonly reason: "not_leader" | "overloaded" | "transferring" | "no_room";
 }
 
-/** Why a transfer of leadership came to nothing; leader_requests.ts has the words for each. */
+/**
+ * The reason why a leadership transfer failed. leader_requests.ts has the error message for each.
+ */
 export type TransferFailure =
   | "not_leader"
   | "not_a_voter"
   | "is_witness"
   | "no_other_voter"
-  /** It is not connected, or has not answered for an election timeout. */
+  /** The target is disconnected, or has not responded for an election timeout. */
   | "target_down"
-  /** Its state machine has not caught up within an election timeout. */
+  /** The target's state machine did not catch up within an election timeout. */
   | "target_behind"
-  /** Another transfer was asked for. */
+  /** A newer transfer replaced this transfer. */
   | "replaced"
-  /** The target is no voter any more. */
+  /** The target is no longer a voter. */
   | "target_gone"
   | "timed_out"
-  /** This node stepped down, and did not hear of another leader in time. */
+  /** This node stepped down, and no new leader contacted it before the timeout. */
   | "leader_unknown"
-  /** This node lost its leadership and was elected again. */
+  /** This node stepped down and was then elected again. */
   | "elected_again";
 
 /** The outcome of a `transferLeadership` input. */
 export type TransferOutcome =
-  /** This node leads: the one that was meant, or another. */
+  /** `leaderId` is now the leader. It may differ from the requested target. */
   | {
     readonly source: unknown;
     readonly failure: null;
@@ -146,15 +170,15 @@ export type TransferOutcome =
   }
   | { readonly source: unknown; readonly failure: TransferFailure };
 
-/** A round of leadership confirmation, whose messages are in the same record of effects. */
+/** A leadership confirmation round that starts with the messages of the same `Effects` record. */
 export interface RoundStarted {
   readonly term: Term;
   readonly readSequence: number;
 }
 
 /**
- * A quorum has answered this round, and each of it, but for the leader itself, has promised to
- * elect nobody for at least `promiseMs` after it received the round.
+ * A round that a quorum has acknowledged. Each follower in the quorum has promised not to vote for
+ * at least `promiseMs` after it received the round.
  */
 export interface RoundPromised extends RoundStarted {
   readonly promiseMs: number;
@@ -162,54 +186,70 @@ export interface RoundPromised extends RoundStarted {
 
 /** The outcome of a `changeMembership` input. */
 export type ChangeOutcome =
-  /** It is committed, whole; the configuration of this index holds. */
+  /**
+   * The whole change is committed. `configurationIndex` is the index of the resulting
+   * configuration.
+   */
   | { readonly source: unknown; readonly type: "done"; readonly configurationIndex: Index }
-  /** Nothing of it was appended. */
+  /** The change was refused, and nothing was appended. */
   | { readonly source: unknown; readonly type: "refused"; readonly refusal: ChangeRefusal }
-  /** Leadership ended while it was in the log: it may be completed or replaced. */
+  /**
+   * The leader stepped down after appending the change. The next leader may commit or discard it.
+   */
   | { readonly source: unknown; readonly type: "lost" };
 
-/** Arms a timer anew (its old expiry is void), or cancels it. */
+/** Arms or cancels a timer. Arming a running timer restarts it. */
 export interface TimerChange {
   readonly timer: Timer;
   readonly armed: boolean;
 }
 
-/** What a node does in a term; `preCandidate` asks before it disturbs (dissertation §9.6). */
+/**
+ * The role of a node. A `preCandidate` checks whether it could win an election before it increments
+ * its term (pre-vote, dissertation §9.6).
+ */
 export type Role = "follower" | "preCandidate" | "candidate" | "leader";
 
-/** Who leads, as this node sees it. */
+/** This node's role, its term and the leader that it knows. */
 export interface SoftState {
   readonly role: Role;
   readonly term: Term;
   readonly leaderId: NodeId | null;
 }
 
-/** Everything that follows from the inputs since the last one was taken. */
+/** The work that results from all inputs since the previous `takeEffects` call. */
 export interface Effects {
-  /** Grows by one with each record; names the appends to `durable`. */
+  /**
+   * Increases by one with each record. The `durable` input uses it to identify the synced appends.
+   */
   readonly sequence: number;
   readonly hardState: { readonly currentTerm: Term; readonly votedFor: NodeId } | null;
   /**
-   * The format of what the log is about to hold, where it has grown: a program that does not read
-   * it must find that out by the data directory before the first such entry is there.
+   * The new data format if it increased, otherwise null. The driver must store it in the data
+   * directory before it appends entries in this format, so that an older binary can detect that it
+   * cannot read the log.
    */
   readonly format: Format | null;
   readonly logChanges: readonly LogChange[];
   readonly messagesNow: readonly Send[];
-  /** Chunks of snapshots that this node receives; in their order. */
+  /** Received snapshot chunks, in order of arrival. */
   readonly snapshotChunks: readonly SnapshotChunk[];
-  /** The smaller of the commit index and this node's durable index, where it grew. */
+  /**
+   * The minimum of the commit index and this node's durable index, or null if it did not increase.
+   */
   readonly appliableIndex: Index | null;
   readonly reads: readonly ReadOutcome[];
   readonly refusals: readonly Refusal[];
   readonly changes: readonly ChangeOutcome[];
   readonly transfers: readonly TransferOutcome[];
-  /** Where lease reads are on: the latest round that this record starts. */
+  /** The latest confirmation round that this record starts. Only set if lease reads are enabled. */
   readonly roundStarted: RoundStarted | null;
-  /** Where lease reads are on: the latest round that a quorum's promises cover. */
+  /**
+   * The latest round for which a quorum has promised not to vote. Only set if lease reads are
+   * enabled.
+   */
   readonly roundPromised: RoundPromised | null;
   readonly timers: readonly TimerChange[];
-  /** Role, term and leader, where one of them changed. */
+  /** Null if role, term and leader are all unchanged. */
   readonly softState: SoftState | null;
 }

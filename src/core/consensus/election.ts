@@ -21,17 +21,18 @@ import type { ConsensusState } from "./state.ts";
 import { handOverIfFull } from "./unfit_to_lead.ts";
 import { checkWitnessIdle } from "./witness_replication.ts";
 
-/** No leader was heard for an election timeout, or an election came to nothing. */
+/** Handles an election timeout: no leader has contacted this node, or an election had no winner. */
 export function stepElectionTimer(state: ConsensusState): void {
   if (state.role === "leader") return;
   if (state.lease.promised || state.health.storageStalled) {
-    // To stand is to vote for oneself, and a leader must be able to write.
+    // Do not campaign. A self-vote would break the lease promise, and a node with stalled storage
+    // cannot work as leader.
     state.follower.leaderContact = false;
     state.outbox.arm("election");
     return;
   }
   if (!state.mayCampaign) {
-    // A node without a vote has no use for an election; it waits to be contacted.
+    // This node may not campaign, for example because it is a learner. Keep waiting for a leader.
     state.follower.leaderContact = false;
     state.outbox.arm("election");
     return;
@@ -41,13 +42,15 @@ export function stepElectionTimer(state: ConsensusState): void {
 }
 
 /**
- * It is this node's turn to succeed a leader that has been silent for an election timeout. It has
- * one, and its election timer runs on: where the turn comes to nothing, chance decides as ever.
+ * Starts an early pre-vote after the leader has been unreachable for one election timeout.
+ *
+ * The voters take turns in id order, and the driver sends this input when it is this node's turn.
+ * Each node gets one turn. The randomized election timer keeps running as a fallback.
  */
 export function stepLeaderSilent(state: ConsensusState): void {
   if (state.follower.turn !== "awaited" || state.role !== "follower") return;
   if (state.leaderId === null || state.follower.leaderContact || state.lease.promised) return;
-  // One that would only hand over leaves its turn to the next.
+  // Skip the turn if this node cannot serve as leader. It would only have to transfer leadership.
   if (
     !state.hasStateMachine || state.health.storageFull || state.health.storageStalled ||
     !state.mayCampaign
@@ -57,15 +60,18 @@ export function stepLeaderSilent(state: ConsensusState): void {
 }
 
 /**
- * This node has granted a pre-vote. On a long line, or with slow disks, an election takes longer
- * than a turn, and the next in turn would split the votes each time. So it leaves out its own turn;
- * and of two whose questions have crossed, the one with the smaller id goes on.
+ * Gives up this node's turn for an early pre-vote, because it has granted a pre-vote to `to`.
+ *
+ * With a slow network or slow disks, an election takes longer than one turn, so the next node in
+ * turn would split the vote every time. If two nodes have started their pre-votes concurrently, the
+ * node with the lower id continues.
  */
 export function yieldTurn(state: ConsensusState, to: NodeId): void {
   if (state.follower.turn === "taken" && state.role === "preCandidate") {
     if (to > state.nodeId) return;
     withdraw(state);
-    // Grants are on their way, and would count if it asked again at once.
+    // Reset the timer. Grants for the canceled pre-vote are still in flight, and would count for a
+    // new pre-vote that started immediately.
     state.outbox.arm("election");
   }
   state.follower.turn = "none";
@@ -77,7 +83,7 @@ function startPreVote(state: ConsensusState): void {
   countVotes(state);
 }
 
-/** Stands no more, and waits for the next timeout; the term stays, so the vote stays. */
+/** Abandons the campaign and waits for the next timeout. The term and the vote stay unchanged. */
 function withdraw(state: ConsensusState): void {
   state.role = "follower";
   state.candidate.votes = new Map();
@@ -85,10 +91,12 @@ function withdraw(state: ConsensusState): void {
 }
 
 /**
- * The process of a peer is gone. If it is the leader's, there is nothing to wait for: this node
- * forgets it, so that it grants pre-votes, and stands itself where nobody before it in succession
- * did. Elections may start at any time, so the worst that a wrong word does is a pre-vote that the
- * others refuse; and a promise to the leader is kept all the same.
+ * Handles a report that a peer's process has exited. If the peer is the leader, there is no need to
+ * wait for the election timeout. This node starts granting pre-votes, and campaigns when its
+ * `succession` timer expires.
+ *
+ * A false report is harmless: at worst it causes a pre-vote that the other nodes reject. A lease
+ * promise to the leader still applies.
  */
 export function stepPeerGone(state: ConsensusState, peer: NodeId): void {
   if (
@@ -102,10 +110,11 @@ export function stepPeerGone(state: ConsensusState, peer: NodeId): void {
 }
 
 /**
- * A peer can be asked. Where this node has heard of no leader since its start, there may be none:
- * once a quorum can be asked it stands by pre-vote, in its turn, instead of waiting for an election
- * timeout. If somebody leads, those who hear it refuse, and nothing has happened; a promise of this
- * node is kept as ever.
+ * Handles a new connection to a peer, which can speed up the first election after startup.
+ *
+ * If this node has not seen a leader yet and is connected to a quorum, it arms the `succession`
+ * timer to start a pre-vote before the election timeout. If a leader exists, its followers reject
+ * the pre-vote and nothing changes. A lease promise of this node still applies.
  */
 export function stepPeerReached(state: ConsensusState, peer: NodeId): void {
   state.leader.progress.get(peer)?.connected();
@@ -121,16 +130,19 @@ export function stepPeerReached(state: ConsensusState, peer: NodeId): void {
 }
 
 /**
- * It is this node's turn to succeed the leader that is gone, or to be the first one. Votes may be
- * split all the same, or those that were asked not be there yet: so it gets another turn, later
- * each time, until somebody leads or has its vote, who gets other turns as well. A candidate that
- * nobody has refused goes on: its votes may only take long.
+ * Starts an early pre-vote, to replace a leader whose process has exited or to elect the first
+ * leader after startup.
+ *
+ * The attempt can fail because of a split vote or because peers are not ready. The node therefore
+ * retries with backoff until there is a leader, or until it has voted for another candidate, which
+ * retries in the same way. A candidate that has received no rejection keeps waiting, because its
+ * votes may just be slow.
  */
 export function stepSuccessionTimer(state: ConsensusState): void {
   const { role, leaderId, votedFor, nodeId } = state;
   const { failedLeaderId } = state.follower;
   if (role === "leader" || (leaderId !== null && leaderId !== failedLeaderId)) return;
-  // It would only hand over to one of those who stand now.
+  // A witness does not campaign early. It would only have to transfer leadership to a server.
   if (!state.hasStateMachine) return;
   const votedForOther = !state.follower.awaitsFirstLeader &&
     ![0, nodeId, failedLeaderId].includes(votedFor);
@@ -143,19 +155,21 @@ export function stepSuccessionTimer(state: ConsensusState): void {
 }
 
 /**
- * The leader wants this node to lead (dissertation §3.10): it stands at once, without asking by
- * pre-vote first, for the others hear a leader, and it is that leader which asks. Its promise to
- * that leader binds the node no longer either.
+ * Starts an election immediately at the leader's request (dissertation §3.10).
+ *
+ * The node skips the pre-vote, which the other nodes would reject because they still have a leader.
+ * The request also releases this node from its lease promise to that leader.
  */
 export function receiveTimeoutNow(state: ConsensusState, from: NodeId, message: TimeoutNow): void {
-  // One of another term is late: who leads has changed since, or is not known here yet.
+  // Ignore a TimeoutNow from another term. Either it is stale, or this node does not know the
+  // leader of that term yet.
   if (message.term !== state.currentTerm) return;
   if (state.role === "leader" || (state.leaderId !== null && state.leaderId !== from)) return;
   if (!state.mayCampaign || state.health.storageStalled) return;
   campaign(state, { leadershipTransfer: true });
 }
 
-/** Stands for election in the next term. */
+/** Starts an election in the next term. */
 function campaign(
   state: ConsensusState,
   options: { readonly leadershipTransfer: boolean },
@@ -165,18 +179,21 @@ function campaign(
   countVotes(state);
 }
 
-/** The promise to a leader, or one from before this node's start, has run out. */
+/** Ends the lease promise not to vote. The promise may date from before a restart. */
 export function stepPromiseTimer(state: ConsensusState): void {
   state.lease.promised = false;
 }
 
-/** One election timeout has passed since the leader was heard. */
+/** Called one election timeout after the last message from the leader. */
 export function stepLeaderContactTimer(state: ConsensusState): void {
   state.follower.leaderContact = false;
   state.follower.turn = "awaited";
 }
 
-/** Leader: steps down where no quorum answered for an election timeout (dissertation §6.2). */
+/**
+ * Runs on the leader once per election timeout. Steps down if no quorum has responded in that time
+ * (check-quorum, dissertation §6.2). Otherwise runs the leader's periodic tasks.
+ */
 export function stepQuorumTimer(state: ConsensusState): void {
   if (state.role !== "leader") return;
   const active = hasQuorum(state.membership.latest.configuration, (id) => {
@@ -198,7 +215,7 @@ export function stepQuorumTimer(state: ConsensusState): void {
   state.outbox.arm("quorum");
 }
 
-/** Acts on the votes as they stand. */
+/** Counts the votes received so far, and changes role if the election or pre-vote is decided. */
 export function countVotes(state: ConsensusState): void {
   assert(
     state.role === "candidate" || state.role === "preCandidate",
@@ -215,8 +232,8 @@ export function countVotes(state: ConsensusState): void {
 }
 
 /**
- * Asks every voter. The request goes out in the record of effects that carries the own vote as hard
- * state, so that it is durable before anybody hears of it.
+ * Sends a vote request to every other voter. For a real election, the requests are in the same
+ * `Effects` record as the hard state, so the self-vote is durable before they are sent.
  */
 function requestVotes(
   state: ConsensusState,

@@ -1,6 +1,6 @@
 /**
- * The followers of a leader, the peers that it replicates to: the members of the configuration in
- * effect, and those who leave, until they know that they do.
+ * Maintains the set of peers to which the leader replicates. The set contains the current members,
+ * and removed members that have not yet learned of their removal.
  *
  * @module
  */
@@ -11,10 +11,10 @@ import type { ConsensusState } from "./state.ts";
 import { newWitnessProgress } from "./witness_progress.ts";
 
 /**
- * Lets a leader's view of the others follow the configuration in effect. Members of an earlier one
- * that is not replaced by a committed one are sent to as well: they leave, and are to learn of it.
+ * Updates the leader's `Progress` map to match the configuration. Removed members stay in the map
+ * for now, so that they receive the entry that removes them.
  *
- * @param nextIndex The entry that new followers are sent first; it is found out what they lack.
+ * @param nextIndex The index at which the leader starts probing new followers.
  */
 export function followConfiguration(state: ConsensusState, nextIndex: Index): void {
   const { held, latest } = state.membership;
@@ -24,7 +24,7 @@ export function followConfiguration(state: ConsensusState, nextIndex: Index): vo
       const { id } = member;
       if (id === state.nodeId) continue;
       if (members.has(id)) state.leader.removedMembers.delete(id);
-      // Who comes back, or on another data directory, is a new follower: what was known is void.
+      // Reset Progress if the member was re-added or has a new data directory.
       const session = state.membership.sessionOf(id);
       if (state.leader.progress.get(id)?.session !== session) {
         const witness = newWitnessProgress(state.membership, id, nextIndex);
@@ -37,7 +37,10 @@ export function followConfiguration(state: ConsensusState, nextIndex: Index): vo
   }
 }
 
-/** At a quorum check: forgets those who left, once they were told or were not there to be told. */
+/**
+ * Stops replicating to members whose removal is committed, if they have been notified or are
+ * unreachable. Runs at each quorum check.
+ */
 export function dropRemovedMembers(state: ConsensusState): void {
   for (const [id, progress] of state.leader.progress) {
     const { removalIndex } = progress;
@@ -47,20 +50,25 @@ export function dropRemovedMembers(state: ConsensusState): void {
   }
 }
 
-/** Forgets one who left, for its connection was lost: it is gone, or it will ask. */
+/**
+ * Stops replicating to a disconnected member if its removal is committed. If the node is still
+ * running, it will query its membership itself.
+ */
 export function dropIfRemoved(state: ConsensusState, id: NodeId): void {
   const removalIndex = state.leader.progress.get(id)?.removalIndex ?? null;
   if (removalIndex !== null && state.commitIndex >= removalIndex) drop(state, id);
 }
 
-/** At a leader: how far a member is known to have its log, durably. */
+/** On the leader: returns the index up to which the member has durably stored the leader's log. */
 export function storedIndex(state: ConsensusState, id: NodeId): Index {
-  // The leader counts itself as far as its own log is durable, no further.
+  // The leader counts its own entries only after they are durable.
   if (id === state.nodeId) return state.log.durableIndex;
   return state.leader.progress.get(id)?.matchIndex ?? 0;
 }
 
-/** Everybody to whom this node may have something to say, by what its log knows. */
+/**
+ * Returns all nodes to which this node may send messages, including members that are being removed.
+ */
 export function knownPeers(state: ConsensusState): Member[] {
   const peers = new Map<NodeId, Member>(state.leader.removedMembers);
   for (const { configuration } of state.membership.held) {

@@ -1,14 +1,17 @@
 /**
- * The switch of a cluster to its next format (types.ts).
+ * Upgrades the cluster to a newer data format (see `Format` in types.ts).
  *
- * The leader raises it by one configuration entry, once it has a connection to every member, and
- * each has said in its hello that it reads the new format and does not hold the old one. Learners
- * count, and so does who is away: it may come back as the older build that it was. The entry
- * changes nobody's part, so the same majorities decide before and behind it, and it may be appended
- * at any time: also as the first entry of a leadership, in the place of the no-op.
+ * The leader upgrades the format by appending one configuration entry. It first needs a connection
+ * to every member. Each member must have declared in its handshake that it can read the new format
+ * and does not use `--hold-format`. This includes learners. An unreachable member blocks the
+ * upgrade, because it may return with an older binary.
  *
- * What only the new format knows may be appended behind that entry, before it is committed: whoever
- * has the one in its log has the other, and where one is replaced both are.
+ * The entry changes no member's role, so the quorums stay the same. It may therefore be appended at
+ * any time, even as the first entry of a term in place of the no-op.
+ *
+ * Entries that need the new format may be appended before the upgrade entry is committed. Any log
+ * that contains them also contains the upgrade entry, and truncating the upgrade entry removes them
+ * too.
  *
  * @module
  */
@@ -18,7 +21,7 @@ import type { Capabilities } from "./input.ts";
 import { allMembers } from "./quorum.ts";
 import type { ConsensusState } from "./state.ts";
 
-/** The format that the cluster can have now, if it is a later one than it has; else null. */
+/** Returns the newer data format to which the cluster can upgrade now, or null if there is none. */
 export function nextFormat(state: ConsensusState): Format | null {
   const { configuration } = state.membership.latest;
   let format = readyFormat(state.capabilities);
@@ -28,7 +31,8 @@ export function nextFormat(state: ConsensusState): Format | null {
     if (capabilities === null) return null;
     format = Math.min(format, readyFormat(capabilities));
   }
-  // Who leaves is sent entries until it knows that it does.
+  // A removed member still receives entries until it learns of its removal, so it must be able to
+  // read them.
   for (const [id, { removalIndex }] of state.leader.progress) {
     if (removalIndex === null) continue;
     format = Math.min(format, state.peerCapabilities.get(id)?.formatMax ?? format);
@@ -36,7 +40,10 @@ export function nextFormat(state: ConsensusState): Format | null {
   return format > configuration.format ? format : null;
 }
 
-/** At a leader: whom the format after the present one waits for. */
+/**
+ * Returns the members that block the upgrade to the next format. Empty unless this node is the
+ * leader.
+ */
 export function formatWaits(state: ConsensusState): UpgradeWait[] {
   const { configuration } = state.membership.latest;
   const next = configuration.format + 1;
@@ -50,7 +57,10 @@ export function formatWaits(state: ConsensusState): UpgradeWait[] {
   });
 }
 
-/** What a member has said; null where there is no connection to it, on its data directory. */
+/**
+ * Returns the capabilities from the member's handshake. Returns null if the member is not
+ * connected, or if the connected peer has a different data directory.
+ */
 export function capabilitiesOf(
   state: ConsensusState,
   { id, instanceId }: Member,
@@ -60,7 +70,10 @@ export function capabilitiesOf(
   return capabilities?.instanceId === instanceId ? capabilities : null;
 }
 
-/** Each member notes the new format in its data directory first, and waits for room to do so. */
+/**
+ * True if any member's disk is full. This blocks the upgrade, because each member must first write
+ * the new format to its data directory.
+ */
 function hasFullMember(state: ConsensusState): boolean {
   return state.health.storageFull ||
     [...state.leader.progress.values()].some(({ storageFull }) => storageFull);

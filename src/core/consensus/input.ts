@@ -1,6 +1,5 @@
 /**
- * The inputs of the core: everything that can happen to it. Whatever is not one of these does not
- * concern it.
+ * The inputs of the consensus core. The driver reports every relevant event as an `Input`.
  *
  * @module
  */
@@ -18,175 +17,210 @@ import type {
 } from "../../base/types.ts";
 import type { Message } from "./messages.ts";
 
-/** What a member says of formats and versions when a connection to it stands. */
+/**
+ * The data formats and state machine versions that a member declares in its connection handshake.
+ */
 export interface Capabilities {
-  /** Its data directory. */
+  /** Identifies the member's data directory. */
   readonly instanceId: InstanceId;
-  /** The newest format that it reads. */
+  /** The newest data format that the member can read. */
   readonly formatMax: Format;
-  /** The cluster is to keep the format that it has. */
+  /** True if the member postpones format upgrades (`--hold-format`). */
   readonly holdsFormat: boolean;
-  /** The versions of its state machine; left out where that says none. */
+  /** The versions that the member's state machine supports. Undefined if it declares none. */
   readonly machineVersions?: MachineVersions | undefined;
-  /** The cluster is to keep the version that it has; it is not unless given. */
+  /** True if the member postpones state machine upgrades (`--hold-version`). Default: false. */
   readonly holdsVersion?: boolean | undefined;
 }
 
-/** The timers that the core arms. The driver owns the clock and draws the jitter. */
+/** The timers that the core arms. The driver runs them and adds the random jitter. */
 export type Timer =
-  /** Follower and candidates: no word from a leader; between one and two election timeouts. */
+  /** Followers and candidates: starts an election. Lasts between one and two election timeouts. */
   | "election"
-  /** Follower: one election timeout since the leader was heard (stickiness, §6 of the paper). */
+  /**
+   * Follower: expires one election timeout after the leader's last message. Until then, the
+   * follower rejects vote requests (leader stickiness, §6 of the paper).
+   */
   | "leaderContact"
   /**
-   * Nobody leads as far as is known, and there is no need to wait: as long as those before it in
-   * succession need, and longer each time until somebody leads.
+   * Starts an early election if there is probably no leader. Voters with lower ids get shorter
+   * delays. The delay grows with each attempt until a leader is elected.
    */
   | "succession"
-  /** Leader: time for heartbeats. */
+  /** Leader: sends heartbeats. */
   | "heartbeat"
-  /** Leader: one election timeout; time to see whether a quorum answered (check-quorum). */
+  /** Leader: checks once per election timeout that a quorum has responded (check-quorum). */
   | "quorum"
-  /** Leader: some followers may not know the commit index; time to tell those that do not. */
+  /** Leader: sends the new commit index to the followers that have not received it yet. */
   | "commitNotice"
-  /** One election timeout since this node promised, or may have promised, to elect nobody. */
+  /** Ends this node's lease promise not to vote. Lasts one election timeout. */
   | "promise"
-  /** One election timeout since a transfer of leadership began: it is given up. */
+  /** Aborts a leadership transfer after one election timeout. */
   | "transfer";
 
-/** What the core must know of a snapshot. */
+/** The snapshot metadata that the core needs. */
 export interface SnapshotSummary {
   readonly snapshotId: SnapshotId;
-  /** The last entry that it covers. */
+  /** The last entry that the snapshot covers. */
   readonly lastIncludedIndex: Index;
   readonly lastIncludedTerm: Term;
-  /** The configuration in effect there, and the entry that carried it. */
+  /** The index of the configuration that was in effect at `lastIncludedIndex`. */
   readonly configurationIndex: Index;
   readonly configuration: Configuration;
 }
 
-/** Something that happened. */
+/** An event for the core to process. */
 export type Input =
   | { readonly type: "message"; readonly from: NodeId; readonly message: Message }
-  /** Entries that the application wants appended, in order, as one batch. */
+  /** A batch of entries that the application proposes, to be appended in order. */
   | {
     readonly type: "propose";
     readonly kind: EntryKind;
-    /** How many entries. */
+    /** The number of entries. */
     readonly count: number;
-    /** What their records take, for the limit on what is appended and not committed. */
+    /** The total size of the entries. It counts towards the limit on uncommitted bytes. */
     readonly bytes: number;
-    /** Handed back with the append or the refusal; the core never looks inside. */
+    /** Opaque to the core. Returned in the resulting append or refusal. */
     readonly source: unknown;
   }
-  /** Somebody wants the members changed, all at once (§6). */
+  /** A request to apply a set of membership changes atomically (§6). */
   | {
     readonly type: "changeMembership";
     readonly changes: readonly MemberChange[];
-    /** Also where the voters that are up would be no quorum afterwards. */
+    /** Performs the change even if the reachable voters would not form a quorum afterwards. */
     readonly force: boolean;
-    /** With rejoin: the data directories that the member may be known by. */
+    /**
+     * For `rejoin`: the instance ids of the old data directories that the new directory may
+     * replace.
+     */
     readonly replaces?: readonly InstanceId[];
-    /** Of a node that asks to join: the configuration that took it in before; 0 unless given. */
+    /**
+     * For a repeated join request: the index of the configuration that added the node. Default: 0.
+     */
     readonly joinIndex?: Index;
-    /** Of a node that asks to join: the newest format that it reads. */
+    /** For a join request: the newest data format that the joining node can read. */
     readonly formatMax?: Format;
-    /** With demote: the members are drained, and listed as such. */
+    /** True for a drain or undrain. `demote` then marks the members as drained. */
     readonly isDrain?: boolean;
-    /** With rejoin: the data directory is that of a witness. */
+    /** For `rejoin`: true if the rejoining node is a witness. */
     readonly isWitness?: boolean;
-    /** Whom this node has no connection to, at their present address: down, whatever they say. */
+    /**
+     * The members to which this node has no connection at their current address. They count as
+     * unreachable even if they responded recently.
+     */
     readonly unconnected?: readonly NodeId[];
-    /** Who was found to answer at the new address just now. */
+    /** The members that have just responded to a probe at their new address. */
     readonly reached?: readonly NodeId[];
-    /** The members are found by a name: who is reached may be where another one was. */
+    /**
+     * True if the members use discovery (`--find`). A member in `reached` may then take over the
+     * address of another member.
+     */
     readonly isFound?: boolean;
-    /** Handed back with the outcome; the core never looks inside. */
+    /** Opaque to the core. Returned in the outcome. */
     readonly source: unknown;
   }
   | { readonly type: "timer"; readonly timer: Timer }
-  /** The appends of the effects with this sequence, and all before, are durable. */
+  /** The appends of all `Effects` records up to `sequence` are durable. */
   | { readonly type: "durable"; readonly sequence: number }
   /**
-   * A send effect was carried out: entries up to `lastIndex` went out, in one message. With 0
-   * bytes, nothing could be sent, and the core waits for the next heartbeat.
+   * The driver sent the entries up to `lastIndex` in one message, for a `SendEntries` effect. If
+   * `bytes` is 0, nothing could be sent, and the core retries at the next heartbeat.
    */
   | {
     readonly type: "sent";
     readonly peer: NodeId;
-    /** The term in which the effect was given. */
+    /** The term in which the core issued the send effect. */
     readonly term: Term;
     readonly lastIndex: Index;
     readonly bytes: number;
   }
-  /** A snapshot is no longer sent to `peer`: it was installed, or the attempt came to nothing. */
+  /** The snapshot transfer to `peer` has ended, successfully or not. */
   | {
     readonly type: "snapshotEnded";
     readonly peer: NodeId;
-    /** Those of the effect. */
+    /** `term` and `session` are copied from the `SendSnapshot` effect. */
     readonly term: Term;
     readonly session: number;
   }
   /**
-   * A snapshot was received as a whole, verified, and is durable: a crash from now on starts from
-   * it, unless the log holds what it covers. `source` is handed back.
+   * A snapshot was completely received, verified and made durable. After a crash the node now
+   * starts from this snapshot, unless its log already contains the covered entries. `source` is
+   * returned in the `installSnapshot` log change.
    */
   | {
     readonly type: "snapshotReceived";
     readonly snapshot: SnapshotSummary;
     readonly source: unknown;
   }
-  /** The state machine is at the snapshot of `index` that replaced the log, or beyond. */
+  /**
+   * The state machine has restored the received snapshot at `index`. It may have applied later
+   * entries too.
+   */
   | { readonly type: "snapshotRestored"; readonly index: Index }
   /**
-   * The log no longer holds the entries up to `index`, all of them applied and covered by a durable
-   * snapshot.
+   * The driver removed the entries up to `index` from the log. They are all applied and covered by
+   * a durable snapshot.
    */
   | { readonly type: "compacted"; readonly index: Index }
-  /** This number names a moment of the driver's clock, which has passed; opaque to the core. */
+  /**
+   * A new token for age proofs (confirmation.ts). It identifies a past time on the driver's clock,
+   * and is opaque to the core.
+   */
   | { readonly type: "ageToken"; readonly token: number }
-  /** A linearizable read wants an index; `readId` is unique at this node since it started. */
+  /**
+   * Requests the read index for a linearizable read. `readId` must be unique since the node
+   * started.
+   */
   | { readonly type: "readIndex"; readonly readId: number }
-  /** Leadership is to go to `target`, or with null to the voter that is furthest. */
+  /**
+   * Requests a leadership transfer to `target`. If `target` is null, the core selects the best
+   * voter.
+   */
   | {
     readonly type: "transferLeadership";
     readonly target: NodeId | null;
-    /** Handed back with the outcome; the core never looks inside. */
+    /** Opaque to the core. Returned in the outcome. */
     readonly source: unknown;
   }
   /**
-   * A sync has been under way for two election timeouts, or has failed for good. The next `durable`
-   * ends the state.
+   * A log sync has been running for two election timeouts, or has failed permanently. The next
+   * `durable` input clears this condition.
    */
   | { readonly type: "storageStalled" }
-  /** The log has no room for more than it has prepared, or has room again. */
+  /** The disk became full (the log cannot preallocate more space), or has free space again. */
   | { readonly type: "storageRoom"; readonly isFull: boolean }
-  /** The state machine has fallen behind, or has caught up: see apply_lag.ts. */
+  /** The state machine has started to lag, or has caught up. See apply_lag.ts. */
   | { readonly type: "applyLag"; readonly isBehind: boolean }
-  /** The state machine was found to differ from that of a majority, now or in an earlier life. */
+  /**
+   * This node's state has diverged from the majority. The divergence may have been detected before
+   * a restart.
+   */
   | { readonly type: "stateDeviates" }
   /**
-   * What was sent to `peer` and not answered may be lost: the connection ended, or a message was
-   * dropped for want of one. Stepped before anything that a new connection brings.
+   * Unacknowledged messages to `peer` may be lost. The connection closed, or a message was dropped
+   * because there was no connection. The driver steps this input before any message from a new
+   * connection.
    */
   | { readonly type: "connectionLost"; readonly peer: NodeId }
   /**
-   * A connection to `peer` stands, so that it can be asked something. Stepped behind the
-   * connectionLost that goes with it.
+   * A connection to `peer` is established. The driver steps this input after the `connectionLost`
+   * input for the previous connection.
    */
   | {
     readonly type: "peerReached";
     readonly peer: NodeId;
-    /** What its hello says of formats; that it reads the first one unless given. */
+    /**
+     * The capabilities from the peer's handshake. If omitted, the peer does not enable any upgrade.
+     */
     readonly formatWord?: Capabilities;
   }
   /**
-   * The process of `peer` is gone: its connections have ended, and nobody listens in its place. May
-   * come again while that lasts, and may be wrong.
+   * The process of `peer` seems to have exited: its connections have closed, and nothing listens on
+   * its address. This input may be repeated, and may be a false positive.
    */
   | { readonly type: "peerGone"; readonly peer: NodeId }
   /**
-   * The timer `leaderContact` has run out, and those before this node have had their turns to
-   * stand. Need not come: the election timer runs beside it.
+   * The `leaderContact` timer has expired, and it is now this node's turn for an early pre-vote
+   * (election.ts). The driver may omit this input, because the election timer is the fallback.
    */
   | { readonly type: "leaderSilent" };

@@ -1,9 +1,9 @@
 /**
- * Snapshots between nodes (§7 of the paper, Figure 13): a follower that needs entries which its
- * leader has compacted gets the leader's newest snapshot in their place.
+ * InstallSnapshot (§7 and Figure 13 of the Raft paper). If a follower needs entries that the leader
+ * has compacted, the leader sends its newest snapshot instead.
  *
- * The bytes are the driver's. The core says when a snapshot is to be sent and which chunks may be
- * stored; when the driver has a whole snapshot, the core says what becomes of the log.
+ * The driver transfers and stores the data. The core decides when to send a snapshot, which
+ * received chunks to store, and whether a complete snapshot replaces the log.
  *
  * @module
  */
@@ -21,31 +21,37 @@ import { accept } from "./replication.ts";
 import { becomeFollower } from "./role.ts";
 import type { ConsensusState } from "./state.ts";
 
-/** A leader sent a chunk of a snapshot, or asks how much of it is stored here. */
+/**
+ * Handles a snapshot chunk from the leader. An empty chunk is a query for the number of bytes
+ * stored.
+ */
 export function receiveInstallSnapshotRequest(
   state: ConsensusState,
   from: NodeId,
   request: InstallSnapshotRequest,
 ): void {
-  // 1. "Reply immediately if term < currentTerm": the answer's term makes a stale leader step down.
+  // 1. "Reply immediately if term < currentTerm". The term in the response makes a stale leader
+  //    step down.
   if (request.term < state.currentTerm) {
     answer(state, { to: from, request, status: "refused" });
     return;
   }
   followLeader(state, from, request);
-  // Judged before anything is stored: a witness would begin its log at a stored base after a crash.
+  // Store the chunk only if the log lacks the snapshot's last entry. This check must come first:
+  // after a crash, a witness would restart its log from any stored base and lose its entries.
   if (!holds(state, request)) {
     state.outbox.record.snapshotChunks.push({ from, request });
     return;
   }
   verify(state, request.lastIncludedIndex);
   const isDurable = state.log.durableIndex >= request.lastIncludedIndex;
-  // What is not durable is acknowledged by the sync that makes it so; until then nothing helps.
+  // If the entries are not durable yet, refuse the snapshot for now. The next log sync acknowledges
+  // them.
   answer(state, { to: from, request, status: isDurable ? "installed" : "refused" });
   if (!isDurable) state.follower.acknowledgementDue = true;
 }
 
-/** The driver has received a whole snapshot, from whichever leader. */
+/** Handles a completely received snapshot. It may have been sent by a previous leader. */
 export function stepSnapshotReceived(
   state: ConsensusState,
   input: { readonly snapshot: SnapshotSummary; readonly source: unknown },
@@ -55,12 +61,12 @@ export function stepSnapshotReceived(
     snapshot.lastIncludedTerm <= state.currentTerm,
     () => `a snapshot of term ${snapshot.lastIncludedTerm} in term ${state.currentTerm}`,
   );
-  // A leader never installs: what was committed before its term is in its log.
+  // A leader never installs a snapshot. Its log already has all entries committed before its term.
   if (state.role === "leader") return;
   if (holds(state, snapshot)) {
     verify(state, snapshot.lastIncludedIndex);
   } else {
-    // The votes that were asked for were for another log.
+    // Abandon any campaign, because the vote requests described the log that is being replaced.
     if (state.role !== "follower") becomeFollower(state, state.currentTerm, null);
     replaceLog(state, snapshot, source);
   }
@@ -71,7 +77,10 @@ export function stepSnapshotReceived(
   answer(state, { to: state.leaderId, request, status: "installed" });
 }
 
-/** The state machine has come to the last snapshot: a learner may say what else it has. */
+/**
+ * Called after the state machine has restored a snapshot. A learner may then acknowledge the
+ * entries after that snapshot.
+ */
 export function stepSnapshotRestored(state: ConsensusState, index: Index): void {
   if (state.follower.restoringIndex !== index) return;
   const before = acknowledgedIndex(state);
@@ -80,7 +89,9 @@ export function stepSnapshotRestored(state: ConsensusState, index: Index): void 
   if (isOwed && state.role === "follower" && state.leaderId !== null) acknowledge(state);
 }
 
-/** A follower answered; how far it is with the bytes is the driver's to know. */
+/**
+ * Handles a follower's InstallSnapshot response. The driver tracks the byte offset of the transfer.
+ */
 export function receiveInstallSnapshotResponse(
   state: ConsensusState,
   from: NodeId,
@@ -93,7 +104,7 @@ export function receiveInstallSnapshotResponse(
   if (response.status === "installed") accept(state, progress, response.lastIncludedIndex);
 }
 
-/** The driver sends a snapshot no longer. */
+/** Called when a snapshot transfer to a follower has ended, successfully or not. */
 export function stepSnapshotEnded(
   state: ConsensusState,
   input: { readonly peer: NodeId; readonly term: Term; readonly session: number },
@@ -103,10 +114,10 @@ export function stepSnapshotEnded(
   if (progress?.session === input.session && progress.snapshotSending) progress.snapshotEnded();
 }
 
-/** The driver removed entries that a snapshot covers. */
+/** Called after the driver has compacted the log up to `index`. */
 export function stepCompacted(state: ConsensusState, index: Index): void {
   assert(!state.isWitness, () => `a witness compacts its log up to ${index}`);
-  // A snapshot may have replaced the log meanwhile.
+  // A received snapshot may have replaced the log in the meantime.
   if (index <= state.log.baseIndex) return;
   assert(
     index <= state.appliableIndex,
@@ -119,26 +130,33 @@ export function stepCompacted(state: ConsensusState, index: Index): void {
 }
 
 /**
- * Whether what a snapshot covers is in the log: "if existing log entry has same index and term as
- * snapshot's last included entry, retain log entries following it and reply" (Figure 13).
+ * True if the log already contains the entries that the snapshot covers. "If existing log entry has
+ * same index and term as snapshot's last included entry, retain log entries following it and reply"
+ * (Figure 13).
  */
 function holds(
   state: ConsensusState,
   snapshot: { readonly lastIncludedIndex: Index; readonly lastIncludedTerm: Term },
 ): boolean {
   const { lastIncludedIndex, lastIncludedTerm } = snapshot;
-  // What is committed is equal everywhere; the entry itself may be compacted here.
+  // Committed entries always match, even if they are already compacted on this node.
   return lastIncludedIndex <= state.commitIndex ||
     state.log.matches(lastIncludedIndex, lastIncludedTerm);
 }
 
-/** A snapshot covers committed entries only, so the leader has them, whoever it is. */
+/**
+ * Marks the log up to `lastIncludedIndex` as committed and as matching the leader's log. This holds
+ * for any leader, because a snapshot covers only committed entries.
+ */
 function verify(state: ConsensusState, lastIncludedIndex: Index): void {
   state.follower.verifiedIndex = Math.max(state.follower.verifiedIndex, lastIncludedIndex);
   advanceCommitIndex(state, lastIncludedIndex);
 }
 
-/** "Discard the entire log", and start behind the snapshot with its configuration. */
+/**
+ * "Discard the entire log" (Figure 13). The log restarts after the snapshot, with the snapshot's
+ * configuration.
+ */
 function replaceLog(state: ConsensusState, snapshot: SnapshotSummary, source: unknown): void {
   const { lastIncludedIndex, lastIncludedTerm, configurationIndex, configuration } = snapshot;
   assert(
@@ -151,7 +169,7 @@ function replaceLog(state: ConsensusState, snapshot: SnapshotSummary, source: un
   state.membership.committed(lastIncludedIndex);
   state.commitIndex = lastIncludedIndex;
   state.appliableIndex = lastIncludedIndex;
-  // What the record lets be applied up to here is covered.
+  // Cancel any pending apply in this `Effects` record. The snapshot covers those entries.
   state.outbox.record.appliableIndex = null;
   state.follower.verifiedIndex = lastIncludedIndex;
   state.follower.acknowledgementDue = false;

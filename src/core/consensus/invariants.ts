@@ -1,6 +1,6 @@
 /**
- * The invariants of a core, which must hold after every step, each beside its sentence. Checked in
- * production too: a node that finds one broken stops before it can do harm.
+ * The invariants of the consensus core, checked after every step. The checks also run in
+ * production, so that a node with a violated invariant stops before it can do harm.
  *
  * @module
  */
@@ -9,7 +9,7 @@ import type { Index, NodeId, Term } from "../../base/types.ts";
 import type { Role } from "./effects.ts";
 import type { ConsensusState } from "./state.ts";
 
-/** What {@linkcode checkDelta} compares with. */
+/** The state before a step, for {@linkcode checkDelta}. */
 interface Observed {
   readonly currentTerm: Term;
   readonly votedFor: NodeId;
@@ -20,7 +20,7 @@ interface Observed {
   readonly lastTerm: Term;
 }
 
-/** Notes what a step may only change in certain ways. */
+/** Copies the fields that {@linkcode checkDelta} compares after the step. */
 export function observe(state: ConsensusState): Observed {
   return {
     currentTerm: state.currentTerm,
@@ -33,46 +33,47 @@ export function observe(state: ConsensusState): Observed {
   };
 }
 
-/** What holds at every moment. */
+/** Asserts the invariants that hold for every state. */
 export function checkBasic(state: ConsensusState): void {
   const { log, commitIndex } = state;
   // The terms in the log do not exceed the current term.
   assert(log.lastTerm <= state.currentTerm, "last term {} > {}", log.lastTerm, state.currentTerm);
-  // What is committed is in the log, and what a snapshot covers is committed.
+  // All committed entries are in the log or snapshot, and the snapshot covers only committed
+  // entries.
   assert(commitIndex <= log.lastIndex, "commit {} > last {}", commitIndex, log.lastIndex);
   assert(commitIndex >= log.baseIndex, "commit {} < base {}", commitIndex, log.baseIndex);
-  // What a snapshot covers is applied, and durable in the snapshot.
+  // The entries that the snapshot covers count as applied and durable.
   assert(log.baseIndex <= state.appliableIndex, "base {} is not appliable", log.baseIndex);
   assert(log.baseIndex <= log.durableIndex, "base {} is not durable", log.baseIndex);
-  // "A server always uses the latest configuration in its log" (§6), or in the snapshot before it.
+  // "A server always uses the latest configuration in its log" (§6). The configuration may also
+  // come from the snapshot.
   const { latest } = state.membership;
   assert(latest.index <= log.lastIndex, "configuration {} > last {}", latest.index, log.lastIndex);
-  // Nobody applies what is not committed, or not durable here.
+  // A node applies only entries that are committed and locally durable.
   assert(state.appliableIndex <= commitIndex, "appliable {} > commit", state.appliableIndex);
   assert(log.durableIndex <= log.lastIndex, "durable {} > last", log.durableIndex);
   if (state.role === "leader") checkLeader(state);
   else {
-    // Only a leader has a view of others.
+    // Only a leader tracks follower progress.
     assert(state.leader.progress.size === 0, "a {} has progress", state.role);
     assert(state.leaderId !== state.nodeId, "a {} takes itself for the leader", state.role);
   }
   if (state.role === "candidate") {
-    // A candidate has voted for itself.
     assert(state.votedFor === state.nodeId, "a candidate voted for {}", state.votedFor);
   }
 }
 
-/** What holds between the moments before and after a step. */
+/** Asserts the invariants that relate the states before and after a step. */
 export function checkDelta(before: Observed, state: ConsensusState): void {
   // "currentTerm: latest term server has seen (increases monotonically)" (Figure 2).
   assert(state.currentTerm >= before.currentTerm, "term fell to {}", state.currentTerm);
   // "commitIndex: index of highest log entry known to be committed (increases monotonically)".
   assert(state.commitIndex >= before.commitIndex, "commit index fell to {}", state.commitIndex);
-  // What a snapshot covers stays covered.
+  // The snapshot index never decreases.
   assert(state.log.baseIndex >= before.baseIndex, "the base fell to {}", state.log.baseIndex);
   if (state.isWitness && state.log.baseIndex > before.baseIndex) checkNewBase(before, state);
   if (state.currentTerm !== before.currentTerm) return;
-  // A vote, once given, stays for the term (§5.2).
+  // A node never changes its vote within a term (§5.2).
   assert(
     before.votedFor === 0 || state.votedFor === before.votedFor,
     "vote changed from {} to {} in term {}",
@@ -87,7 +88,7 @@ export function checkDelta(before: Observed, state: ConsensusState): void {
     "a leader's log shrank to {}",
     state.log.lastIndex,
   );
-  // Nor does it install a snapshot: what it forgets was in its log, and committed.
+  // A leader never installs a snapshot. It only compacts entries that were already committed.
   assert(
     state.log.baseIndex <= before.commitIndex,
     "a leader's log starts behind {}, committed was {}",
@@ -96,10 +97,14 @@ export function checkDelta(before: Observed, state: ConsensusState): void {
   );
 }
 
-/** A witness drops nothing that it holds, but for a base that it lacked (witness.ts, rule 2). */
+/**
+ * Asserts that a witness discarded its log only for a base entry that it did not have (witness.ts,
+ * rule 2).
+ */
 function checkNewBase(before: Observed, { log }: ConsensusState): void {
   const { baseIndex, baseTerm, lastIndex } = log;
-  // Who has an entry of some term has all earlier ones of that term (Log Matching, §5.3).
+  // A log that has an entry of a term also has all earlier entries of that term (Log Matching,
+  // §5.3).
   const wasHeld = baseIndex <= before.commitIndex ||
     (baseIndex <= before.lastIndex && baseTerm === before.lastTerm);
   assert(
@@ -125,7 +130,8 @@ function checkLeader(state: ConsensusState): void {
       progress.nextIndex,
       progress.matchIndex,
     );
-    // A follower that needs entries which are compacted gets a snapshot, and no other does.
+    // Unless it is paused, a follower is in snapshot mode if and only if it needs compacted
+    // entries.
     assert(
       progress.mode === "paused" ||
         (progress.mode === "snapshot") === (progress.nextIndex <= state.log.baseIndex),

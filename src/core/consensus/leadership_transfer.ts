@@ -1,11 +1,13 @@
 /**
- * Leadership transfer (dissertation §3.10): the leader takes no more proposals, brings one voter up
- * to date and then asks it, by TimeoutNow, to stand for election at once. The election passes
- * stickiness, so the cluster has its next leader without waiting for anybody's timeout.
+ * Leadership transfer (dissertation §3.10). The leader stops accepting proposals, brings the target
+ * up to date, and sends it TimeoutNow. The target then starts an election immediately. Voters
+ * accept this election even though they have a leader, so no node has to wait for a timeout.
  *
- * Every request comes by `stepTransferLeadership`: of operators, of etcd's clients, and of a node
- * that stops, which stops all the same where it is refused. Unasked, a leader whose disk is full
- * begins a transfer, and one whose disk fails sends TimeoutNow at once (unfit_to_lead.ts).
+ * `stepTransferLeadership` handles all requested transfers: from operators, from etcd clients, and
+ * from a node that is shutting down. A shutdown continues even if the transfer is refused.
+ *
+ * A leader also starts a transfer by itself if its disk is full. If its disk fails, it sends
+ * TimeoutNow immediately (unfit_to_lead.ts).
  *
  * @module
  */
@@ -17,7 +19,7 @@ import type { ConsensusState } from "./state.ts";
 import type { Transfer } from "./state_groups.ts";
 import { votingServers } from "./witness_quorum.ts";
 
-/** Somebody wants another leader: `target`, or with null the voter that is furthest. */
+/** Handles a request to transfer leadership. If `target` is null, selects the best voter. */
 export function stepTransferLeadership(
   state: ConsensusState,
   input: Input & { readonly type: "transferLeadership" },
@@ -34,14 +36,14 @@ export function stepTransferLeadership(
   const { witness } = state.membership.latest.configuration;
   if (target === witness) return refuse(state, source, "is_witness");
   if (!isVoterToBe(state, target)) return refuse(state, source, "not_a_voter");
-  // Nobody could take over, and meanwhile nothing would be written.
+  // Fail early. A transfer to an unreachable target would only block writes until it times out.
   if (state.leader.progress.get(target)?.isDown ?? false) {
     return refuse(state, source, "target_down");
   }
   beginTransfer(state, target, source);
 }
 
-/** Takes no more proposals, and brings `target` up to date. */
+/** Starts a transfer to `target`. The leader rejects proposals until the transfer ends. */
 export function beginTransfer(state: ConsensusState, target: NodeId, source: unknown): void {
   failTransfer(state, "replaced");
   state.transfer = { target, source, timeoutNowSent: false };
@@ -49,9 +51,9 @@ export function beginTransfer(state: ConsensusState, target: NodeId, source: unk
 }
 
 /**
- * Asks the target to stand once it has the whole log. This node has then applied the whole log
- * itself, so that its clients have their answers before it steps down. Called once a record of
- * effects, at a leader.
+ * Sends TimeoutNow after the target has the whole log. Also waits until the leader can apply the
+ * whole log, so that its clients get their responses before it steps down. Called on the leader for
+ * each `Effects` record.
  */
 export function advanceTransfer(state: ConsensusState, transfer: Transfer): void {
   assert(state.role === "leader", () => `a ${state.role} does not hand over`);
@@ -66,8 +68,8 @@ export function advanceTransfer(state: ConsensusState, transfer: Transfer): void
 }
 
 /**
- * Whether a transfer waits because the target's state machine is behind. A leader that cannot serve
- * writes itself does not wait.
+ * True if the transfer must wait because the target's state machine lags. A leader that cannot
+ * serve writes itself does not wait.
  */
 function waitsForApply(state: ConsensusState, target: NodeId): boolean {
   const isTargetBehind = state.leader.progress.get(target)?.isApplyBehind ?? false;
@@ -75,11 +77,15 @@ function waitsForApply(state: ConsensusState, target: NodeId): boolean {
 }
 
 /**
- * Asks a voter to stand for election. From here on a quorum may elect it whatever it has promised,
- * so this node holds no lease any more in its term, not even if the transfer fails: TimeoutNow may
- * be late without bound. A later term is safe. The one election that TimeoutNow of this term starts
- * is that of the next term; when a leader of the next term or a later one exists, a quorum has left
- * the terms before and gives no second vote in its own, so that election cannot be won any more.
+ * Sends TimeoutNow, which makes `target` start an election.
+ *
+ * This revokes the leader's lease for the rest of the term, because voters ignore their lease
+ * promises in that election. The lease stays revoked even if the transfer fails, because TimeoutNow
+ * can be delayed indefinitely.
+ *
+ * A lease in a later term is safe. A TimeoutNow of term T can only start an election for term T +
+ * 1. After any leader of term T + 1 or later is elected, a quorum has already voted in T + 1 or
+ * moved past it, so that election cannot succeed.
  */
 export function sendTimeoutNow(state: ConsensusState, target: NodeId): void {
   assert(state.role === "leader", () => `a ${state.role} asks nobody to stand`);
@@ -87,7 +93,10 @@ export function sendTimeoutNow(state: ConsensusState, target: NodeId): void {
   state.outbox.send(target, { type: "timeoutNow", term: state.currentTerm });
 }
 
-/** The transfer has taken too long: a leader goes on as before. */
+/**
+ * Fails the transfer after its timeout. If this node is still the leader, it accepts proposals
+ * again.
+ */
 export function stepTransferTimer(state: ConsensusState): void {
   const { role, transfer } = state;
   if (role !== "leader") return failTransfer(state, "leader_unknown");
@@ -95,7 +104,9 @@ export function stepTransferTimer(state: ConsensusState): void {
   failTransfer(state, isBehind ? "target_behind" : "timed_out");
 }
 
-/** Another node leads: whether it was meant to or not, it is what there is to tell. */
+/**
+ * Reports the current transfer, if any, as successful. The new leader may differ from the target.
+ */
 export function completeTransfer(state: ConsensusState, leaderId: NodeId): void {
   const { transfer } = state;
   if (transfer === null) return;
@@ -108,7 +119,7 @@ export function completeTransfer(state: ConsensusState, leaderId: NodeId): void 
   });
 }
 
-/** Ends the transfer under way, if any, without a new leader. */
+/** Reports the current transfer, if any, as failed. */
 export function failTransfer(state: ConsensusState, failure: TransferFailure): void {
   const { transfer } = state;
   if (transfer === null) return;
@@ -117,8 +128,8 @@ export function failTransfer(state: ConsensusState, failure: TransferFailure): v
 }
 
 /**
- * The best transfer target; null if there is no other voting server. In order of importance, it is
- * up, has free disk space, has a current state machine, and has the longest log.
+ * Returns the best transfer target, or null if there is no other voting server. The criteria, in
+ * order of priority, are: reachable, has free disk space, has no apply lag, has the longest log.
  */
 export function bestTransferTarget(state: ConsensusState): NodeId | null {
   let best: { readonly id: NodeId; readonly fitness: number; readonly match: number } | null = null;
@@ -143,7 +154,7 @@ function refuse(state: ConsensusState, source: unknown, failure: TransferFailure
   state.outbox.record.transfers.push({ source, failure });
 }
 
-/** A voter that a change under way removes would not lead for long. */
+/** True if `id` is a voter and is not being removed or demoted by the current membership change. */
 function isVoterToBe(state: ConsensusState, id: NodeId): boolean {
   return state.membership.latest.configuration.voters.some((member) => member.id === id);
 }

@@ -1,24 +1,27 @@
 /**
- * The log as the core sees it: which index has which term, which entries are durable, and nothing
- * else. One run a leader answers `term(index)` for the whole log, so that the core never reads
- * storage.
+ * The core's in-memory view of the log: the term of each entry, and which entries are durable.
+ * Terms are stored as one run (a range of indexes) per term, so the core can look up any term
+ * without reading storage.
  *
  * @module
  */
 import { assert } from "../../base/assert.ts";
 import type { Index, Term, TermRun } from "../../base/types.ts";
 
-/** What a {@linkcode LogView} starts from. */
 interface LogViewOptions {
-  /** The entry before the first one held: (0, 0), or the last one that a snapshot covers. */
+  /**
+   * The index just before the first entry: the last index of the snapshot, or 0 without a snapshot.
+   */
   readonly baseIndex: Index;
   readonly baseTerm: Term;
   readonly lastIndex: Index;
-  /** Ascending; the first one starts at `baseIndex + 1`. Empty where no entry is held. */
+  /**
+   * In ascending order. The first run starts at `baseIndex + 1`. Empty if the log has no entries.
+   */
   readonly termRuns: readonly TermRun[];
 }
 
-/** All that a {@linkcode LogView} knows: see checkpoint.ts. */
+/** The state of a {@linkcode LogView} in a checkpoint (checkpoint.ts). */
 export interface SavedLog extends LogViewOptions {
   readonly durability: SavedDurability;
 }
@@ -28,16 +31,14 @@ interface SavedDurability {
   readonly unsynced: readonly UnsyncedAppend[];
 }
 
-/** The terms of a log. */
 export class LogView {
   #baseIndex: Index;
   #baseTerm: Term;
   #lastIndex: Index;
-  /** Invariant: firstIndex and term both ascend strictly, and no run is empty. */
+  /** Invariant: `firstIndex` and `term` are both strictly increasing, and no run is empty. */
   #runs: TermRun[];
   readonly #durability: Durability;
 
-  /** Creates the view of what a log holds at start. */
   constructor(options: LogViewOptions) {
     this.#baseIndex = options.baseIndex;
     this.#baseTerm = options.baseTerm;
@@ -58,32 +59,35 @@ export class LogView {
     }
   }
 
-  /** The index of the entry before the first one held. Everything up to it is committed. */
+  /**
+   * The index just before the first entry of the log. All entries up to this index are committed.
+   */
   get baseIndex(): Index {
     return this.#baseIndex;
   }
 
-  /** The term of the entry before the first one held, 0 where there is none. */
+  /** The term of the entry at `baseIndex`, or 0 if there is no such entry. */
   get baseTerm(): Term {
     return this.#baseTerm;
   }
 
-  /** The index of the last entry, `baseIndex` where none is held. */
+  /** The index of the last entry, or `baseIndex` if the log is empty. */
   get lastIndex(): Index {
     return this.#lastIndex;
   }
 
-  /** Every entry up to here is durable at this node. */
+  /** All entries up to this index are durable on this node. */
   get durableIndex(): Index {
     return this.#durability.durableIndex;
   }
 
-  /** The term of the last entry. */
   get lastTerm(): Term {
     return this.#runs.length === 0 ? this.baseTerm : this.#runs[this.#runs.length - 1]!.term;
   }
 
-  /** The term of the entry at `index`, which must be held or be the base. */
+  /**
+   * Returns the term of the entry at `index`, which must be between `baseIndex` and `lastIndex`.
+   */
   term(index: Index): Term {
     assert(index >= this.baseIndex, "index {} is before the base {}", index, this.baseIndex);
     assert(index <= this.#lastIndex, "index {} is after the last {}", index, this.#lastIndex);
@@ -91,19 +95,17 @@ export class LogView {
     return this.#runs[this.#runAt(index)]!.term;
   }
 
-  /**
-   * Whether the log holds an entry with this index and term; index 0 with term 0 always is held.
-   */
+  /** True if the log has an entry with this index and term. Index 0 with term 0 always matches. */
   matches(index: Index, term: Term): boolean {
     if (index > this.#lastIndex) return false;
-    // What a snapshot covers is committed, so it matches whatever a leader sends.
+    // Compacted entries are committed, so they match the log of any leader.
     if (index < this.baseIndex) return true;
     return this.term(index) === term;
   }
 
   /**
-   * The largest index, not above `index`, whose term is at most `term`. Where the logs of a leader
-   * and a follower differ, everything that they may share is at or below it.
+   * Returns the highest index that is at most `index` and whose term is at most `term`. After a
+   * rejected AppendEntries, the logs of leader and follower cannot match above this index.
    */
   lastIndexOfTermAtMost(index: Index, term: Term): Index {
     let candidate = Math.min(index, this.#lastIndex);
@@ -115,7 +117,10 @@ export class LogView {
     return candidate;
   }
 
-  /** The runs that cover `firstIndex … lastIndex`, the first one cut to start at `firstIndex`. */
+  /**
+   * Returns the term runs from `firstIndex` to the end of the log. The first run is trimmed to
+   * start at `firstIndex`.
+   */
   runsFrom(firstIndex: Index): TermRun[] {
     if (firstIndex > this.#lastIndex) return [];
     const start = this.#runAt(firstIndex);
@@ -124,12 +129,14 @@ export class LogView {
     return runs;
   }
 
-  /** The last runs, at most so many. */
+  /** Returns the last `countMax` term runs. */
   lastRuns(countMax: number): TermRun[] {
     return this.#runs.slice(-countMax);
   }
 
-  /** Adds `count` entries of one term, which the effects with `sequence` append. */
+  /**
+   * Appends `count` entries of `term`. `sequence` identifies the `Effects` record that writes them.
+   */
   append(term: Term, count: number, sequence: number): void {
     assert(count > 0, "cannot append {} entries", count);
     assert(term >= this.lastTerm, "term {} is below the last term {}", term, this.lastTerm);
@@ -140,7 +147,7 @@ export class LogView {
     this.#durability.appended(sequence, this.#lastIndex);
   }
 
-  /** Notes that the appends of all effects up to `sequence` are durable. */
+  /** Marks the appends of all `Effects` records up to `sequence` as durable. */
   synced(sequence: number): void {
     this.#durability.completed(sequence);
   }
@@ -156,7 +163,7 @@ export class LogView {
     this.#durability.truncated(lastIndexKept);
   }
 
-  /** Forgets the entries up to `index`, which becomes the base. */
+  /** Discards the entries up to and including `index`, which becomes `baseIndex`. */
   compact(index: Index): void {
     assert(index >= this.#baseIndex, () => `the base falls from ${this.#baseIndex} to ${index}`);
     const term = this.term(index);
@@ -165,7 +172,7 @@ export class LogView {
     this.#baseTerm = term;
   }
 
-  /** Forgets every entry: the log starts anew behind a snapshot that covers `index`. */
+  /** Discards all entries, and restarts the log after a snapshot that ends at `index`. */
   reset(index: Index, term: Term): void {
     assert(index > this.#baseIndex, () => `the base falls from ${this.#baseIndex} to ${index}`);
     this.#runs = [];
@@ -175,7 +182,6 @@ export class LogView {
     this.#durability.installed(index);
   }
 
-  /** For a checkpoint. */
   save(): SavedLog {
     return {
       baseIndex: this.#baseIndex,
@@ -186,16 +192,16 @@ export class LogView {
     };
   }
 
-  /** Takes from a checkpoint what the constructor has not. */
+  /** Restores the durability state from a checkpoint. The constructor restores the other fields. */
   load({ durability }: SavedLog): void {
     this.#durability.load(durability);
   }
 
-  /** The position of the run that holds `index`. */
+  /** Returns the position in `#runs` of the run that contains `index`. */
   #runAt(index: Index): number {
     const runs = this.#runs;
     let high = runs.length - 1;
-    // Nearly every question is about the last leader's entries.
+    // Fast path: nearly all lookups are for entries of the latest term.
     if (runs[high]!.firstIndex <= index) return high;
     let low = 0;
     while (low < high) {
@@ -208,33 +214,34 @@ export class LogView {
 }
 
 interface UnsyncedAppend {
-  /** The sequence of the effects that carried the append. */
+  /** The sequence number of the `Effects` record that contained the append. */
   readonly sequence: number;
-  /** The last entry of it that is still in the log. */
+  /** The last index of the append. Decreases if the log is truncated. */
   lastIndex: Index;
 }
 
 /**
- * The durable end of the log, told from completions that may be late. A completion names the record
- * of effects whose appends it covers, never an index: an index can have been truncated and filled
- * again since (the ABA of asynchronous storage).
+ * Tracks the last durable index of the log, based on asynchronous sync completions.
+ *
+ * A completion identifies an `Effects` record and not an index. While the sync was running, the
+ * entry at an index may have been truncated and replaced (the ABA problem).
  */
 export class Durability {
   #durableIndex: Index;
-  /** Ascending by sequence and by lastIndex. */
+  /** Sorted by `sequence` and by `lastIndex`. */
   #unsynced: UnsyncedAppend[] = [];
 
-  /** Everything that a log holds when it is opened is durable. */
+  /** Pass the last index of the log, because all entries are durable when the log is opened. */
   constructor(durableIndex: Index) {
     this.#durableIndex = durableIndex;
   }
 
-  /** Every entry up to here is durable at this node. */
+  /** All entries up to this index are durable on this node. */
   get durableIndex(): Index {
     return this.#durableIndex;
   }
 
-  /** Notes that the effects with `sequence` append entries up to `lastIndex`. */
+  /** Records that the `Effects` record `sequence` appends entries up to `lastIndex`. */
   appended(sequence: number, lastIndex: Index): void {
     const last = this.#unsynced[this.#unsynced.length - 1];
     assert(last === undefined || last.sequence <= sequence, "sequence {} falls", sequence);
@@ -243,7 +250,7 @@ export class Durability {
     else this.#unsynced.push({ sequence, lastIndex });
   }
 
-  /** Notes that the entries after `lastIndexKept` are gone from the log. */
+  /** Records that the entries after `lastIndexKept` were truncated. */
   truncated(lastIndexKept: Index): void {
     this.#durableIndex = Math.min(this.#durableIndex, lastIndexKept);
     for (const append of this.#unsynced) {
@@ -251,14 +258,14 @@ export class Durability {
     }
   }
 
-  /** Notes that a snapshot replaced the log: what it covers is durable, and all that there is. */
+  /** Records that a durable snapshot replaced the whole log. */
   installed(lastIncludedIndex: Index): void {
     this.#durableIndex = lastIncludedIndex;
-    // Completions of these appends may still come; they name entries that are gone.
+    // Drop the pending appends, so that late completions for the discarded entries have no effect.
     this.#unsynced = [];
   }
 
-  /** Notes that the appends of all effects up to `sequence` are durable. */
+  /** Marks the appends of all `Effects` records up to `sequence` as durable. */
   completed(sequence: number): void {
     let done = 0;
     for (const append of this.#unsynced) {
@@ -269,12 +276,10 @@ export class Durability {
     if (done > 0) this.#unsynced = this.#unsynced.slice(done);
   }
 
-  /** For a checkpoint. */
   save(): SavedDurability {
     return { durableIndex: this.#durableIndex, unsynced: this.#unsynced };
   }
 
-  /** Goes on from a checkpoint. */
   load({ durableIndex, unsynced }: SavedDurability): void {
     this.#durableIndex = durableIndex;
     this.#unsynced = [...unsynced];

@@ -1,6 +1,6 @@
 /**
- * The draft of a member: its part in a configuration that is being made, and what each action does
- * to it.
+ * Applies membership actions (add, promote, remove and so on) to drafts. A draft describes one
+ * member of the configuration that is being built.
  *
  * @module
  */
@@ -11,19 +11,20 @@ import { type ChangeRefusal, refuse } from "./change_refusal.ts";
 interface Draft {
   readonly member: Member;
   readonly voter: boolean;
-  /** Becomes a voter once it has caught up. */
+  /** True for a learner that is promoted automatically after it has caught up. */
   readonly promote: boolean;
-  /** A learner that gave its vote away for a while. */
+  /** True for a member that was drained for maintenance (`raft drain`). */
   readonly drained: boolean;
   readonly isWitness?: true;
-  /** A learner that may be given a vote where one is lacking. */
+  /** True for a spare: a standby learner that is promoted if the cluster needs another voter. */
   readonly isSpare?: true;
 }
 
-/** The members by their ids. */
 export type Drafts = Map<NodeId, Draft>;
 
-/** Makes one change, or says why not. */
+/**
+ * Applies one change to `drafts`. Returns null on success, or the reason for refusing the change.
+ */
 export function applyChange(
   drafts: Drafts,
   change: MemberChange,
@@ -56,7 +57,7 @@ export function applyChange(
       if (facts.isDrain && known.voter && isPairWithWitness(drafts)) {
         return checkDrainOfPair(drafts, id, facts);
       }
-      // A learner that never had a vote has none to get back.
+      // Do not mark a permanent learner as drained, because it has no vote for undrain to restore.
       const drained = facts.isDrain && (known.voter || known.promote || known.drained);
       drafts.set(id, { member, voter: false, promote: false, drained });
       return null;
@@ -74,7 +75,7 @@ export function applyChange(
   }
 }
 
-/** A spare has no vote to give away or to get back: while it is drained it is offered none. */
+/** Drains or undrains a spare. A spare has no vote, so draining only prevents its promotion. */
 function drainSpare(drafts: Drafts, spare: Draft, drained: boolean): null {
   drafts.set(spare.member.id, { ...spare, drained });
   return null;
@@ -85,7 +86,11 @@ function isPairWithWitness(drafts: Drafts): boolean {
   return voters.length === 3 && voters.some(({ isWitness }) => isWitness);
 }
 
-/** One of two servers keeps its vote when it is drained: the other two go on when it stops. */
+/**
+ * Validates the drain of a server in a cluster of two servers and a witness. The drained server
+ * keeps its vote. The other two voters must be reachable, so that they form a quorum after it
+ * stops.
+ */
 function checkDrainOfPair(drafts: Drafts, id: NodeId, facts: ChangeFacts): ChangeRefusal | null {
   const down = [...drafts].find(([other, { voter }]) =>
     voter && other !== id && !facts.isUp(other)
@@ -98,7 +103,7 @@ function checkDrainOfPair(drafts: Drafts, id: NodeId, facts: ChangeFacts): Chang
   return refuse("refused", { code: "drain_peer_down", id, other });
 }
 
-/** A new learner; or a known member says which data directory holds its id, and where it is. */
+/** Adds a new member as a learner. For an existing member, sets its data directory and address. */
 function add(drafts: Drafts, change: MemberChange, facts: ChangeFacts): ChangeRefusal | null {
   const { action, id, address, instanceId } = change;
   const known = drafts.get(id);
@@ -118,7 +123,7 @@ function add(drafts: Drafts, change: MemberChange, facts: ChangeFacts): ChangeRe
   }
   const { member } = known;
   if (instanceId === "") {
-    // The same request once more changes nothing.
+    // A retry of the same request succeeds without a change.
     if (member.address === address) return null;
     return refuse("refused", { code: "already_member", member, address });
   }
@@ -129,7 +134,7 @@ function add(drafts: Drafts, change: MemberChange, facts: ChangeFacts): ChangeRe
   return null;
 }
 
-/** Another data directory holds the id. */
+/** Returns the refusal for a node id that belongs to a different data directory. */
 function inUse(
   drafts: Drafts,
   { change: { id, address }, facts, replaces }: {
@@ -144,18 +149,23 @@ function inUse(
   return refuse("refused", { code: "id_in_use", holder, address, members, contact, replaces });
 }
 
-/** A voter without a data directory may be one that has voted: nobody can take its place. */
+/**
+ * True if the member slot is not bound to a data directory yet, so a new node may claim it. A
+ * voter's slot can never be claimed, because some node may already have voted under that id.
+ */
 function isFree({ member, voter }: Draft): boolean {
   return member.instanceId === "" && !voter;
 }
 
 /**
- * A member comes back on another data directory, in the place of one that is lost. What the old one
- * promised, it does not know: so its vote is taken away, and it is a learner that becomes a voter
- * once it has caught up, if the old one was a voter or was to become one; who was drained gets its
- * vote back in this way, unless it asks to stay so. The node is answered when the whole change is
- * committed, and listens only then: whoever counts on the votes of the lost one can win no election
- * any more.
+ * Binds a member to a new data directory that replaces a lost one.
+ *
+ * The new directory lacks the votes and acknowledged entries of the old one, so the member becomes
+ * a learner. If it was a voter or was waiting for promotion, it is promoted after it has caught up.
+ * A drained member is also promoted, unless the request keeps it drained.
+ *
+ * The node receives the response, and starts listening, only after the whole change is committed.
+ * By then, no candidate that relies on the vote of the lost directory can win an election.
  */
 function rejoin(
   drafts: Drafts,
@@ -169,7 +179,8 @@ function rejoin(
   const { member, voter, promote, drained } = known;
   if (instanceId === "") return refuse("invalid", { code: "rejoin_unidentified", id });
   if (member.instanceId === instanceId || isFree(known)) {
-    // The same request once more; or it was removed meanwhile, and its place is reserved anew.
+    // Either this is a retry, or the member was removed and its id was added again as an empty
+    // slot.
     drafts.set(id, { ...known, member: { id, address, instanceId } });
     return null;
   }
@@ -190,9 +201,10 @@ function rejoin(
 }
 
 /**
- * The data directory of a member is damaged, and about to be set up anew: it loses its vote before
- * that, and waits for it as one that rejoins. Only one member at a time does. Who has forgotten
- * its data directory names the member by its address.
+ * Demotes a voter whose data directory is corrupt and is about to be reinitialized. The member is
+ * promoted again after it has rejoined and caught up. Only one member can be suspended at a time.
+ *
+ * A node that has lost its instance id identifies the member by its address.
  */
 function suspend(
   drafts: Drafts,
@@ -208,7 +220,8 @@ function suspend(
   if (instanceId !== "" && known.member.instanceId !== instanceId) {
     return refuse("refused", { code: "suspend_other_instance", id });
   }
-  // While its last answer counts, the leader would give a learner or a witness a vote for it.
+  // Wait until the member counts as unreachable. Otherwise the leader would promote it again
+  // immediately, based on its last response.
   if (facts.isUp(id) || facts.isCaughtUp(id)) {
     return refuse("in_progress", { code: "suspend_still_up", id });
   }

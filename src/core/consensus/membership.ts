@@ -1,8 +1,11 @@
 /**
- * The configuration in effect. A configuration counts from the moment it is appended (§6 of the
- * paper), so one that is truncated must give way to the one before it. So no two configurations
- * without a common majority are ever in effect side by side; did one count when it is applied, as
- * in etcd, two changes could overlap in ways that have to be forbidden one by one.
+ * Tracks the cluster configurations in the log. A configuration takes effect as soon as it is
+ * appended (§6 of the Raft paper). If its entry is truncated, the previous configuration takes
+ * effect again.
+ *
+ * This rule ensures that any two configurations that are in effect at the same time have
+ * overlapping quorums. In etcd, a configuration takes effect only when it is applied, which needs
+ * additional rules to prevent unsafe overlaps between changes.
  *
  * @module
  */
@@ -18,34 +21,40 @@ import { allMembers, memberOf } from "./quorum.ts";
 
 const TWO_POW_32 = 4294967296;
 
-/** A configuration and the entry that carries it. */
+/** A configuration and the index of its log entry. */
 export interface IndexedConfiguration {
   readonly index: Index;
   readonly configuration: Configuration;
 }
 
-/** All that a {@linkcode Membership} knows: see checkpoint.ts. */
+/** The state of a {@linkcode Membership} in a checkpoint (checkpoint.ts). */
 export interface SavedMembership {
   readonly version: number;
   readonly configurations: readonly IndexedConfiguration[];
-  /** For each of them. */
+  /** For each element of `configurations`, the index at which each member joined. */
   readonly joinedAt: readonly (readonly [NodeId, Index])[][];
   readonly commitIndex: Index;
   readonly formatSeen: Format;
 }
 
-/** The configurations of the log, as far as they can still matter. */
+/** The latest committed configuration and all later configurations in the log. */
 export class Membership {
-  /** Grows with every change of what is in effect, committed, or kept for those who leave. */
+  /**
+   * Increases whenever the latest configuration, the committed configuration or the leader's set of
+   * removed members changes.
+   */
   version = 0;
-  /** Ascending by index; the last one is in effect. Never empty. */
+  /** Sorted by index, and never empty. The last configuration is in effect. */
   #configurations: IndexedConfiguration[] = [];
-  /** Since which configuration known a member is one without a break, on one data directory. */
+  /**
+   * For each configuration, maps each member to the index of the oldest known configuration since
+   * which it has continuously been a member with the same data directory.
+   */
   readonly #joinedAt = new WeakMap<IndexedConfiguration, ReadonlyMap<NodeId, Index>>();
   #commitIndex: Index;
   #formatSeen: Format = FORMAT_MIN;
 
-  /** Starts from the configurations that the log (or a snapshot before it) holds. */
+  /** `configurations` are those of the snapshot and the log, in ascending order. */
   constructor(configurations: readonly IndexedConfiguration[], commitIndex: Index = 0) {
     assert(configurations.length > 0, "a node without a configuration cannot take part");
     for (const configuration of configurations) this.#push(configuration);
@@ -53,35 +62,41 @@ export class Membership {
     this.committed(commitIndex);
   }
 
-  /** The configuration in effect. */
+  /** The configuration in effect: the latest one in the log, even if it is not committed. */
   get latest(): IndexedConfiguration {
     return this.#configurations[this.#configurations.length - 1]!;
   }
 
-  /** The latest configuration that is known to be committed, or null where none is. */
+  /** The latest configuration that is known to be committed, or null if there is none. */
   get latestCommitted(): IndexedConfiguration | null {
     const first = this.#configurations[0]!;
     return first.index <= this.#commitIndex ? first : null;
   }
 
-  /** The largest format of a configuration that was ever in effect here: what may be on disk. */
+  /**
+   * The highest data format of any configuration that was ever in effect on this node. Data in this
+   * format may exist on disk.
+   */
   get formatSeen(): Format {
     return this.#formatSeen;
   }
 
-  /** Whether a change is under way: what is in effect is not committed, or is joint (§6). */
+  /**
+   * True if a membership change is in progress: the latest configuration is uncommitted or joint
+   * (§6).
+   */
   get isChanging(): boolean {
     const { index, configuration } = this.latest;
     return index > this.#commitIndex || configuration.votersOld.length > 0;
   }
 
   /**
-   * The voters before a change of the voters that is joint, or whose last entry is not known to be
-   * committed. Empty otherwise.
+   * The old voters during a voter change, until its final entry is known to be committed. Empty at
+   * other times.
    */
   get outgoingVoters(): NodeId[] {
     const { voters, votersOld } = this.latest.configuration;
-    // The previous configuration is held only until the latest one is committed.
+    // The previous configuration is kept only until the latest one is committed.
     const previous = this.#configurations.at(-2)?.configuration;
     if (votersOld.length > 0 || previous === undefined) return votersOld.map(({ id }) => id);
     if (previous.votersOld.length > 0) return previous.votersOld.map(({ id }) => id);
@@ -90,12 +105,14 @@ export class Membership {
     return isSame ? [] : before;
   }
 
-  /** From the latest committed one, or from the oldest that is known, up to the one in effect. */
+  /**
+   * The configurations from the latest committed one to the latest one. If none is known to be
+   * committed, the list starts with the oldest known configuration.
+   */
   get held(): readonly IndexedConfiguration[] {
     return this.#configurations;
   }
 
-  /** Notes a configuration entry that was appended. */
   append(configuration: IndexedConfiguration): void {
     assert(configuration.index > this.latest.index, () => `index ${configuration.index} falls`);
     this.#push(configuration);
@@ -103,34 +120,39 @@ export class Membership {
   }
 
   /**
-   * The replication session of a member, or of one who leaves: the low 32 bits of the index of the
-   * configuration that added it, or that bound it to its data directory. It differs between two
-   * memberships of one id, so that an answer to an earlier one is told: what that promises may have
-   * been lost since.
+   * Returns the replication session of a current or recently removed member. The session is the low
+   * 32 bits of the index of the configuration that added the member or bound it to its data
+   * directory.
+   *
+   * A node id that is removed and added again gets a new session. The leader can then ignore
+   * responses from the old session, whose acknowledged entries may have been lost.
    */
   sessionOf(id: NodeId): number {
     return this.joinIndexOf(id) % TWO_POW_32;
   }
 
-  /** The oldest configuration known since which a member is one, on its present data directory. */
+  /**
+   * Returns the index of the oldest known configuration since which `id` has been a member with its
+   * current data directory.
+   */
   joinIndexOf(id: NodeId): Index {
     const known = this.#configurations.findLast((entry) => this.#joinedAt.get(entry)!.has(id));
     assert(known !== undefined, () => `node ${id} is no member since ${this.latest.index}`);
     return this.#joinedAt.get(known)!.get(id)!;
   }
 
-  /** Starts anew from the configuration of a snapshot, which is committed. */
+  /** Replaces all configurations with the committed configuration of a snapshot. */
   reset(configuration: IndexedConfiguration): void {
     const committedIndex = this.latestCommitted?.index ?? 0;
     assert(configuration.index >= committedIndex, () => `index ${configuration.index} falls`);
-    // What lies between the configurations known here and this one is not known.
+    // Drop the join indexes too, because the configurations before the snapshot are unknown.
     this.#configurations = [];
     this.#push(configuration);
     this.#commitIndex = Math.max(this.#commitIndex, configuration.index);
     this.version += 1;
   }
 
-  /** Goes back to the latest configuration at or before `lastIndexKept`. */
+  /** Reverts to the latest configuration at or before `lastIndexKept`. */
   truncateSuffix(lastIndexKept: Index): void {
     const kept = this.#configurations.filter((entry) => entry.index <= lastIndexKept);
     assert(kept.length > 0, () => `no configuration is left at or before ${lastIndexKept}`);
@@ -138,7 +160,7 @@ export class Membership {
     this.#configurations = kept;
   }
 
-  /** Forgets the configurations that a committed one replaced. */
+  /** Advances the commit index, and discards the configurations before the latest committed one. */
   committed(commitIndex: Index): void {
     const before = this.latestCommitted;
     this.#commitIndex = Math.max(this.#commitIndex, commitIndex);
@@ -148,7 +170,6 @@ export class Membership {
     if (this.latestCommitted !== before) this.version += 1;
   }
 
-  /** For a checkpoint. */
   save(): SavedMembership {
     return {
       version: this.version,
@@ -159,7 +180,6 @@ export class Membership {
     };
   }
 
-  /** Goes on from a checkpoint. */
   load({ version, configurations, joinedAt, commitIndex, formatSeen }: SavedMembership): void {
     this.version = version;
     this.#configurations = [...configurations];

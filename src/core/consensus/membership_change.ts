@@ -1,18 +1,21 @@
 /**
- * The leader's side of changes of the members (§6 of the paper).
+ * The leader's handling of membership changes (§6 of the Raft paper).
  *
- * A change that leaves the voters as they are is one entry. A change of voters goes through joint
- * consensus: a configuration that needs majorities of the old and of the new voters, and, once that
- * is committed, the new one alone. Whoever leads then appends the second entry, also a leader that
- * found the first one in its log; nothing can refuse it. Any set of changes is one change in this
- * way, so replacing a node never passes through a smaller cluster.
+ * A change that keeps the same voters needs one entry. A change of voters uses joint consensus,
+ * which needs two entries. The first entry requires majorities of both the old and the new voters.
+ * After it is committed, the current leader appends the second entry, which has only the new
+ * voters. The leader does this even if a previous leader started the change, and this step cannot
+ * be refused. Any set of changes is applied atomically, so replacing a node never shrinks the
+ * cluster temporarily.
  *
- * Where a witness is among the new voters, a majority of them without it must have all that is
- * committed (witness.ts, rule 7). Under load a server may always be one batch behind, so the commit
- * index waits for it: a heartbeat, and longer each time where that was not enough, or a server that
- * is slow or far away would get no vote as long as somebody writes.
+ * If the new voters include a witness, the new voting servers must form a quorum that has all
+ * committed entries (witness.ts, rule 7). Under load, a server may always be one batch behind. The
+ * leader therefore stops advancing the commit index until the servers catch up. It waits for one
+ * heartbeat at first, and doubles the wait after each failed attempt. Otherwise a slow or distant
+ * server would never be promoted while writes continue.
  *
- * Between changes the cluster gets its next format or version, where every member is ready for it.
+ * Between membership changes, the leader upgrades the data format and the state machine version if
+ * all members are ready.
  *
  * @module
  */
@@ -41,7 +44,6 @@ import type { WaitingChange } from "./state_groups.ts";
 import { appendUpgrade } from "./version_upgrade.ts";
 import { hasQuorumOfServers, votingServers } from "./witness_quorum.ts";
 
-/** Somebody wants the members changed. */
 export function stepChangeMembership(
   state: ConsensusState,
   input: Input & { readonly type: "changeMembership" },
@@ -53,7 +55,8 @@ export function stepChangeMembership(
     return;
   }
   const { latest } = state.membership;
-  // A vote that replaces another one is needed now, even if the new voter cannot lead yet.
+  // If the request also removes or demotes a member, the new vote is needed now. Do not delay the
+  // promotion because of apply lag.
   const isReplacement = input.changes.some(({ action }) =>
     action === "remove" || action === "demote"
   );
@@ -74,14 +77,17 @@ export function stepChangeMembership(
   if (plan.target === null) {
     state.outbox.record.changes.push({ source, type: "refused", refusal: plan.refusal });
   } else if (isSame(plan.target, latest.configuration)) {
-    // A request that was carried out before, and came once more.
+    // The configuration already matches, for example because the request is a retry.
     state.outbox.record.changes.push({ source, type: "done", configurationIndex: latest.index });
   } else {
     attempt(state, { target: plan.target, requester: { source } });
   }
 }
 
-/** Begins a change, or has it wait for servers that are about to have what is committed. */
+/**
+ * Starts a membership change. If the servers must first reach the commit index (see the module
+ * comment), the change waits or is refused.
+ */
 function attempt(state: ConsensusState, change: WaitingChange): void {
   const { target, requester } = change;
   state.change.waiting = change;
@@ -95,7 +101,10 @@ function attempt(state: ConsensusState, change: WaitingChange): void {
   state.outbox.arm("heartbeat");
 }
 
-/** Begins the change that waits, if it may; returns whether nothing waits any more. */
+/**
+ * Starts the waiting membership change if enough servers have all committed entries. Returns true
+ * if the change was started.
+ */
 export function beginWaitingChange(state: ConsensusState): boolean {
   const { target, requester } = state.change.waiting!;
   const isBacked = !target.voters.some(({ id }) => id === target.witness) ||
@@ -109,7 +118,10 @@ export function beginWaitingChange(state: ConsensusState): boolean {
   return true;
 }
 
-/** A heartbeat has passed: after the last one, or for a server that is gone, writes do not wait. */
+/**
+ * Runs at each heartbeat while a membership change blocks commits. Refuses the change if its wait
+ * has timed out or too few servers are reachable, so that writes can continue.
+ */
 export function checkWaitingChange(state: ConsensusState): void {
   const { target } = state.change.waiting!;
   state.change.waitHeartbeatsLeft -= 1;
@@ -132,11 +144,11 @@ function serversBehind(state: ConsensusState, target: Configuration): ChangeRefu
   return refuse("in_progress", { code: "servers_behind", ids: behind });
 }
 
-/** The leader's commit index has grown: goes on with the change under way. */
+/** Continues the current membership change after the leader's commit index has advanced. */
 export function advanceMembership(state: ConsensusState): void {
   assert(state.role === "leader", "a {} changes no members", state.role);
   const { latest } = state.membership;
-  // A witness leaves it to the next leader.
+  // A witness does not continue a change. The server that becomes leader next does that.
   if (latest.index > state.commitIndex || state.isWitness) return;
   const { configuration } = latest;
   if (configuration.votersOld.length > 0) {
@@ -158,11 +170,11 @@ export function advanceMembership(state: ConsensusState): void {
   maybeUpgrade(state);
 }
 
-/** Makes learners voters that are to become so and have caught up. */
+/** Promotes the learners that are waiting for promotion and have caught up. */
 export function maybePromote(state: ConsensusState): void {
   const { configuration } = state.membership.latest;
   const { promotions, witness, voters } = configuration;
-  // Beside an even number of servers a witness with a vote makes the voters odd.
+  // If the number of voters is even, the witness should get a vote to make the number odd.
   const isWitnessDue = witness !== undefined && voters.length % 2 === 0;
   if ((promotions.length === 0 && !isWitnessDue) || refusalOfAnyChange(state) !== null) return;
   const ready = promotions.filter((id) => isCaughtUp(state, id));
@@ -171,7 +183,10 @@ export function maybePromote(state: ConsensusState): void {
   attempt(state, { target: withPromoted(configuration, ready, isWitnessReady), requester: null });
 }
 
-/** Takes the votes of the servers that are away, until they have caught up. */
+/**
+ * Demotes the voting servers for which `isLagging` is true. They are promoted again after they have
+ * caught up.
+ */
 export function demoteLaggingServers(
   state: ConsensusState,
   isLagging: (id: NodeId) => boolean,
@@ -182,20 +197,20 @@ export function demoteLaggingServers(
   attempt(state, { target: withoutVotes(configuration, lagging), requester: null });
 }
 
-/** Gives the cluster its next format or version where every member is ready for it. */
+/** Upgrades the data format or the state machine version if all members are ready. */
 export function maybeUpgrade(state: ConsensusState): void {
   if (refusalOfAnyChange(state) === null) appendUpgrade(state);
 }
 
-/** Why no change may begin now, whatever it is; null where one may. */
+/** Returns the reason why no membership change can start now, or null if a change can start. */
 function refusalOfAnyChange(state: ConsensusState): ChangeRefusal | null {
   if (state.role !== "leader" || state.isWitness) return NOT_LEADER;
   if (state.membership.isChanging || state.change.waiting !== null) {
     return refuse("in_progress", { code: "change_in_progress" });
   }
   if (state.transfer !== null) return refuse("in_progress", { code: "transfer_in_progress" });
-  // A leader that has committed nothing in its term may not know of a change that another leader
-  // has committed: two changes from one configuration could elect two leaders.
+  // Until the leader has committed an entry in its term, a previous leader's change may still take
+  // effect. Two different changes of the same configuration could lead to two leaders.
   if (state.committedInTerm) return null;
   return refuse("in_progress", { code: "nothing_committed_in_term" });
 }
@@ -208,7 +223,7 @@ function begin(state: ConsensusState, target: Configuration): Index {
   return append(state, hasSameVoters(current, target) ? target : jointOf(current, target));
 }
 
-/** Appends a configuration that changes somebody's part. */
+/** Appends and traces a configuration that changes the members or their roles. */
 function append(state: ConsensusState, configuration: Configuration): Index {
   const before = state.membership.latest.configuration;
   const index = appendConfiguration(state, configuration);
@@ -219,9 +234,10 @@ function append(state: ConsensusState, configuration: Configuration): Index {
 }
 
 /**
- * "The leader steps down (returns to follower state) once it has committed the C_new log entry"
- * that it is no voter of (§6). The voter that is furthest is asked to stand for election at once,
- * if it has everything.
+ * Steps down because this leader is no longer a voter. "The leader steps down (returns to follower
+ * state) once it has committed the C_new log entry" (§6).
+ *
+ * If a reachable voter has the whole log, the leader first sends it TimeoutNow.
  */
 function handOver(state: ConsensusState): void {
   const { configuration } = state.membership.latest;
@@ -234,27 +250,32 @@ function handOver(state: ConsensusState): void {
   becomeFollower(state, state.currentTerm, null);
 }
 
-/** Whether the leader takes a member to be there. */
+/** True if the leader considers the member reachable. */
 export function isUp(state: ConsensusState, id: NodeId): boolean {
   return id === state.nodeId || (state.leader.progress.get(id)?.isUp ?? false);
 }
 
-/** Whether a learner may get a vote now. */
+/** True if the learner can be promoted now. */
 export function isCaughtUp(state: ConsensusState, id: NodeId): boolean {
   return hasLog(state, id) && !delaysPromotion(state, state.leader.progress.get(id)!);
 }
 
 /**
- * A learner keeps up if it has got, within one election timeout, all that there was at its start:
- * a round of dissertation §4.2.1. It must know that it is a member, too: until then it would have
- * to ask again after a crash, and as a voter it may be the one without whom nobody can answer. A
- * witness at rest gets nothing else than that, and need not know who has come since: it would miss
- * the change that makes the servers even, and leave them without its vote until the next.
+ * True if the learner's log is recent enough for a promotion.
+ *
+ * The learner must have all entries that existed at the last quorum check (one catch-up round,
+ * dissertation §4.2.1). It must also have the latest configuration, so that it knows that it is a
+ * member. Otherwise it would repeat its join request after a crash, and the cluster might need its
+ * vote to respond.
+ *
+ * A witness needs only the configuration that added it, because an idle witness receives no
+ * entries. Requiring more would make it miss the change that makes the number of servers even, and
+ * it would stay without a vote until the next change.
  */
 function hasLog(state: ConsensusState, id: NodeId): boolean {
   const progress = state.leader.progress.get(id);
   if (progress === undefined || progress.removalIndex !== null || !progress.isUp) return false;
-  // A place that no data directory has taken yet: whoever answers there may answer for another.
+  // The slot is not bound to a data directory yet, so the responses may come from the wrong node.
   if (memberOf(state.membership.latest.configuration, id)?.instanceId === "") return false;
   if (progress.witness !== null) return progress.matchIndex >= state.membership.joinIndexOf(id);
   return progress.matchIndex >= state.membership.latest.index && keepsUp(state, id);
@@ -264,12 +285,13 @@ function keepsUp(state: ConsensusState, id: NodeId): boolean {
   return isUp(state, id) && storedIndex(state, id) >= state.leader.catchUpIndex;
 }
 
-/** Whether the promotion of this learner waits for its state machine: see apply_lag.ts. */
+/** True if the promotion must wait because the learner's state machine lags. See apply_lag.ts. */
 function delaysPromotion(state: ConsensusState, learner: Progress): boolean {
   if (!learner.isApplyBehind || learner.applyBehindChecks >= PROMOTION_WAIT_ELECTION_TIMEOUTS) {
     return false;
   }
-  // If the leader is behind too, the learner may never catch up: all nodes may be stuck.
+  // Do not wait if the leader lags too. All state machines may be stuck, so the learner may never
+  // catch up.
   if (state.health.isApplyBehind) return false;
   const { voters, witness } = state.membership.latest.configuration;
   const hasOneCopy = witness !== undefined && voters.length === 1;

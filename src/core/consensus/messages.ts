@@ -1,110 +1,131 @@
 /**
- * The RPCs between peers as data, one type a message, told apart by `type`. Field names are those
- * of Figure 2 of the paper; dissertation §9.6 adds the pre-vote.
+ * The Raft messages between peers, as a union that is discriminated by `type`. The field names
+ * follow Figure 2 of the Raft paper. Pre-vote comes from dissertation §9.6.
  *
  * @module
  */
 import type { Configuration, Index, SnapshotId, Term, TermRun } from "../../base/types.ts";
 
-/** Entries as the core sees them: indexes, terms and sizes, never payloads. */
+/** The metadata of a range of entries. The core never sees the payloads. */
 export interface EntriesSlice {
   /** The index of the first entry. */
   readonly firstIndex: Index;
-  /** The index of the last entry, at least `firstIndex`. */
+  /** At least `firstIndex`, so the range is never empty. */
   readonly lastIndex: Index;
-  /** The stretches of one term, ascending, the first at `firstIndex`. */
+  /**
+   * The runs of entries with the same term, in ascending order. The first run starts at
+   * `firstIndex`.
+   */
   readonly termRuns: readonly TermRun[];
-  /** The configurations among them, decoded, ascending by index. */
+  /** The decoded configuration entries in the range, sorted by index. */
   readonly configurations: readonly {
     readonly index: Index;
     readonly configuration: Configuration;
   }[];
-  /** What the driver finds the bytes by; the core hands it back and never looks inside. */
+  /**
+   * The driver's reference to the payloads. Opaque to the core, which returns it in the append
+   * effect.
+   */
   readonly source: unknown;
 }
 
-/** §5.2: a candidate asks for a vote, or (dissertation §9.6) whether it would get one. */
+/** A candidate's request for a vote (§5.2) or a pre-vote (dissertation §9.6). */
 export interface RequestVoteRequest {
   readonly type: "requestVoteRequest";
-  /** The term of the election; of a pre-vote, the term that the election would have. */
+  /** The term of the election. For a pre-vote, the term that the election would have. */
   readonly term: Term;
   readonly lastLogIndex: Index;
   readonly lastLogTerm: Term;
-  /** True if this is a question that changes nobody's state. */
+  /** True for a pre-vote, which does not change the receiver's term or vote. */
   readonly preVote: boolean;
-  /** True if the leader asked for this election (TimeoutNow): it passes stickiness. */
+  /**
+   * True if the leader requested this election with TimeoutNow. The receiver may then vote even
+   * though it has a current leader.
+   */
   readonly leadershipTransfer: boolean;
 }
 
-/** The answer to {@linkcode RequestVoteRequest}. */
+/** The response to a {@linkcode RequestVoteRequest}. */
 export interface RequestVoteResponse {
   readonly type: "requestVoteResponse";
-  /** The voter's term; a granted pre-vote repeats the term of the request. */
+  /** The voter's current term. A granted pre-vote echoes the term of the request instead. */
   readonly term: Term;
   readonly voteGranted: boolean;
   readonly preVote: boolean;
 }
 
-/** §5.3: entries to append, or none as a heartbeat. */
+/** Replicates entries to a follower (§5.3). A request without entries is a heartbeat. */
 export interface AppendEntriesRequest {
   readonly type: "appendEntriesRequest";
   readonly term: Term;
   readonly prevLogIndex: Index;
   readonly prevLogTerm: Term;
   readonly leaderCommit: Index;
-  /** The round of leadership confirmation that an answer counts for (dissertation §6.4). */
+  /** The leadership confirmation round that a response acknowledges (dissertation §6.4). */
   readonly readSequence: number;
   /**
-   * The replication session: the low 32 bits of the index of the configuration that added the
-   * follower. The answer repeats it.
+   * The follower's replication session, which changes if the follower is re-added or gets a new
+   * data directory (see `Membership.sessionOf`). The response echoes it.
    */
   readonly session: number;
   /**
-   * The latest `ageToken` of the follower that is proven: everything committed before it was made
-   * is at or below `leaderCommit`. 0 for none; see confirmation.ts.
+   * The follower's latest proven `ageToken`, or 0 if there is none. Every entry that was committed
+   * before the token was created is at or below `leaderCommit`. See confirmation.ts.
    */
   readonly provenToken: number;
-  /** Only a follower that rejects the request answers it. Never set with entries. */
+  /**
+   * If true, the follower responds only if it rejects the request. Never set in a request with
+   * entries.
+   */
   readonly isNotice: boolean;
-  /** The entries from `prevLogIndex + 1` on, or null. */
+  /** The entries starting at `prevLogIndex + 1`, or null for a heartbeat. */
   readonly entries: EntriesSlice | null;
 }
 
-/** The answer to {@linkcode AppendEntriesRequest}. */
+/** The response to an {@linkcode AppendEntriesRequest}. */
 export type AppendEntriesResponse = AppendEntriesAccepted | AppendEntriesRejected;
 
-/** The follower's log matches the leader's up to `matchIndex`, and is durable up to there. */
+/** Acknowledges that the follower's log matches the leader's and is durable up to `matchIndex`. */
 export interface AppendEntriesAccepted {
   readonly type: "appendEntriesResponse";
   readonly accepted: true;
   readonly term: Term;
-  /** prevLogIndex + count of *that* request, as far as it is durable. Never the last index. */
+  /**
+   * The highest durable index that this leader's requests have verified. The follower's log may
+   * contain later entries.
+   */
   readonly matchIndex: Index;
-  /** The largest readSequence of this leader that the follower has seen. */
+  /** The highest `readSequence` that the follower has received from this leader. */
   readonly readSequence: number;
-  /** The session of the request. */
+  /** The replication session, copied from the request. */
   readonly session: number;
   /**
-   * For how long after the request the follower grants no vote but one that its leader asked for,
-   * in milliseconds from 0 to 65,535; 0 for no promise.
+   * The follower promises not to vote for this many milliseconds after the request, except in a
+   * leadership transfer. Range: 0 to 65,535. 0 means no promise.
    */
   readonly promiseMs: number;
-  /** The follower has no room for more entries than it has prepared for. */
+  /** True if the follower's disk is full, so its log cannot grow beyond the preallocated space. */
   readonly storageFull: boolean;
-  /** Names a moment of the follower's clock before this answer, from 1 to 2^32 - 1; 0 for none. */
+  /**
+   * Identifies a time on the follower's clock before this response was sent (confirmation.ts).
+   * Range: 1 to 2^32 - 1, or 0 for no token.
+   */
   readonly ageToken: number;
-  /** The follower's state machine is behind (apply_lag.ts); left out otherwise. */
+  /** True if the follower's state machine lags (apply_lag.ts). Omitted otherwise. */
   readonly isApplyBehind?: boolean | undefined;
 }
 
-/** The follower's log does not hold (prevLogIndex, prevLogTerm). */
+/** Reports that the follower's log has no entry that matches `prevLogIndex` and `prevLogTerm`. */
 export interface AppendEntriesRejected {
   readonly type: "appendEntriesResponse";
   readonly accepted: false;
   readonly term: Term;
-  /** The prevLogIndex that was refused; a late answer to another one is told by it. */
+  /** The `prevLogIndex` of the rejected request. The leader uses it to detect stale rejections. */
   readonly prevLogIndex: Index;
-  /** The largest index that may match: at or below it the follower's term is `hintTerm` or less. */
+  /**
+   * The highest index at which the logs may match. The follower's entries up to this index have a
+   * term of at most `hintTerm`.
+   */
   readonly hintIndex: Index;
   /** The follower's term at `hintIndex`. */
   readonly hintTerm: Term;
@@ -114,7 +135,7 @@ export interface AppendEntriesRejected {
   readonly storageFull: boolean;
 }
 
-/** A follower asks the leader for an index that a linearizable read must wait for. */
+/** A follower's request for the index that it must apply before it serves a linearizable read. */
 export interface ReadIndexRequest {
   readonly type: "readIndexRequest";
   readonly term: Term;
@@ -122,62 +143,71 @@ export interface ReadIndexRequest {
   readonly readId: number;
 }
 
-/** The answer to {@linkcode ReadIndexRequest}. */
+/** The response to a {@linkcode ReadIndexRequest}. */
 export interface ReadIndexResponse {
   readonly type: "readIndexResponse";
   readonly term: Term;
   readonly readId: number;
-  /** The index to wait for, or null: not the leader, or leadership was not confirmed. */
+  /**
+   * The index to wait for. Null if the responder is not the leader or could not confirm its
+   * leadership.
+   */
   readonly readIndex: Index | null;
 }
 
-/** The leader asks the receiver to stand for election at once (dissertation §3.10). */
+/** The leader's request that the receiver start an election immediately (dissertation §3.10). */
 export interface TimeoutNow {
   readonly type: "timeoutNow";
   readonly term: Term;
 }
 
-/** §7: a chunk of a snapshot, for a follower that needs entries which the leader has compacted. */
+/** A snapshot chunk, for a follower that needs entries that the leader has compacted (§7). */
 export interface InstallSnapshotRequest {
   readonly type: "installSnapshotRequest";
   readonly term: Term;
-  /** Names the snapshot file: chunks of different files do not fit together. */
+  /** Identifies the snapshot file, so that chunks of different files are never combined. */
   readonly snapshotId: SnapshotId;
   /** The last entry that the snapshot covers. */
   readonly lastIncludedIndex: Index;
   readonly lastIncludedTerm: Term;
-  /** The length of the whole snapshot. */
+  /** The size of the whole snapshot. */
   readonly totalBytes: number;
-  /** Where the chunk starts in it. */
+  /** The byte offset of the chunk in the snapshot. */
   readonly offset: number;
   /** CRC-32 of the chunk. */
   readonly dataChecksum: number;
   readonly session: number;
-  /** The chunk, opaque to the core; empty to ask how much the follower has stored. */
+  /**
+   * The chunk, which is opaque to the core. An empty chunk queries how many bytes the follower has
+   * stored.
+   */
   readonly data: Uint8Array;
 }
 
-/** The answer to {@linkcode InstallSnapshotRequest}. */
+/** The response to an {@linkcode InstallSnapshotRequest}. */
 export interface InstallSnapshotResponse {
   readonly type: "installSnapshotResponse";
   readonly term: Term;
-  /** Those of the request. */
+  /** `snapshotId` and `lastIncludedIndex` are copied from the request. */
   readonly snapshotId: SnapshotId;
   readonly lastIncludedIndex: Index;
-  /** How much of that snapshot the follower has, from its start on: where to go on. */
+  /** The number of bytes that the follower has stored. The leader continues at this offset. */
   readonly storedBytes: number;
   readonly session: number;
   /**
-   * `receiving`: it wants the bytes from `storedBytes` on; `installed`: its log is equal to the
-   * leader's up to `lastIncludedIndex`, durably; `refused`: it cannot use the snapshot now.
+   * The follower's state in the transfer:
+   *
+   * - `receiving`: it needs the bytes starting at `storedBytes`.
+   * - `installed`: its log matches the leader's and is durable up to `lastIncludedIndex`.
+   * - `refused`: it cannot use the snapshot now.
    */
   readonly status: SnapshotStatus;
 }
 
-/** How far a follower is with a snapshot. */
+/** A follower's state in a snapshot transfer. */
 export type SnapshotStatus = "receiving" | "installed" | "refused";
 
-/** Everything that one core says to another. */
+/** Any Raft message between two nodes. */
 export type Message =
   | RequestVoteRequest
   | RequestVoteResponse

@@ -1,6 +1,6 @@
 /**
- * The outbox of the core: it gathers what the steps since the last record want done; the driver
- * takes it as one record of effects.
+ * The outbox collects the output of the core's steps until the driver takes it as one `Effects`
+ * record.
  *
  * @module
  */
@@ -10,57 +10,59 @@ import type { Timer } from "./input.ts";
 import type { Message } from "./messages.ts";
 import type { Tracing } from "./tracing.ts";
 
-/** A record that is still written to. */
+/** A mutable version of `T`, with mutable arrays. */
 type Draft<T> = {
   -readonly [Key in keyof T]: T[Key] extends readonly (infer Item)[] ? Item[] : T[Key];
 };
 
-/** Effects in the making. */
 export class Outbox {
-  /** What is wanted so far: whoever wants something puts it here, but for what has a method. */
+  /**
+   * The effects collected so far. Callers modify it directly, unless this class has a method for
+   * the effect.
+   */
   record: Draft<Effects> = emptyRecord(1);
   readonly #tracing: Tracing | null;
 
-  /** Creates an empty one; `tracing` is told what is sent. */
   constructor(tracing: Tracing | null = null) {
     this.#tracing = tracing;
   }
 
-  /** Sends a complete message. */
   send(to: NodeId, message: Message): void {
     this.#tracing?.sent(to, message);
     this.record.messagesNow.push({ type: "message", to, message });
   }
 
-  /** Sends the newest snapshot, which the driver fetches. */
+  /** Instructs the driver to send its newest snapshot. */
   sendSnapshot(send: SendSnapshot): void {
     this.#tracing?.sendingSnapshot(send.to);
     this.record.messagesNow.push({ type: "snapshot", ...send });
   }
 
-  /** Arms a timer anew. */
+  /** Starts or restarts a timer. */
   arm(timer: Timer): void {
     this.#changeTimer({ timer, armed: true });
   }
 
-  /** Cancels a timer. */
   cancel(timer: Timer): void {
     this.#changeTimer({ timer, armed: false });
   }
 
-  /** Whether this record arms or cancels a timer. */
+  /** True if the current record arms or cancels `timer`. */
   changesTimer(timer: Timer): boolean {
     return this.record.timers.some((change) => change.timer === timer);
   }
 
-  /** Hands the record out and starts the next one. */
+  /** Returns the current record and starts a new one. */
   take(): Effects {
     const { record } = this;
     this.record = emptyRecord(record.sequence + 1);
     return record;
   }
 
-  /** The last word on each timer counts. There are few, and most records change none or two. */
+  /**
+   * Keeps only the last change of each timer. A linear search is enough, because most records
+   * change at most two timers.
+   */
   #changeTimer(change: TimerChange): void {
     const { timers } = this.record;
     let at = 0;

@@ -1,6 +1,6 @@
 /**
- * The entries that a leader appends to its own log: proposals (§5.3), and those that it makes
- * itself. A leader never overwrites or deletes there ("Leader Append-Only", Figure 3 of the paper).
+ * Appends entries to the leader's own log: proposals (§5.3), no-ops and configurations. A leader
+ * never overwrites or deletes its entries ("Leader Append-Only", Figure 3 of the Raft paper).
  *
  * @module
  */
@@ -19,14 +19,13 @@ import type { Input } from "./input.ts";
 import { hasQuorum } from "./quorum.ts";
 import type { ConsensusState } from "./state.ts";
 
-/** Entries that somebody wants appended. */
 type Proposal = Input & { readonly type: "propose" };
 
-/** Takes a batch as a whole, or refuses it as a whole. Only a leader takes anything. */
+/** Appends a proposed batch, or refuses the whole batch. Only a leader accepts proposals. */
 export function stepPropose(state: ConsensusState, proposal: Proposal): void {
   const { kind, count, bytes, source } = proposal;
   assert(count > 0, "cannot propose {} entries", count);
-  // A configuration would have to take effect here, where it is appended.
+  // Configurations must use `appendConfiguration`, because they take effect when they are appended.
   assert(
     kind === EntryKind.command || kind === EntryKind.tick,
     "cannot propose entries of kind {}",
@@ -43,24 +42,26 @@ export function stepPropose(state: ConsensusState, proposal: Proposal): void {
   state.leader.uncommittedBytes += bytes;
 }
 
-/** Why a proposal cannot be taken now, or null. */
+/** Returns the reason for refusing the proposal, or null if it can be accepted. */
 function refusalOf(state: ConsensusState, { kind, bytes }: Proposal): Refusal["reason"] | null {
   if (state.role !== "leader" || !state.hasStateMachine) return "not_leader";
   if (state.transfer !== null) return "transferring";
-  // A tick is as small as an entry can be, and what is due must not wait for somebody's disk.
+  // Ticks are accepted even if a disk is full. They are tiny, and expirations must not be delayed.
   if (kind === EntryKind.command && isOutOfSpace(state)) return "no_room";
-  // An empty tail takes a batch of any size, so that a large one cannot starve.
+  // If nothing is uncommitted, accept a batch of any size. Otherwise a large batch could starve.
   const { uncommittedBytes } = state.leader;
   const isTooMuch = uncommittedBytes > 0 && uncommittedBytes + bytes > UNCOMMITTED_BYTES_MAX;
   return isTooMuch ? "overloaded" : null;
 }
 
-/** Whether too few voters could store what is proposed now. */
+/**
+ * True if the leader's disk is full, or if full disks leave no quorum that can store new entries.
+ */
 function isOutOfSpace(state: ConsensusState): boolean {
   if (state.health.storageFull) return true;
   const { configuration } = state.membership.latest;
   if (!configuration.voters.some(({ id }) => isFull(state, id))) return false;
-  // One that is down stores nothing either.
+  // An unreachable voter cannot store entries either.
   return !hasQuorum(configuration, (id) => {
     if (id === state.nodeId) return true;
     return !isFull(state, id) && !(state.leader.progress.get(id)?.isDown ?? false);
@@ -71,7 +72,9 @@ function isFull(state: ConsensusState, id: NodeId): boolean {
   return state.leader.progress.get(id)?.isOutOfSpace ?? false;
 }
 
-/** Appends `count` entries of one kind in the current term, and returns the index of the last. */
+/**
+ * Appends `count` entries of one kind in the current term, and returns the index of the last entry.
+ */
 export function appendOwn(
   state: ConsensusState,
   entries: { readonly kind: EntryKind; readonly count: number; readonly source: unknown },
@@ -87,8 +90,8 @@ export function appendOwn(
 }
 
 /**
- * Appends a configuration, which is in effect from this moment on (§6); its size is never held
- * against it. Returns its index.
+ * Appends a configuration and returns its index. The configuration takes effect immediately (§6).
+ * It does not count towards the limit on uncommitted bytes.
  */
 export function appendConfiguration(state: ConsensusState, configuration: Configuration): Index {
   assert(configuration.voters.length > 0, "a configuration without voters");

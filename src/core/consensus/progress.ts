@@ -1,6 +1,6 @@
 /**
- * The progress of one follower as its leader knows it (Figure 2 of the paper: nextIndex and
- * matchIndex), and the flow control of what is sent to it.
+ * The leader's replication state for one follower (`nextIndex` and `matchIndex` in Figure 2 of the
+ * Raft paper), including flow control.
  *
  * @module
  */
@@ -10,14 +10,18 @@ import type { Index } from "../../base/types.ts";
 import type { WitnessProgress } from "./witness_progress.ts";
 
 /**
- * `probe`: where the logs agree is not known; one message at a time. `replicate`: known; messages
- * are sent without waiting for answers, as far as the window allows. `snapshot`: the follower needs
- * entries that were compacted; it gets the newest snapshot, and heartbeats. `paused`: the follower gets
- * neither entries nor snapshots; never the mode of a server.
+ * How the leader replicates to a follower:
+ *
+ * - `probe`: the last matching index is unknown. The leader sends one message at a time.
+ * - `replicate`: the last matching index is known. The leader pipelines messages, up to the
+ *   in-flight limit.
+ * - `snapshot`: the follower needs compacted entries. The leader sends the newest snapshot and
+ *   heartbeats.
+ * - `paused`: the leader sends neither entries nor snapshots. Only a witness can be in this mode.
  */
 type ProgressMode = "probe" | "replicate" | "snapshot" | "paused";
 
-/** What a {@linkcode Progress} keeps to itself: see checkpoint.ts. */
+/** The private fields of a {@linkcode Progress} in a checkpoint (checkpoint.ts). */
 export interface SavedProgress {
   readonly sendingIsVoid: boolean;
   readonly isAsked: boolean;
@@ -31,116 +35,143 @@ export interface SavedProgress {
 
 /** The leader's view of one follower. */
 export class Progress {
-  /** The follower's log is durable and equal to the leader's up to here. Only grows. */
+  /** The follower's log is durable and matches the leader's up to this index. Never decreases. */
   matchIndex: Index = 0;
-  /** The next entry to send. Invariant: nextIndex > matchIndex. */
+  /** The index of the next entry to send. Invariant: nextIndex > matchIndex. */
   nextIndex: Index;
   mode: ProgressMode = "probe";
-  /** A send effect was given and its `sent` has not come back. */
+  /** True from a `SendEntries` effect until the driver reports `sent`. */
   sending = false;
-  /** The send under way starts where the follower no longer is thought to be. */
+  /** True if `nextIndex` was reset while a send was in progress, so that send must be ignored. */
   #isSendObsolete = false;
-  /** In `probe`: a message is unanswered, so wait for the answer or the next heartbeat. */
+  /**
+   * In `probe` mode: true if a probe was sent. The next probe waits for a response or a heartbeat.
+   */
   probeInFlight = false;
-  /** In `probe`: it is asked where it stands, and sent no entries before it has answered. */
+  /** In `probe` mode: true if probes must carry no entries until the follower has responded. */
   #probesWithoutEntries = false;
-  /** How many messages have asked that, without an answer, and up to which index. */
+  /** The `prevLogIndex` of the empty probes, and the number of probes without a response. */
   #emptyProbes = { index: 0, count: 0 };
-  /** Whether it answered since the last quorum check; a new leader has patience until the first. */
+  /**
+   * True if the follower has responded since the last quorum check. Initially true, so that a new
+   * leader passes its first quorum check.
+   */
   recentlyActive = true;
-  /** Whether it answered between the last two quorum checks. */
+  /** True if the follower responded between the last two quorum checks. */
   #activeBefore = false;
-  /** It answered this leader since its connection was last lost. */
+  /** True if the follower has responded to this leader, and the connection was not lost since. */
   #hasResponded = false;
-  /** Its connection was lost, and it has not answered since. */
+  /** True from a connection loss until the follower's next response. */
   #isDisconnected = false;
-  /** Quorum checks until which it may still answer a leader that has not heard it yet. */
+  /**
+   * The number of quorum checks for which the leader still waits for the follower's first response.
+   */
   #awaitedChecks = 1;
-  /** The configuration that removed it; null for a member. It is kept until it knows. */
+  /**
+   * The index of the configuration that removed the follower, or null if it is still a member. The
+   * leader keeps replicating until the follower learns of its removal.
+   */
   removalIndex: Index | null = null;
-  /** A leaver was told that its removal is committed. */
+  /** True if the leader has sent the removed follower a commit index that includes its removal. */
   removalNotified = false;
-  /** The largest confirmation round that it answered (dissertation §6.4). */
+  /** The highest confirmation round that the follower has acknowledged (dissertation §6.4). */
   readSequence = 0;
-  /** What it promised with that round, in milliseconds; 0 for nothing. */
+  /**
+   * The duration of the follower's lease promise for that round, in milliseconds. 0 means no
+   * promise.
+   */
   promiseMs = 0;
-  /** The latest token that it sent, the one to be proven by the round under way, the proven one. */
+  /**
+   * The follower's age tokens (confirmation.ts): the latest one received, the one that the current
+   * round will prove, and the latest proven one.
+   */
   ageToken = 0;
   pendingToken = 0;
   provenToken = 0;
-  /** Its latest answer said that its disk is full. */
+  /** True if the follower's latest response reported a full disk. */
   storageFull = false;
-  /** Its latest acknowledgement reported that its state machine is behind. */
+  /** True if the follower's latest acknowledgement reported that its state machine lags. */
   isApplyBehind = false;
-  /** For how many consecutive quorum checks that has been so while it was up. */
+  /**
+   * The number of consecutive quorum checks at which the follower was reachable and had apply lag.
+   */
   applyBehindChecks = 0;
-  /** The largest commit index that it was told. */
+  /** The highest commit index that was sent to the follower. */
   commitIndexSent: Index = 0;
   readonly inflights = new Inflights();
-  /** Tells this membership of the follower from earlier ones; its answers repeat it. */
+  /**
+   * The replication session, which distinguishes this follower from earlier members with the same
+   * id. Responses must echo it.
+   */
   readonly session: number;
-  /** A snapshot effect was given and its `snapshotEnded` has not come back. */
+  /** True from a `SendSnapshot` effect until the driver reports `snapshotEnded`. */
   snapshotSending = false;
-  /** In `snapshot`: the last attempt came to nothing; the next heartbeat starts another. */
+  /** In `snapshot` mode: true if the last transfer failed. The next heartbeat starts a retry. */
   snapshotPaused = false;
-  /** Null for a server. */
+  /** Additional state if the follower is a witness, otherwise null. */
   readonly witness: WitnessProgress | null;
 
-  /** Creates the view of a new leader, which starts at its own end (Figure 2). */
+  /** A new leader passes its last index + 1 as `nextIndex` (Figure 2). */
   constructor(nextIndex: Index, session: number, witness: WitnessProgress | null = null) {
     this.witness = witness;
     this.nextIndex = nextIndex;
     this.session = session;
   }
 
-  /** True if the follower has a state machine. */
+  /** True if the follower has a state machine, which means that it is not a witness. */
   get isServer(): boolean {
     return this.witness === null;
   }
 
-  /** True if the follower currently needs no entries. A server is never idle. */
+  /** True if the follower is an idle witness, which needs no entries. */
   get isIdle(): boolean {
     return this.witness?.isActive === false;
   }
 
-  /** True if the follower is brought up to date by log entries. */
+  /** True if the leader replicates log entries to the follower in the current mode. */
   get takesEntries(): boolean {
     return this.mode === "probe" || this.mode === "replicate";
   }
 
-  /** Whether entries may be sent now. */
+  /** True if the leader may send entries to the follower now. */
   get ready(): boolean {
     if (this.sending || !this.takesEntries) return false;
     if (this.mode === "probe") return !this.#probesWithoutEntries && !this.probeInFlight;
     return !this.inflights.full;
   }
 
-  /** Whether it is to be asked now where it stands, by a message without entries. */
+  /** True if the leader should now send a probe without entries. */
   get isEmptyProbeDue(): boolean {
     return this.mode === "probe" && this.#probesWithoutEntries && !this.probeInFlight;
   }
 
-  /** Whether it is taken to be there: it has answered within the last election timeout or two. */
+  /**
+   * True if the follower has responded within the last one or two election timeouts, and the
+   * connection was not lost since.
+   */
   get isUp(): boolean {
     return this.#hasResponded && (this.recentlyActive || this.#activeBefore);
   }
 
   /**
-   * Whether it was asked and nothing is known of it yet: by a leader that was elected just now, or
-   * over a connection that is new. For an election timeout or two at most; then it is not there.
+   * True if the leader is still waiting for the first response after an election or a new
+   * connection. After one or two election timeouts, the follower counts as unreachable instead.
    */
   get isAwaited(): boolean {
     return !this.#hasResponded && this.#awaitedChecks > 0;
   }
 
-  /** Whether it is known to be gone; of one that a new leader has not heard nothing is known. */
+  /**
+   * True if the follower is known to be unreachable. While a new leader waits for the first
+   * response, `isUp` and `isDown` are both false.
+   */
   get isDown(): boolean {
     return this.#isDisconnected || !(this.recentlyActive || this.#activeBefore);
   }
 
   /**
-   * Whether all that an acceptance would tell is that it is there: it acknowledged everything up to
-   * `lastIndex` or is idle, and neither leaves nor lacks room.
+   * True if the follower is caught up to `lastIndex` or idle, so an acknowledgement would only
+   * prove liveness. False if the follower is being removed or its disk is full.
    */
   isFullyAcknowledged(lastIndex: Index): boolean {
     const lacksNothing = this.mode === "replicate" ? this.matchIndex === lastIndex : this.isIdle;
@@ -152,30 +183,30 @@ export class Progress {
     return this.storageFull && this.isServer;
   }
 
-  /** Notes that it answered. */
+  /** Records that a response arrived from the follower. */
   responded(): void {
     this.recentlyActive = true;
     this.#hasResponded = true;
     this.#isDisconnected = false;
   }
 
-  /** Notes that a connection stands, on which it is asked where it stands. */
+  /** Records a new connection. The follower has two quorum checks to send its first response. */
   connected(): void {
     this.#awaitedChecks = 2;
   }
 
-  /** Notes that its connection was lost: whether it is there shows with its next answer. */
+  /** Records a lost connection. The follower counts as unreachable until its next response. */
   disconnected(): void {
     this.#hasResponded = false;
     this.#isDisconnected = true;
     this.#awaitedChecks = 0;
-    // Who connects again may be another process, whose tokens mean something else.
+    // The follower may have restarted, and tokens are only valid within one process.
     this.ageToken = 0;
     this.pendingToken = 0;
     this.provenToken = 0;
   }
 
-  /** A quorum check was made. */
+  /** Starts a new activity period. Called at each quorum check. */
   quorumChecked(): void {
     this.applyBehindChecks = this.isApplyBehind && this.isUp ? this.applyBehindChecks + 1 : 0;
     this.#activeBefore = this.recentlyActive;
@@ -183,14 +214,14 @@ export class Progress {
     this.#awaitedChecks = Math.max(0, this.#awaitedChecks - 1);
   }
 
-  /** Whether a snapshot is to be sent now. */
+  /** True if the leader should start a snapshot transfer now. */
   get snapshotReady(): boolean {
     return this.mode === "snapshot" && !this.snapshotSending && !this.snapshotPaused;
   }
 
   /**
-   * Notes that the follower acknowledged everything up to `matchIndex`; `baseIndex` is the last
-   * entry that is compacted.
+   * Records that the follower acknowledged all entries up to `matchIndex`. `baseIndex` is the last
+   * compacted index of the leader's log.
    */
   accept(matchIndex: Index, baseIndex: Index): void {
     this.matchIndex = Math.max(this.matchIndex, matchIndex);
@@ -202,7 +233,7 @@ export class Progress {
     else this.mode = "replicate";
   }
 
-  /** Goes back to find where the logs agree, from `nextIndex` on. */
+  /** Switches to `probe` mode to search for the last matching entry, starting at `nextIndex`. */
   probeFrom(nextIndex: Index): void {
     assert(
       nextIndex > this.matchIndex,
@@ -212,22 +243,26 @@ export class Progress {
   }
 
   /**
-   * Asks, without entries, whether the follower's log agrees up to `index`. Where it does not, the
-   * answer says where it may: so it is sent what it lacks, however little is known of it.
+   * Switches to `probe` mode and checks, without sending entries, whether the follower's log
+   * matches up to `index`. A rejection contains a hint, so the leader then sends only the missing
+   * entries.
    */
   probeEmpty(index: Index): void {
     this.probeFrom(index + 1);
     this.#probesWithoutEntries = true;
   }
 
-  /** Notes that a message without entries was sent; while it is asked, that is a question. */
+  /** Records that a message without entries was sent. After `probeEmpty`, it counts as a probe. */
   sentEmpty(): void {
     if (this.mode !== "probe" || !this.#probesWithoutEntries) return;
     this.probeInFlight = true;
     this.#emptyProbes = { index: this.nextIndex - 1, count: this.#emptyProbes.count + 1 };
   }
 
-  /** The follower has what comes before `nextIndex`, durable or not, and lacks the rest. */
+  /**
+   * Switches to `replicate` mode. The follower has all entries before `nextIndex`, but they may not
+   * be durable yet.
+   */
   replicateFrom(nextIndex: Index): void {
     const { index, count } = this.#emptyProbes;
     this.#resetMode("replicate", nextIndex);
@@ -235,10 +270,10 @@ export class Progress {
   }
 
   /**
-   * Takes a refusal of what comes behind `index`. Heartbeats repeat a question; what was sent since
-   * the first answer is under way, and need not be sent again for the others.
+   * Returns true if a rejection at `index` is a duplicate, and counts it as received.
    *
-   * @returns Whether it is such an answer.
+   * Each heartbeat repeats an empty probe, so several identical rejections can arrive. The leader
+   * resends entries only for the first rejection.
    */
   isRepeatedRejection(index: Index): boolean {
     if (this.#emptyProbes.index !== index || this.#emptyProbes.count <= 0) return false;
@@ -246,13 +281,16 @@ export class Progress {
     return true;
   }
 
-  /** Stops sending entries until `replicateFrom` or a probe resumes it. */
+  /** Stops sending entries until `replicateFrom` or a probe resumes replication. */
   pause(): void {
     assert(!this.isServer, "a server is never paused");
     if (this.mode !== "paused") this.#resetMode("paused", this.matchIndex + 1);
   }
 
-  /** The follower needs entries that were compacted. Only a server can install a snapshot. */
+  /**
+   * Switches to `snapshot` mode because the follower needs compacted entries. A witness cannot
+   * install a snapshot, so it is paused instead.
+   */
   needSnapshot(): void {
     if (!this.isServer) return this.pause();
     if (this.mode === "snapshot") return;
@@ -260,7 +298,7 @@ export class Progress {
     this.snapshotPaused = false;
   }
 
-  /** Notes that an attempt to send a snapshot ended, whether or not it was installed. */
+  /** Records that a snapshot transfer ended, successfully or not. */
   snapshotEnded(): void {
     assert(this.snapshotSending, "no snapshot is being sent");
     this.snapshotSending = false;
@@ -268,16 +306,18 @@ export class Progress {
   }
 
   /**
-   * Notes that a message with entries up to `lastIndex` was sent, or with 0 bytes that none was.
+   * Records that the driver sent the entries up to `lastIndex`. If `bytes` is 0, nothing was sent.
    */
   sent(lastIndex: Index, bytes: number): void {
     assert(this.sending, "nothing is being sent");
     this.sending = false;
     if (this.#isSendObsolete) {
-      // Its answer says nothing about the probe that is due now, and what it skipped was not sent.
+      // `nextIndex` was reset during this send. Do not count the message as a probe, and do not
+      // advance `nextIndex` past entries that were never sent.
       this.#isSendObsolete = false;
     } else if (bytes === 0) {
-      // Nothing could be sent. Asking again at once would never end; a heartbeat asks again.
+      // Nothing could be sent. Retry at the next heartbeat, because an immediate retry would loop
+      // forever.
       this.probeFrom(this.nextIndex);
       this.probeInFlight = true;
     } else if (this.mode === "probe") {
@@ -288,7 +328,6 @@ export class Progress {
     }
   }
 
-  /** For a checkpoint. */
   save(): SavedProgress {
     return {
       sendingIsVoid: this.#isSendObsolete,
@@ -302,7 +341,6 @@ export class Progress {
     };
   }
 
-  /** Goes on from a checkpoint. */
   load(saved: SavedProgress): void {
     this.#isSendObsolete = saved.sendingIsVoid;
     this.#probesWithoutEntries = saved.isAsked;
@@ -331,31 +369,28 @@ interface InflightMessage {
 }
 
 /**
- * The AppendEntries messages with entries that a follower has not acknowledged: a window, bounded
- * in messages and in bytes, so that a slow follower is not flooded.
+ * The AppendEntries messages with entries that a follower has not acknowledged yet. The window
+ * limits both the number of messages and their bytes, so that a slow follower is not flooded.
  */
 export class Inflights {
-  /** Ascending by lastIndex; those before #head are acknowledged. */
+  /** Sorted by `lastIndex`. The messages before `#head` are already acknowledged. */
   #messages: InflightMessage[] = [];
   #head = 0;
   #bytes = 0;
 
-  /** How many messages are unacknowledged. */
   get count(): number {
     return this.#messages.length - this.#head;
   }
 
-  /** Those messages. */
   get messages(): InflightMessage[] {
     return this.#messages.slice(this.#head);
   }
 
-  /** Whether nothing more may be sent. */
+  /** True if the window has reached its message limit or byte limit. */
   get full(): boolean {
     return this.count >= INFLIGHT_MESSAGES_MAX || this.#bytes >= INFLIGHT_BYTES_MAX;
   }
 
-  /** Notes a message that was sent. */
   add(lastIndex: Index, bytes: number): void {
     assert(!this.full, "window is full: {} messages, {} bytes", this.count, this.#bytes);
     const last = this.#messages[this.#messages.length - 1];
@@ -378,7 +413,7 @@ export class Inflights {
     assert(this.#bytes >= 0, "bytes in flight are {}", this.#bytes);
   }
 
-  /** Forgets everything: what was sent may be lost. */
+  /** Empties the window. Also used if the messages in flight may have been lost. */
   reset(): void {
     this.#messages = [];
     this.#head = 0;

@@ -1,23 +1,24 @@
 /**
- * Majorities of a configuration: of the voters, and of the old voters as well while it is joint (§6
- * of the paper). Every count of votes, acknowledgements and confirmations goes through here, so
- * that a learner is never counted and a joint configuration never forgotten.
+ * Quorum calculations. A quorum is a majority of the voters. A joint configuration also needs a
+ * majority of the old voters (§6 of the Raft paper).
+ *
+ * All counting of votes and acknowledgements uses this module, so that learners are never counted
+ * and joint configurations are always respected.
  *
  * @module
  */
 import { assert } from "../../base/assert.ts";
 import type { Configuration, Index, Member, NodeId } from "../../base/types.ts";
 
-/** How a vote stands. */
 type VoteResult = "won" | "lost" | "pending";
 
-/** The count of voters that is a majority of `voters`. */
+/** Returns the smallest majority for the given number of voters. */
 export function majority(voters: number): number {
   assert(voters > 0, "a majority of no voters does not exist");
   return Math.floor(voters / 2) + 1;
 }
 
-/** Whether a majority, of both halves where the configuration is joint, fulfils `test`. */
+/** True if a quorum passes `test`. A joint configuration needs a majority of both voter sets. */
 export function hasQuorum(
   configuration: Configuration,
   test: (id: NodeId) => boolean,
@@ -28,24 +29,26 @@ export function hasQuorum(
   );
 }
 
-/** How an election stands, given the answers so far. */
+/** Returns the result of an election, given the responses so far. */
 export function voteResult(
   configuration: Configuration,
   votes: ReadonlyMap<NodeId, boolean>,
 ): VoteResult {
   if (hasQuorum(configuration, (id) => votes.get(id) === true)) return "won";
-  // Lost once those who may still grant, with those who did, are no quorum.
+  // The election is lost if there is no quorum even with all outstanding votes.
   return hasQuorum(configuration, (id) => votes.get(id) !== false) ? "pending" : "lost";
 }
 
-/** The largest index that a quorum has reached, given what each voter has. */
+/**
+ * Returns the highest index that a quorum has reached. `indexOf` returns the index of each voter.
+ */
 export function quorumIndex(
   configuration: Configuration,
   indexOf: (id: NodeId) => Index,
 ): Index {
   let index = Infinity;
   for (const voters of halves(configuration)) {
-    // Ascending, by insertion: this runs for each answer, and of few numbers a sort costs more.
+    // Insertion sort. This runs for every response, and is faster than `sort` for so few elements.
     const reached: Index[] = [];
     for (const member of voters) {
       const own = isLost(configuration, member) ? -Infinity : indexOf(member.id);
@@ -58,17 +61,19 @@ export function quorumIndex(
   return index;
 }
 
-/** Whether `id` has a vote. */
+/** True if `id` is a voter. In a joint configuration, this includes the old voters. */
 export function isVoter(configuration: Configuration, id: NodeId): boolean {
   return halves(configuration).some((voters) =>
     voters.some((member) => member.id === id && !isLost(configuration, member))
   );
 }
 
-/** The entry of a member, the newer one where the configuration is joint, or null. */
+/**
+ * Returns the member with `id`, or null. In a joint configuration, prefers the new member record.
+ */
 export function memberOf(configuration: Configuration, id: NodeId): Member | null {
   const { voters, learners, votersOld } = configuration;
-  // In the order in which they count: it is asked for each message, so no list is made.
+  // Search the old voters last. This runs for every message, so avoid building a combined list.
   for (const list of [voters, learners, votersOld]) {
     for (const member of list) {
       if (member.id === id) return member;
@@ -77,7 +82,7 @@ export function memberOf(configuration: Configuration, id: NodeId): Member | nul
   return null;
 }
 
-/** Every member once, by ascending id. */
+/** Returns all voters, old voters and learners without duplicates, sorted by id. */
 export function allMembers(configuration: Configuration): Member[] {
   const { voters, learners, votersOld } = configuration;
   if (votersOld.length + learners.length === 0) return [...voters].sort((a, b) => a.id - b.id);
@@ -88,7 +93,7 @@ export function allMembers(configuration: Configuration): Member[] {
   return [...members.values()].sort((a, b) => a.id - b.id);
 }
 
-/** Whether two lists have the same members, in the same places, on the same data directories. */
+/** True if both lists have the same ids, addresses and data directories, in the same order. */
 export function isSameMembers(one: readonly Member[], other: readonly Member[]): boolean {
   return one.length === other.length && one.every((member, place) => {
     const { id, address, instanceId } = other[place]!;
@@ -96,7 +101,7 @@ export function isSameMembers(one: readonly Member[], other: readonly Member[]):
   });
 }
 
-/** Whether the same nodes vote in both: then no joint configuration is needed in between. */
+/** True if both configurations have the same voter ids, so a change needs no joint consensus. */
 export function hasSameVoters(a: Configuration, b: Configuration): boolean {
   const ids = new Set(a.voters.map(({ id }) => id));
   return a.voters.length === b.voters.length && b.voters.every(({ id }) => ids.has(id));
@@ -109,15 +114,15 @@ function halves(configuration: Configuration): (readonly Member[])[] {
 }
 
 /**
- * Whether the data directory of an old voter is lost: the member comes back on another one in this
- * very change. Who answers under its id now knows nothing of what the lost one promised, and counts
- * for nothing among the old voters.
+ * True if `voter` is an old voter whose data directory is replaced by this joint configuration. The
+ * node that now has its id lacks the old votes and entries, so it must not count towards the old
+ * majority.
  */
 function isLost({ votersOld, voters, learners }: Configuration, voter: Member): boolean {
   if (votersOld.length === 0) return false;
   const isOther = ({ id, instanceId }: Member) =>
     id === voter.id && instanceId !== voter.instanceId;
-  // Only a learner can be bound to another directory; a place is bound while it has no vote.
+  // A member, or an empty member slot, is bound to a new data directory only while it is a learner.
   return voter.instanceId !== "" && votersOld.includes(voter) &&
     (learners.some(isOther) || voters.some(isOther));
 }

@@ -1,6 +1,6 @@
 /**
- * The leader's sending side of AppendEntries (§5.3): heartbeats, new entries, and finding where a
- * follower's log agrees.
+ * The leader's side of AppendEntries (§5.3): sends entries and heartbeats, and finds the last index
+ * at which each follower's log matches.
  *
  * @module
  */
@@ -25,8 +25,8 @@ import {
 const NOBODY: ReadonlySet<NodeId> = new Set();
 
 /**
- * Gives every follower what it lacks, as far as its window allows, and a heartbeat where one is due
- * and no entries go out. Called once a record of effects.
+ * Sends each follower its missing entries, as far as flow control allows. A follower that gets no
+ * entries gets a heartbeat if one is due. Called for each `Effects` record.
  */
 export function replicate(state: ConsensusState): void {
   if (state.role !== "leader") return;
@@ -34,7 +34,7 @@ export function replicate(state: ConsensusState): void {
   const responders = requiredResponders(state);
   for (const [to, progress] of state.leader.progress) {
     const isIdleHeartbeatDue = prepareWitnessSend(state, to, progress);
-    // A leader without a state machine has no snapshot. The next leader sends one.
+    // A witness that is leader has no snapshot to send. The next leader sends one.
     if (progress.snapshotReady && state.hasStateMachine) sendSnapshot(state, to, progress);
     if (progress.nextIndex <= state.log.lastIndex && progress.ready) {
       sendEntries(state, to, progress);
@@ -50,7 +50,9 @@ export function replicate(state: ConsensusState): void {
   state.leader.commitNoticeDue = false;
 }
 
-/** Whether a follower that is sent no entries now is to hear from the leader all the same. */
+/**
+ * True if the follower needs a message without entries: a heartbeat, a probe or a new commit index.
+ */
 function isHeartbeatDue(state: ConsensusState, progress: Progress): boolean {
   return state.leader.heartbeatDue || progress.isEmptyProbeDue ||
     (state.leader.commitNoticeDue && progress.commitIndexSent < state.commitIndex &&
@@ -58,9 +60,12 @@ function isHeartbeatDue(state: ConsensusState, progress: Progress): boolean {
 }
 
 /**
- * Who answers what is sent now, even with nothing new to say; null for everybody. A commit index
- * needs no answer. Heartbeats are answered by every other follower in turn, as long as that
- * confirms a round: those who are up must be a quorum with the leader.
+ * Returns the followers that must respond to the next message even if they are caught up. Null
+ * means all followers.
+ *
+ * A message that only carries a new commit index needs no response. For heartbeats, the followers
+ * take turns responding, but only if the reachable responders and the leader form a quorum.
+ * Otherwise the heartbeat could not confirm leadership.
  */
 function requiredResponders(state: ConsensusState): ReadonlySet<NodeId> | null {
   if (!state.leader.heartbeatDue) return NOBODY;
@@ -78,9 +83,8 @@ function requiredResponders(state: ConsensusState): ReadonlySet<NodeId> | null {
 }
 
 /**
- * A heartbeat is due: it also wakes probes whose message was lost, and snapshots that failed. Every
- * heartbeat is a round of confirmation, so that a lease renews itself and ages are proven whether
- * there are reads or not.
+ * Schedules heartbeats, and retries lost probes and failed snapshot transfers. Every heartbeat
+ * starts a confirmation round, so leases and age proofs are renewed even without reads.
  */
 export function stepHeartbeatTimer(state: ConsensusState): void {
   if (state.role !== "leader") return;
@@ -100,13 +104,15 @@ export function stepHeartbeatTimer(state: ConsensusState): void {
   state.outbox.arm("heartbeat");
 }
 
-/** Followers that were sent nothing since the commit index grew learn it now. */
+/**
+ * Schedules a message with the new commit index for the followers that have not received it yet.
+ */
 export function stepCommitNoticeTimer(state: ConsensusState): void {
   state.leader.commitNoticeArmed = false;
   state.leader.commitNoticeDue = state.role === "leader";
 }
 
-/** The driver sent what a send effect asked for. */
+/** Called after the driver has performed a `SendEntries` effect. */
 export function stepSent(
   state: ConsensusState,
   input: { readonly peer: NodeId; readonly term: number; lastIndex: number; bytes: number },
@@ -118,20 +124,23 @@ export function stepSent(
   if (input.bytes > 0) state.tracing?.sentEntries(input.peer, input.lastIndex);
 }
 
-/** What was sent to `peer` may be lost: it is asked where it stands, and goes on from there. */
+/**
+ * Handles the possible loss of messages to `peer`. A leader probes the peer's log again before it
+ * sends more entries.
+ */
 export function stepConnectionLost(state: ConsensusState, peer: NodeId): void {
   state.reads.forget(peer);
-  // A question to the leader, or its answer, may be lost as well, and nobody asks twice.
+  // A ReadIndex request or response may have been lost too, and the core does not retry it.
   if (peer === state.leaderId) failReads(state);
   const progress = state.leader.progress.get(peer);
   if (progress === undefined) return;
   progress.disconnected();
-  // Nothing is proven of a new leader's followers, and most of them have nearly everything.
+  // Probe at the end of the log. On a new leader `matchIndex` is still 0, although most followers
+  // have nearly all entries.
   progress.probeEmpty(state.log.lastIndex);
   dropIfRemoved(state, peer);
 }
 
-/** A follower answered AppendEntries. */
 export function receiveAppendEntriesResponse(
   state: ConsensusState,
   from: NodeId,
@@ -139,7 +148,8 @@ export function receiveAppendEntriesResponse(
 ): void {
   if (state.role !== "leader" || response.term !== state.currentTerm) return;
   const progress = state.leader.progress.get(from);
-  // An answer of another session is of an earlier membership, and what it promises may be lost.
+  // Ignore a response from before the member was re-added. Its acknowledged entries may have been
+  // lost.
   if (progress === undefined || response.session !== progress.session) return;
   progress.responded();
   const hasFilled = response.storageFull && !progress.storageFull;
@@ -162,9 +172,9 @@ export function receiveAppendEntriesResponse(
   accept(state, progress, response.matchIndex);
 }
 
-/** A follower's log is known to be equal to this one up to `matchIndex`, durably. */
+/** Records that a follower's log is durable and matches the leader's up to `matchIndex`. */
 export function accept(state: ConsensusState, progress: Progress, matchIndex: Index): void {
-  // A match beyond our own log cannot be of this term: such an answer proves nothing.
+  // Ignore an index beyond the leader's log. It cannot be a valid acknowledgement in this term.
   if (matchIndex > state.log.lastIndex) return;
   // "If successful: update nextIndex and matchIndex for follower (§5.3)."
   const grown = matchIndex > progress.matchIndex;
@@ -178,27 +188,28 @@ function receiveRejection(
   progress: Progress,
   response: AppendEntriesResponse & { readonly accepted: false },
 ): void {
-  // It has to reject until it can take entries again.
+  // Rejections are expected while the follower is paused or waiting for a snapshot.
   if (!progress.takesEntries) return;
-  // This response may have just made the follower idle.
+  // Handling this response may have just made the witness idle.
   if (progress.isIdle) return;
   const refused = response.prevLogIndex;
-  // An answer that an acknowledgement or another probe has overtaken.
+  // Ignore a stale rejection that a later acknowledgement or probe has superseded.
   if (refused <= progress.matchIndex) return;
   if (progress.mode === "probe" && refused !== progress.nextIndex - 1) return;
   if (progress.mode === "replicate" && progress.isRepeatedRejection(refused)) return;
   const hint = Math.min(response.hintIndex, refused - 1);
-  // Everything of a term above the hint's differs at the follower: skip those terms at once.
+  // Skip the leader's entries with a term above `hintTerm`. They cannot match the follower's log.
   const candidate = hint < state.log.baseIndex
     ? hint
     : state.log.lastIndexOfTermAtMost(hint, response.hintTerm);
   const agreed = Math.max(candidate, progress.matchIndex);
   if (agreed < state.commitIndex && isOfWitness(progress)) return skipCommitted(state, progress);
   if (agreed < state.log.baseIndex) return progress.needSnapshot();
-  // An entry with the same index and term is the same, as are all before it (Log Matching, §5.3).
+  // If index and term match, the logs are identical up to that entry (Log Matching, §5.3).
   const isProven = agreed === progress.matchIndex ||
     (agreed === response.hintIndex && state.log.term(agreed) === response.hintTerm);
-  // A whole window may be refused, and was sent in vain: only the answer to one question is taken.
+  // Resume pipelining only after the response to a probe. In `replicate` mode, every message in
+  // flight may be rejected, and each rejection would cause another resend.
   if (isProven && progress.mode === "probe") progress.replicateFrom(agreed + 1);
   else progress.probeEmpty(agreed);
 }
@@ -226,8 +237,9 @@ function request(
   progress: Progress,
   isNotice: boolean,
 ): AppendEntriesRequest {
-  // A follower that needs a snapshot rejects whatever comes before it, and so shows that it lives.
-  // A paused follower may lack compacted entries, so its heartbeat names index 0.
+  // A follower that needs a snapshot rejects these heartbeats, which still proves that it is
+  // reachable. A paused witness may lack compacted entries, so its heartbeat uses index 0, which
+  // always matches.
   const isBlank = progress.mode === "paused" && progress.nextIndex <= state.log.baseIndex;
   const prevLogIndex = isBlank ? 0 : Math.max(progress.nextIndex - 1, state.log.baseIndex);
   return {

@@ -1,5 +1,5 @@
 /**
- * The receivers of RequestVote and of its answer (Figure 2 of the paper), pre-votes included.
+ * Handles RequestVote requests and responses (Figure 2 of the Raft paper), including pre-votes.
  *
  * @module
  */
@@ -11,7 +11,6 @@ import { becomeFollower, endStartupElection } from "./role.ts";
 import type { ConsensusState } from "./state.ts";
 import { campaignIfWitness } from "./witness.ts";
 
-/** A candidate asks for this node's vote, or whether it would get it. */
 export function receiveRequestVoteRequest(
   state: ConsensusState,
   from: NodeId,
@@ -23,15 +22,16 @@ export function receiveRequestVoteRequest(
     answer(state, from, { granted: false, request });
     return;
   }
-  // A candidate may know of a newer configuration in which this node has a vote, so a learner and a
-  // node that was removed vote as well. But one that joins is nobody yet.
+  // A node that has not joined yet must not vote. Learners and removed nodes do vote, because the
+  // candidate may have a newer configuration in which they are voters.
   if (!state.hasJoined) {
     answer(state, from, { granted: false, request });
     return;
   }
   if (request.preVote) {
-    // A question: it must change nothing, neither term nor vote nor timer. A vote that could not be
-    // made durable is none to count on; on a full disk it can be, for its place is there.
+    // A pre-vote must not change the term, the vote or the election timer. Reject it if storage is
+    // stalled, because the real vote could not be persisted. A full disk is an exception, because
+    // the space for the vote is preallocated.
     const granted = request.term > state.currentTerm && isUpToDate(state, request) &&
       (!state.health.storageStalled || state.health.storageFull);
     answer(state, from, { granted, request });
@@ -45,7 +45,6 @@ export function receiveRequestVoteRequest(
   if (!hasLeaderContact(state) && !isUpToDate(state, request)) campaignIfWitness(state);
 }
 
-/** A voter answered. */
 export function receiveRequestVoteResponse(
   state: ConsensusState,
   from: NodeId,
@@ -58,9 +57,10 @@ export function receiveRequestVoteResponse(
     return;
   }
   if (state.role !== expectedRole) return;
-  // A grant names the term of the election that it is for; one for an older election is void.
+  // Ignore a grant from an earlier election.
   if (response.voteGranted && response.term !== electionTerm) return;
-  // A vote that was granted stays granted; a refusal may be the late answer of an older election.
+  // A rejection never overwrites a grant, because it may be a late response from an earlier
+  // election.
   if (response.voteGranted || !state.candidate.votes.has(from)) {
     state.candidate.votes.set(from, response.voteGranted);
   }
@@ -85,8 +85,8 @@ function maybeGrant(state: ConsensusState, from: NodeId, request: RequestVoteReq
 }
 
 /**
- * "Raft determines which of two logs is more up-to-date by comparing the index and term of the last
- * entries in the logs (§5.4.1)": the term first, the index only between equal terms.
+ * True if the candidate's log is at least as up to date as this node's log. Compares the terms of
+ * the last entries, and their indexes if the terms are equal (§5.4.1).
  */
 function isUpToDate(state: ConsensusState, request: RequestVoteRequest): boolean {
   const { lastTerm, lastIndex } = state.log;
@@ -95,7 +95,8 @@ function isUpToDate(state: ConsensusState, request: RequestVoteRequest): boolean
 }
 
 function hasLeaderContact(state: ConsensusState): boolean {
-  // A leader that a quorum answers hears itself; check-quorum ends the other case.
+  // A leader always counts as having a leader. Check-quorum makes it step down if it loses its
+  // quorum.
   return state.role === "leader" || (state.leaderId !== null && state.follower.leaderContact);
 }
 

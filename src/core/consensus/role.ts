@@ -1,6 +1,6 @@
 /**
- * The changes of role (Figure 4 of the paper). Every change of term or vote goes through here, so
- * that the hard state cannot be forgotten.
+ * Role transitions (Figure 4 of the Raft paper). Every change of term goes through these functions,
+ * which also add the new hard state to the effects.
  *
  * @module
  */
@@ -14,12 +14,12 @@ import { appendOwn } from "./own_entries.ts";
 import type { ConsensusState } from "./state.ts";
 import { appendUpgrade } from "./version_upgrade.ts";
 
-/** The refusal of a node that cannot act as leader. */
+/** The response to a membership change on a node that cannot act as leader. */
 export const NOT_LEADER: ChangeRefusal = refuse("not_leader", { code: "not_leader" });
 
 /**
- * Becomes a follower in `term`. A new term resets the vote; the same term must not. It never grants
- * a vote by itself.
+ * Becomes a follower in `term`. The vote is cleared only if the term increases. This function never
+ * grants a vote.
  */
 export function becomeFollower(
   state: ConsensusState,
@@ -33,7 +33,8 @@ export function becomeFollower(
     state.votedFor = 0;
     state.outbox.record.hardState = { currentTerm: term, votedFor: 0 };
     forgetLeader(state);
-    // Whoever began the term may not win it: a node that votes for nobody in it stands in its turn.
+    // The node that started this term may lose its election. Schedule an early election in case
+    // this node does not vote for another candidate.
     if (leaderId === null) state.outbox.arm("succession");
   }
   if (state.leaderId !== leaderId) forgetLeader(state);
@@ -52,7 +53,7 @@ export function becomeFollower(
   reportSoftState(state);
 }
 
-/** Asks whether an election could be won; changes neither term nor vote (dissertation §9.6). */
+/** Starts a pre-vote, which changes neither the term nor the vote (dissertation §9.6). */
 export function becomePreCandidate(state: ConsensusState): void {
   assert(state.role !== "leader", "a leader does not campaign");
   assert(state.mayCampaign, () => `node ${state.nodeId} has no vote`);
@@ -60,12 +61,13 @@ export function becomePreCandidate(state: ConsensusState): void {
   state.role = "preCandidate";
   state.leaderId = null;
   state.candidate.votes = new Map([[state.nodeId, true]]);
-  // A turn is a try besides those of the timer, and puts off none of them.
+  // An early pre-vote (see `stepLeaderSilent`) is an extra attempt, so it must not reset the
+  // election timer.
   if (state.follower.turn !== "taken") state.outbox.arm("election");
   reportSoftState(state);
 }
 
-/** Starts an election: the next term, and the own vote (§5.2). */
+/** Starts an election: increments the term and votes for this node (§5.2). */
 export function becomeCandidate(state: ConsensusState): void {
   assert(state.role !== "leader", "a leader does not campaign");
   assert(state.mayCampaign, () => `node ${state.nodeId} has no vote`);
@@ -84,8 +86,8 @@ export function becomeCandidate(state: ConsensusState): void {
 }
 
 /**
- * Leads: knows nothing of the others yet, and appends a no-op of its term (§8), or in its place the
- * entry that gives the cluster its next format or version.
+ * Becomes leader, resets the follower progress and appends the first entry of the term. That entry
+ * is a no-op (§8), or a format or version upgrade if one is due.
  */
 export function becomeLeader(state: ConsensusState): void {
   assert(state.role === "candidate", () => `a ${state.role} does not become leader`);
@@ -112,26 +114,28 @@ export function becomeLeader(state: ConsensusState): void {
   reportSoftState(state);
 }
 
-/** A leader was heard, or somebody voted for: from here on the election timeout decides. */
+/**
+ * Disables the early election at startup. Called after this node has seen a leader or cast a vote.
+ */
 export function endStartupElection(state: ConsensusState): void {
   state.follower.awaitsFirstLeader = false;
   state.follower.connectedPeers.clear();
 }
 
-/** Says who leads, to whoever shows it to people or redirects clients. */
+/** Reports the role, term and leader to the driver, for status output and client redirects. */
 export function reportSoftState(state: ConsensusState): void {
   const { role, currentTerm: term, leaderId } = state;
   state.outbox.record.softState = { role, term, leaderId };
 }
 
-/** Appends an entry that says nothing, and returns its index. */
+/** Appends a no-op entry and returns its index. */
 export function appendNoop(state: ConsensusState): Index {
   const index = appendOwn(state, { kind: EntryKind.noop, count: 1, source: null });
   state.tracing?.replicate(1);
   return index;
 }
 
-/** What was proved by one leader says nothing about another. */
+/** Resets the follower state that is only valid for one leader, and fails pending reads. */
 function forgetLeader(state: ConsensusState): void {
   state.follower.leaderContact = false;
   state.follower.verifiedIndex = 0;
@@ -141,7 +145,9 @@ function forgetLeader(state: ConsensusState): void {
   failReads(state);
 }
 
-/** Ends the wait of a change, if there is one: nothing of it was appended. */
+/**
+ * Refuses the membership change that is waiting to start, if any. It has no entry in the log yet.
+ */
 export function refuseWaitingChange(state: ConsensusState, refusal: ChangeRefusal): void {
   const requester = state.change.waiting?.requester ?? null;
   state.change.waiting = null;

@@ -1,6 +1,6 @@
 /**
- * The state of one core, in the groups of Ongaro's TLA+ specification: server, log, candidate and
- * leader variables.
+ * The state of the consensus core. The fields are grouped as in Ongaro's TLA+ specification:
+ * server, log, candidate and leader variables.
  *
  * @module
  */
@@ -35,68 +35,74 @@ import {
 } from "./state_groups.ts";
 import { type Tracer, Tracing } from "./tracing.ts";
 
-/** What a core starts from: what was durable when the node stopped. */
+/** The persisted state and the settings from which a core starts. */
 export interface ConsensusOptions {
   readonly nodeId: NodeId;
   /**
-   * The data directory of the node: a member with the same id and another one is somebody else.
-   * Left out where ids are never used again.
+   * Identifies the node's data directory. A member with the same node id but another instance id is
+   * a different node. May be omitted if node ids are never reused.
    */
   readonly instanceId?: InstanceId;
   /**
-   * Whether it is known, even where the log holds it no more, that the log has had a configuration
-   * with this node; false unless given.
+   * True if the log has ever contained a configuration that includes this node, even if that entry
+   * no longer exists. Default: false.
    */
   readonly hasJoined?: boolean;
   /**
-   * The configuration that took this node in, as it was told: what earlier ones say of it is of an
-   * earlier membership, which its directory may have had under the same id. 0 unless given.
+   * The index of the configuration that added this node, from the join response. Earlier
+   * configurations may list the same id and data directory, but they refer to a previous
+   * membership. Default: 0.
    */
   readonly joinIndex?: Index;
   readonly currentTerm: Term;
   readonly votedFor: NodeId;
-  /** The entry before the first one of the log: 0, or the last one that a snapshot covers. */
+  /**
+   * The index just before the first entry: the last index of the snapshot, or 0 without a snapshot.
+   */
   readonly baseIndex: Index;
   readonly baseTerm: Term;
   readonly lastIndex: Index;
   readonly termRuns: readonly TermRun[];
-  /** Every configuration in the log, ascending, with the one of the snapshot before them. */
+  /**
+   * The configuration of the snapshot, followed by all configurations in the log in ascending
+   * order.
+   */
   readonly configurations: readonly IndexedConfiguration[];
   /**
-   * What is known to be committed: the base, for commitment is not stored. A leader tells it again,
-   * and a second truth could disagree with the log.
+   * The initial commit index, normally `baseIndex`. The commit index is not persisted, because the
+   * leader sends it again and a stored value could disagree with the log.
    */
   readonly commitIndex: Index;
-  /** Takes every transition, for a model checker; none unless given. */
+  /** Receives every state transition, for a model checker. Default: no tracing. */
   readonly tracer?: Tracer;
   /**
-   * What this node promises with each answer to a leader: to elect nobody for so many milliseconds,
-   * its election timeout. 0, lease reads off, unless given.
+   * With each response to a leader, this node promises not to vote for this many milliseconds (its
+   * election timeout). Default: 0, which disables lease reads.
    */
   readonly promiseMs?: number;
   /**
-   * Whether it may have promised something before it stopped, with lease reads on or off now: then
-   * it elects nobody for as long after its start.
+   * True if the node may have made a lease promise before it stopped. It then does not vote for the
+   * duration of that promise after startup, even if lease reads are now disabled.
    */
   readonly mayHavePromised?: boolean;
   /**
-   * A follower that has everything answers one of so many heartbeats. 1 unless given: each, as in
-   * the paper.
+   * A caught-up follower responds to only one in this many heartbeats. Default: 1 (every heartbeat,
+   * as in the paper).
    */
   readonly heartbeatsPerAnswer?: number;
-  /** The newest format that this node reads; the first one unless given. */
+  /** The newest data format that this node can read. Default: `FORMAT_MIN`. */
   readonly formatMax?: Format;
-  /** Keeps the cluster from its next format; it does not unless given. */
+  /** True to postpone data format upgrades of the cluster. Default: false. */
   readonly holdsFormat?: boolean;
-  /** The versions of its state machine; the first one alone unless given. */
+  /** The versions that the state machine supports. Default: only the first version. */
   readonly machineVersions?: MachineVersions | undefined;
-  /** Keeps the cluster from the next of them; it does not unless given. */
+  /** True to postpone state machine version upgrades of the cluster. Default: false. */
   readonly holdsVersion?: boolean | undefined;
-  /** It has no state machine: see witness.ts. A server unless given. */
+  /** True if this node is a witness, which has no state machine (witness.ts). Default: false. */
   readonly isWitness?: boolean | undefined;
 }
 
-/** All that a core knows. The functions of this folder read and change it; nothing else does. */
+/** The complete state of a core. Only the functions in this folder may read or modify it. */
 export class ConsensusState {
   readonly nodeId: NodeId;
   readonly isWitness: boolean;
@@ -107,25 +113,25 @@ export class ConsensusState {
 
   // Server variables.
   currentTerm: Term;
-  /** Who got this node's vote in `currentTerm`, or 0. */
+  /** The candidate for which this node voted in `currentTerm`, or 0 if it has not voted. */
   votedFor: NodeId;
   role: Role = "follower";
-  /** Who leads `currentTerm`, once a message of it as leader was seen. */
+  /** The leader of `currentTerm`, or null if it is unknown. */
   leaderId: NodeId | null = null;
-  /** The transfer of leadership that this node began as leader. */
+  /** The unfinished leadership transfer that this node started, or null. */
   transfer: Transfer | null = null;
 
   // Log variables.
   readonly log: LogView;
   readonly membership: Membership;
-  /** The formats that this node reads and wants, and those of the peers that it is connected to. */
+  /** The data formats and state machine versions that this node and its connected peers support. */
   readonly capabilities: Capabilities;
   readonly peerCapabilities = new Map<NodeId, Capabilities>();
   commitIndex: Index;
-  /** The index that was last given out as appliable. */
+  /** The highest index that the driver has been allowed to apply. */
   appliableIndex: Index;
 
-  // Variables of one role.
+  // Role-specific variables.
   readonly follower = new FollowerState();
   readonly candidate = new CandidateState();
   readonly leader = new LeaderState();
@@ -138,10 +144,9 @@ export class ConsensusState {
   readonly health = new HealthState();
 
   readonly outbox: Outbox;
-  /** Tells every transition to a tracer, where there is one. */
+  /** Null unless a tracer is configured. */
   readonly tracing: Tracing | null;
 
-  /** Creates a follower from what was durable. */
   constructor(options: ConsensusOptions) {
     this.nodeId = options.nodeId;
     this.isWitness = options.isWitness ?? false;
@@ -170,11 +175,13 @@ export class ConsensusState {
   }
 
   /**
-   * Whether this node may stand for election: its state is not known to be wrong, and it has a
-   * vote in the configuration in effect, or in one that no committed one has replaced yet. "A
-   * server that is not part of its own latest configuration should still start new elections, as
-   * it might still be needed until the C_new entry is committed" (dissertation §4.2.2): it may be
-   * the only one that holds that entry. Its own vote counts by the configuration in effect only.
+   * True if this node may start an election. Its state must not have diverged. It must be a voter
+   * in the latest committed configuration or in a later one.
+   *
+   * "A server that is not part of its own latest configuration should still start new elections, as
+   * it might still be needed until the C_new entry is committed" (dissertation §4.2.2). It may be
+   * the only node that has that entry. Its self-vote counts only if it is a voter in the latest
+   * configuration.
    */
   get mayCampaign(): boolean {
     return this.hasJoined && !this.health.stateDiverged &&
@@ -184,48 +191,60 @@ export class ConsensusState {
   }
 
   /**
-   * Whether the log has had a configuration with this node. One that joins under an id which was
-   * used before replays the configurations of its predecessor: until it meets its own, it must not
-   * vote in its place (it knows nothing of what the predecessor acknowledged). Its own names its
-   * data directory; a place that was made for whoever comes may have been its predecessor's.
+   * True if the log has ever contained a configuration with this node's id and instance id.
+   *
+   * A node that reuses an id replays configurations that list the previous owner of the id. It must
+   * not vote based on those, because it lacks the entries that the previous owner acknowledged. A
+   * member slot without an instance id does not count either, because it may have belonged to the
+   * previous owner.
    */
   get hasJoined(): boolean {
     this.noteJoining();
     return this.#hasJoined;
   }
 
-  /** Called for each record of effects, so that what a truncation leaves depends on no reader. */
+  /**
+   * Updates `hasJoined`. Called for each `Effects` record, so that the value after a truncation
+   * does not depend on whether the getter was called before.
+   */
   noteJoining(): void {
     this.#hasJoined ||= this.#hasOwn(this.membership.held);
   }
 
-  /** False for a witness. Such a node serves no clients, and leads only to hand over. */
+  /**
+   * False for a witness, which serves no clients and becomes leader only to transfer leadership.
+   */
   get hasStateMachine(): boolean {
     return !this.isWitness;
   }
 
-  /** Whether this node, and no other data directory under its id, is a member. */
+  /**
+   * True if `configuration` includes this node. A member with the same id but another data
+   * directory does not count.
+   */
   isIn(configuration: Configuration): boolean {
     const own = memberOf(configuration, this.nodeId);
     if (own === null) return false;
     return [own.instanceId, this.#instanceId].includes("") || own.instanceId === this.#instanceId;
   }
 
-  /** Whether the leader has committed an entry of its own term (§8; Figure 8 of the paper). */
+  /**
+   * True if this node is the leader and has committed an entry of its own term (§8 and Figure 8).
+   */
   get committedInTerm(): boolean {
     return this.role === "leader" && this.commitIndex >= this.leader.termStartIndex;
   }
 
   /**
-   * This node, whose log has had no configuration with it, is a member again or still: what
-   * configurations before `index` say of it is of an earlier membership.
+   * Sets the index of the configuration that added this node, while the node is still joining.
+   * Configurations before `index` refer to a previous membership.
    */
   setJoinIndex(index: Index): void {
     assert(!this.hasJoined, () => `node ${this.nodeId} has joined before ${index}`);
     this.#joinIndex = index;
   }
 
-  /** For a checkpoint: what it keeps to itself, as the constructor takes it. */
+  /** Returns the private fields for a checkpoint, in the form of constructor options. */
   save(): Pick<ConsensusOptions, "instanceId" | "joinIndex" | "hasJoined"> {
     return { instanceId: this.#instanceId, joinIndex: this.#joinIndex, hasJoined: this.#hasJoined };
   }

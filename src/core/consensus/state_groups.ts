@@ -1,6 +1,6 @@
 /**
- * The groups of {@linkcode ConsensusState}: one for each role, and one for each extension of Raft.
- * A core allocates each group once. role.ts resets individual fields when the role changes.
+ * The field groups of {@linkcode ConsensusState}: one for each role, and one for each extension of
+ * Raft. A core allocates each group once. role.ts resets individual fields when the role changes.
  *
  * @module
  */
@@ -9,29 +9,35 @@ import type { Progress } from "./progress.ts";
 
 /** The node's view of its leader. */
 export class FollowerState {
-  /** True for one election timeout after a leader's message; votes are refused meanwhile (§6). */
+  /**
+   * True for one election timeout after a message from the leader. The node rejects vote requests
+   * during that time (§6).
+   */
   leaderContact = false;
-  /** The leader's requests have proved that both logs are equal up to this index. */
+  /** The log is known to match the current leader's log up to this index. */
   verifiedIndex: Index = 0;
   /** The highest confirmation round received from the leader. */
   leaderReadSequence = 0;
   /** The replication session of the leader's requests. */
   leaderSession = 0;
-  /** An acknowledgement waits for a log sync. */
+  /** True if an acknowledgement must be sent after the next log sync. */
   acknowledgementDue = false;
   /** The index of the snapshot that the state machine is restoring, or 0. */
   restoringIndex: Index = 0;
-  /** The leader of the current term if its process has ended, or 0. */
+  /** The id of the current term's leader if its process has exited, otherwise 0. */
   failedLeaderId: NodeId = 0;
-  /** The node's single early attempt to replace an unreachable leader: see election.ts. */
+  /**
+   * The status of this node's single early pre-vote after the leader became unreachable. See
+   * `stepLeaderSilent` in election.ts.
+   */
   turn: "none" | "awaited" | "taken" = "none";
   /** True from startup until the node sees a leader or casts a vote. */
   awaitsFirstLeader = true;
-  /** The connected peers. Tracked only during that time. */
+  /** The connected peers. Tracked only while `awaitsFirstLeader` is true. */
   readonly connectedPeers = new Set<NodeId>();
 }
 
-/** The current election or pre-vote. */
+/** The state of the current election or pre-vote. */
 export class CandidateState {
   /** The responses so far, including the node's own vote. */
   votes = new Map<NodeId, boolean>();
@@ -45,128 +51,155 @@ export class LeaderState {
   removedMembers = new Map<NodeId, Member>();
   /** The index of the first entry of this term. */
   termStartIndex: Index = 0;
-  /** The last index at the previous quorum check. A follower that has it is keeping up. */
+  /**
+   * The leader's last index at the previous quorum check. A follower that has this entry counts as
+   * caught up.
+   */
   catchUpIndex: Index = 0;
-  /** The sizes of uncommitted proposals, oldest first. */
+  /** The sizes of the uncommitted proposals, oldest first. */
   uncommitted: { readonly lastIndex: Index; readonly bytes: number }[] = [];
   uncommittedBytes = 0;
   /** Counts heartbeats, to rotate which followers must respond. */
   heartbeatCount = 0;
-  /** The next record of effects sends a message to every follower. */
+  /** True if the next `Effects` record must send a heartbeat to the followers. */
   heartbeatDue = false;
-  /** The next record of effects sends the commit index to the followers that lack it. */
+  /** True if the next `Effects` record must send the commit index to the followers that lack it. */
   commitNoticeDue = false;
   commitNoticeArmed = false;
-  /** The state machine was behind when the node won its election, and has not caught up. */
+  /** True if the state machine has lagged continuously since this node won its election. */
   isBehindSinceElection = false;
-  /** The heartbeat count at a witness's last TimeoutNow, or -1. */
+  /** On a witness that is leader: `heartbeatCount` when it last sent TimeoutNow, or -1. */
   lastHandoverHeartbeat = -1;
 }
 
-/** Lease reads: see confirmation.ts. */
+/** The state for lease reads. See confirmation.ts. */
 export class LeaseState {
-  /** How long each response to a leader promises not to vote. 0 disables lease reads. */
+  /**
+   * With each response to a leader, this node promises not to vote for this many milliseconds. 0
+   * disables lease reads.
+   */
   promiseMs = 0;
   /**
-   * A promise is in force, so the node neither votes nor campaigns. The exception is an election
-   * that the leader itself requested.
+   * True while a lease promise applies. The node then neither votes nor campaigns, except in a
+   * leadership transfer.
    */
   promised = false;
-  /** The leader sent TimeoutNow in this term, which ends its lease: see leadership_transfer.ts. */
+  /**
+   * True if the leader has sent TimeoutNow in this term, which revokes its lease. See
+   * leadership_transfer.ts.
+   */
   isRevoked = false;
-  /** The highest round that was reported as covered by promises. */
+  /** The highest confirmation round for which a quorum has promised not to vote. */
   promisedRound = 0;
-  /** The configuration that rounds count for, and the first round that started under it. */
+  /**
+   * The index of the configuration to which the lease applies, and the first confirmation round
+   * under that configuration.
+   */
   configurationIndex: Index = -1;
   firstRound = 0;
 }
 
-/** Proof of how old a node's state is: see confirmation.ts. */
+/** The state for age proofs, which bound how stale a node's data is. See confirmation.ts. */
 export class AgeProofState {
-  /** The latest token from this node's clock, or 0. */
+  /** The latest age token from this node's clock, or 0 if there is none. */
   latestToken = 0;
-  /** The leader's round that will prove the pending tokens, or 0. */
+  /**
+   * On the leader: the confirmation round that will prove the pending tokens, or 0 if there is
+   * none.
+   */
   round = 0;
-  /** The leader's own token that this round will prove, and its latest proven token. */
+  /** The leader's own token that `round` will prove, and its latest proven token. */
   pendingToken = 0;
   provenToken = 0;
 }
 
-/** The leader's current membership change: see membership_change.ts. */
+/** The leader's current membership change. See membership_change.ts. */
 export class ChangeState {
   /** A requested change that is in the log. It completes when `index` is committed. */
   pending: { readonly source: unknown; readonly index: Index } | null = null;
-  /** A change that has not started. It holds back the commit index for `waitHeartbeatsLeft`. */
+  /**
+   * A change that waits for servers to catch up before it starts. It blocks commits for at most
+   * `waitHeartbeatsLeft` more heartbeats.
+   */
   waiting: WaitingChange | null = null;
   waitHeartbeatsLeft = 0;
   /** The length of the next wait, in heartbeats. Doubles after each wait that times out. */
   waitHeartbeats = 1;
-  /** Automatic changes may wait only if no wait has timed out since the last quorum check. */
+  /**
+   * False if a wait has timed out since the last quorum check. Automatic changes must then not
+   * block commits.
+   */
   mayAutomaticChangeWait = true;
 }
 
-/** Local faults that affect leadership: see unfit_to_lead.ts and apply_lag.ts. */
+/** Local faults that affect leadership. See unfit_to_lead.ts and apply_lag.ts. */
 export class HealthState {
-  /** A log sync does not complete, so the node must not lead. */
+  /** True if a log sync is stalled or has failed. The node must not be leader. */
   storageStalled = false;
-  /** The log cannot grow beyond its preallocated space. */
+  /** True if the log cannot grow beyond its preallocated space. */
   storageFull = false;
-  /** The state machine differs from that of a majority, so the node must never lead again. */
+  /**
+   * True if the state machine has diverged from the majority. The node must never be leader again.
+   */
   stateDiverged = false;
   isApplyBehind = false;
 }
 
-/** A change of the members that may begin once enough servers have what is committed. */
+/** A membership change that starts after enough servers have all committed entries. */
 export interface WaitingChange {
   readonly target: Configuration;
-  /** Who waits for its outcome; null where the leader makes it unasked. */
+  /**
+   * The request that receives the outcome, or null if the leader started the change automatically.
+   */
   readonly requester: { readonly source: unknown } | null;
 }
 
 /**
- * A transfer of leadership that this node began (dissertation §3.10). It outlives the leadership:
- * who leads next ends it.
+ * A leadership transfer that this node started (dissertation §3.10). It stays pending after this
+ * node steps down, until the next leader is known.
  */
 export interface Transfer {
-  /** Who is to lead. */
   readonly target: NodeId;
-  /** Handed back with the outcome; the core never looks inside. */
+  /** Opaque to the core. Returned in the outcome. */
   readonly source: unknown;
-  /** The target was asked to stand: from now on it may do so at any moment. */
+  /** True after TimeoutNow was sent. The target may then start an election at any time. */
   timeoutNowSent: boolean;
 }
 
-/** A read at the leader. */
+/** A linearizable read that waits on the leader. */
 export interface LeaderRead {
-  /** The follower that asks, or 0 for a read of this node's own. */
+  /** The follower that requested the read index, or 0 for a local read. */
   readonly from: NodeId;
   readonly readId: number;
 }
 
-/** Reads that one round of confirmation answers together. */
+/** A batch of reads that share one confirmation round. */
 interface ReadRound {
-  /** The commit index when the round was sent: taken first, confirmed after. */
+  /** The commit index at the start of the round. */
   readonly readIndex: Index;
-  /** Acknowledgements count from this readSequence on. */
+  /** Only acknowledgements with this `readSequence` or a higher one confirm the round. */
   readonly readSequence: number;
   readonly reads: readonly LeaderRead[];
 }
 
 /**
- * Linearizable reads that wait (dissertation §6.4). At a leader: for a round of confirmation that
- * was sent after the read came. Elsewhere: for the leader's answer.
+ * Pending linearizable reads (dissertation §6.4). On the leader, a read waits for a confirmation
+ * round that started after the read arrived. On a follower, it waits for the leader's response.
  */
 export class ReadQueue {
-  /** Leader: reads for the next round. */
+  /** On the leader: the reads that wait for the next round. */
   waiting: LeaderRead[] = [];
-  /** Leader: the round under way; one at a time, so that reads gather for the next. */
+  /**
+   * On the leader: the round in progress, or null. Only one round runs at a time, so new reads are
+   * batched for the next round.
+   */
   round: ReadRound | null = null;
-  /** Leader: the number of the latest round; grows within a term. */
+  /** On the leader: the number of the latest confirmation round. It increases within a term. */
   readSequence = 0;
-  /** Elsewhere: the reads that the leader was asked about. */
+  /** On a follower: the ids of the reads that wait for a ReadIndex response. */
   readonly asked = new Set<number>();
 
-  /** Forgets the reads that `peer` asked for: it restarted or gave up. */
+  /** Drops the reads that `peer` requested, because its connection was lost. */
   forget(peer: NodeId): void {
     this.waiting = this.waiting.filter((read) => read.from !== peer);
     const round = this.round;
@@ -174,7 +207,7 @@ export class ReadQueue {
     this.round = { ...round, reads: round.reads.filter((read) => read.from !== peer) };
   }
 
-  /** Takes every read of the leader out. */
+  /** Removes and returns all reads that wait on the leader, and resets the round number. */
   drain(): LeaderRead[] {
     const reads = [...(this.round?.reads ?? []), ...this.waiting];
     this.round = null;

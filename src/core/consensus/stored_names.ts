@@ -131,7 +131,7 @@ export function saveFields<Owner extends object, Table extends NameTable<Owner>>
   return Object.fromEntries(entries);
 }
 
-/** Assigns stored values to `owner`. A field that was not stored keeps its value. */
+/** Assigns the stored values to `owner`. A field that is missing from `stored` keeps its value. */
 export function loadFields<Owner extends object>(
   owner: Owner,
   table: NoInfer<NameTable<Owner>>,

@@ -1,9 +1,9 @@
 /**
- * The checks of the configuration that some changes would lead to.
+ * Validates the target configuration of a membership change.
  *
- * A change of voters, or of their addresses, is checked against losing the quorum: those who vote
- * afterwards and are up must be a majority, or the cluster could not even take the change back. Who
- * gets another address counts only where it is reached there already.
+ * A change of the voters or their addresses must not lose the quorum. A majority of the new voters
+ * must be reachable, otherwise the cluster could not even revert the change. A voter whose address
+ * changes counts only if it already responds at the new address.
  *
  * @module
  */
@@ -20,15 +20,17 @@ import type { ChangeFacts } from "./change_facts.ts";
 import { type ChangeRefusal, refuse } from "./change_refusal.ts";
 import { allMembers, hasSameVoters, majority, memberOf } from "./quorum.ts";
 
-/** How a target came about. */
+/** The membership change request that produced the target configuration. */
 interface Request {
   readonly asked: readonly MemberChange[];
-  /** The same with the ids that were chosen. */
+  /** The requested changes, with `ANY_ID` replaced by the assigned id. */
   readonly changes: readonly MemberChange[];
   readonly facts: ChangeFacts;
 }
 
-/** Why the cluster is not to go from `current` to `target`; null where it may. */
+/**
+ * Returns the reason for refusing the change from `current` to `target`, or null if it is allowed.
+ */
 export function checkTarget(
   current: Configuration,
   target: Configuration,
@@ -38,7 +40,10 @@ export function checkTarget(
     checkAddresses(current, target, request) ?? checkVoters(current, target, request);
 }
 
-/** A node that was restored says where it is reached once it leads: others may ask before that. */
+/**
+ * Refuses a change while a voter has no address. A restored node records its address only after it
+ * becomes leader, and other requests can arrive before that.
+ */
 function checkAddressKnown(
   { voters }: Configuration,
   changes: readonly MemberChange[],
@@ -48,7 +53,10 @@ function checkAddressKnown(
   return refuse("in_progress", { code: "address_unknown", id: unknown.id });
 }
 
-/** What any configuration must fulfil. */
+/**
+ * Checks that there is at least one voter, that the member limit is kept, and that all addresses
+ * are valid.
+ */
 function checkMembers({ voters, learners }: Configuration): ChangeRefusal | null {
   const members = [...voters, ...learners];
   if (voters.length === 0) return refuse("refused", { code: "last_voter" });
@@ -61,9 +69,12 @@ function checkMembers({ voters, learners }: Configuration): ChangeRefusal | null
 }
 
 /**
- * No member comes to the address of another. But machines that nobody names inherit addresses: a
- * spare, or one that asks for any id, may be where a member was that is down. And where members are
- * found by a name, each may be where it is reached: else two that swap would wait for each other.
+ * Refuses a change that gives a member the address of another member. There are two exceptions:
+ *
+ * - A spare, or a node that requests `ANY_ID`, may take the address of an unreachable member,
+ *   because automatically provisioned hosts reuse addresses.
+ * - With discovery (`--find`), a member may take any address at which it responds. Otherwise two
+ *   members that swap addresses would block each other.
  */
 function checkAddresses(
   current: Configuration,
@@ -88,7 +99,10 @@ function checkAddresses(
   return null;
 }
 
-/** What a change of the voters or of their addresses must fulfil unless it is forced. */
+/**
+ * Checks that a change of the voters or their addresses keeps a reachable quorum. `force` skips
+ * this check.
+ */
 function checkVoters(
   current: Configuration,
   target: Configuration,
@@ -108,7 +122,8 @@ function checkVoters(
   const lost = lostVoters(current, changes);
   const left = current.voters.filter(({ id }) => !lost.has(id) && facts.isUp(id));
   if (lost.size > 0 && left.length < majority(current.voters.length)) {
-    // Others may be on their way: whoever asks to rejoin waits for them, if they are enough.
+    // If the other voters could form a quorum, they may still be starting. Report `in_progress`, so
+    // that the rejoining node retries.
     const others = current.voters.length - lost.size;
     const needed = majority(current.voters.length);
     const mayCome = others >= needed;
@@ -124,7 +139,7 @@ function checkVoters(
   const up = target.voters.length - down.length;
   const needed = majority(target.voters.length);
   if (up >= needed) return null;
-  // Whoever has not had the time to answer is not down: to ask again tells.
+  // A voter that has not had time to respond may be reachable. Make the caller retry.
   const awaited = down.map(({ id }) => id).filter((id) => !moved.has(id) && facts.isAwaited(id));
   if (up + awaited.length >= needed) {
     return refuse("in_progress", { code: "awaiting_response", ids: awaited });
@@ -139,7 +154,10 @@ function checkVoters(
   });
 }
 
-/** The voters that come back on another data directory, or are about to: the old one is silent. */
+/**
+ * Returns the voters whose data directory is being replaced or suspended. They cannot help to
+ * commit the change.
+ */
 function lostVoters(current: Configuration, changes: readonly MemberChange[]): Set<NodeId> {
   const lost = changes.filter(({ action, id, instanceId }) =>
     current.voters.some((voter) =>
@@ -150,7 +168,10 @@ function lostVoters(current: Configuration, changes: readonly MemberChange[]): S
   return new Set(lost.map(({ id }) => id));
 }
 
-/** The voters that others are to reach elsewhere. A single one is reached by nobody. */
+/**
+ * Returns the voters whose address changes. A sole voter is excluded, because it commits without
+ * any peer.
+ */
 function movedVoters(current: Configuration, target: Configuration): ReadonlySet<NodeId> {
   const before = new Map(current.voters.map(({ id, address }) => [id, address]));
   const moved = target.voters.filter(({ id, address }) =>

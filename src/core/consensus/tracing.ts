@@ -1,9 +1,10 @@
 /**
- * Transitions of the core as a model checker reads them: the events and fields of etcd-io/raft's
- * state trace, which its TLA+ specification follows. docs/internals/traces.md lists the
- * differences.
+ * Traces the state transitions of the core for a model checker. The events and fields follow the
+ * state trace of etcd-io/raft, so that its TLA+ specification can validate them.
+ * docs/internals/traces.md lists the differences.
  *
- * Where nobody traces, the state's `tracing` is null, and a transition costs one comparison.
+ * If tracing is disabled, `tracing` in the state is null, and each transition costs only a null
+ * check.
  *
  * @module
  */
@@ -12,7 +13,7 @@ import type { Effects, Role } from "./effects.ts";
 import type { AppendEntriesRequest, Message } from "./messages.ts";
 import { allMembers } from "./quorum.ts";
 
-/** What happened. */
+/** The name of an event in the trace. */
 export type TransitionName =
   | "InitState"
   | "BecomeCandidate"
@@ -35,17 +36,20 @@ export type TransitionName =
   | "SendSnapshot"
   | "ReceiveSnapshot";
 
-/** A message as the trace shows it; ids are decimal texts. */
+/** A message in the trace format. Node ids are decimal strings. */
 export interface TransitionMessage {
   /** `MsgApp`, `MsgAppResp`, `MsgVote`, `MsgVoteResp` or `MsgSnap`. */
   readonly type: string;
   readonly term: Term;
   readonly from: string;
   readonly to: string;
-  /** How many entries; of a snapshot, the last index that it covers, when sent the least one. */
+  /**
+   * The number of entries. For a received snapshot, its last index. For a sent snapshot, a lower
+   * bound of its last index.
+   */
   readonly entries: number;
   readonly logTerm: Term;
-  /** prevLogIndex, lastLogIndex, or of an acknowledgement the match index. */
+  /** `prevLogIndex`, `lastLogIndex` or `matchIndex`, depending on the message type. */
   readonly index: Index;
   readonly commit: Index;
   readonly vote: string;
@@ -53,11 +57,11 @@ export interface TransitionMessage {
   readonly rejectHint: Index;
 }
 
-/** What a change of the members or a sync says. */
+/** Additional fields for membership change and sync events. */
 interface TransitionProperties {
-  /** Of `Sync`: the last entry that is durable here. */
+  /** For `Sync`: the last durable index on this node. */
   readonly durable?: Index;
-  /** `changes` of a `ChangeConf`, `newconf` of an `ApplyConfChange`. */
+  /** `ChangeConf` sets `changes`, and `ApplyConfChange` sets `newconf`. */
   readonly cc?: {
     readonly changes?: readonly { readonly nid: string; readonly action: string }[];
     readonly newconf?: readonly string[];
@@ -70,18 +74,18 @@ export interface Transition {
   readonly nid: string;
   readonly state: { readonly term: Term; readonly vote: string; readonly commit: Index };
   readonly role: string;
-  /** The index of the last entry, durable or not. */
+  /** The index of the last entry, which may not be durable yet. */
   readonly log: Index;
-  /** The voters, and those before the change where it is joint. */
+  /** The voters and the old voters. The second list is empty unless the configuration is joint. */
   readonly conf: readonly [readonly string[], readonly string[]];
   readonly msg?: TransitionMessage;
   readonly prop?: TransitionProperties;
 }
 
-/** Takes the transitions of one core, in their order. It must not throw, nor call the core. */
+/** Receives the transitions of one core in order. It must not throw or call back into the core. */
 export type Tracer = (transition: Transition) => void;
 
-/** What a line shows of a core's state. */
+/** The part of the core's state that appears in the trace. */
 interface TracedState {
   readonly nodeId: NodeId;
   readonly currentTerm: Term;
@@ -103,46 +107,51 @@ const ROLE_NAMES: { readonly [role in Role]: string } = {
   leader: "StateLeader",
 };
 
-/** Turns transitions into lines. */
+/** Converts events in the core to `Transition` objects and passes them to a `Tracer`. */
 export class Tracing {
   readonly #tracer: Tracer;
   readonly #state: TracedState;
-  /** The AppendEntries that were given out without their entries, by the peer. */
+  /** For each peer, the AppendEntries request whose entries the driver is still reading. */
   readonly #sending = new Map<NodeId, AppendEntriesRequest>();
-  /** The own vote was cast and is not durable before the next record of effects is performed. */
+  /**
+   * True if this node has voted for itself, and the vote is not yet in an `Effects` record that the
+   * driver has taken.
+   */
   #ownVoteDue = false;
 
-  /** Traces `state` by `tracer`. */
   constructor(state: TracedState, tracer: Tracer) {
     this.#state = state;
     this.#tracer = tracer;
   }
 
-  /** The core starts, or its role changed. */
+  /** Traces an event that has no additional fields. */
   note(name: "InitState" | "BecomeFollower" | "BecomeLeader" | "Commit"): void {
     this.#emit(name);
   }
 
-  /** An election starts; the own vote is a message to oneself, as in etcd. */
+  /**
+   * Traces the start of an election. As in etcd, the self-vote is a message from the node to
+   * itself.
+   */
   becomeCandidate(): void {
     this.#emit("BecomeCandidate");
     this.#ownVoteDue = true;
     this.#emitOwn("SendRequestVoteResponse", "MsgVoteResp");
   }
 
-  /** A leader appended `count` entries that are no configuration. */
+  /** Traces that the leader appended `count` entries that do not change the members. */
   replicate(count: number): void {
     for (let i = 0; i < count; i += 1) this.#emit("Replicate");
     this.appendedOwn();
   }
 
-  /** A leader appended entries: a promise to acknowledge them to itself. */
+  /** Traces the acknowledgement that the leader sends to itself after an append, as in etcd. */
   appendedOwn(): void {
     const index = this.#state.log.lastIndex;
     this.#emitOwn("SendAppendEntriesResponse", "MsgAppResp", index);
   }
 
-  /** What a record of effects stored is durable: a leader's acknowledgement to itself. */
+  /** Traces a completed log sync. A leader traces it as receiving its own acknowledgement. */
   synced(): void {
     const index = this.#state.log.durableIndex;
     if (this.#state.role === "leader") {
@@ -153,8 +162,8 @@ export class Tracing {
   }
 
   /**
-   * A leader takes a change of the members from `before` to what is in effect now. What changes no
-   * part of anybody, such as leaving a joint configuration, is not shown, as in etcd.
+   * Traces the leader's membership change from `before` to the latest configuration. As in etcd,
+   * nothing is traced if no member changes its role, such as when leaving a joint configuration.
    */
   changeConf(before: Configuration): void {
     const now = this.#state.membership.latest.configuration;
@@ -172,15 +181,15 @@ export class Tracing {
   }
 
   /**
-   * A configuration takes effect: at append, not at apply as in etcd, with a snapshot, or for the
-   * one behind it was truncated.
+   * Traces that a configuration took effect, because of an append, a snapshot or a truncation. In
+   * etcd, this happens when the entry is applied.
    */
   applyConfChange(): void {
     const newconf = ids(this.#state.membership.latest.configuration.voters);
     this.#emit("ApplyConfChange", { prop: { cc: { changes: [], newconf } } });
   }
 
-  /** Effects are handed out to be performed. */
+  /** Traces that the driver took an `Effects` record. */
   ready(effects: Effects): void {
     const { hardState, logChanges, messagesNow, appliableIndex } = effects;
     const count = logChanges.length + messagesNow.length;
@@ -192,18 +201,22 @@ export class Tracing {
     this.#emitOwn("ReceiveRequestVoteResponse", "MsgVoteResp");
   }
 
-  /** A message goes out. */
+  /** Traces an outgoing message. */
   sent(to: NodeId, message: Message): void {
     const shown = show(message, this.#state.nodeId, to);
     if (shown !== null) this.#emit(sendName(shown.type), { msg: shown });
   }
 
-  /** An AppendEntries is given out whose entries the driver fetches. */
+  /**
+   * Remembers an AppendEntries request while the driver reads its entries. `sentEntries` traces it.
+   */
   sending(to: NodeId, message: AppendEntriesRequest): void {
     this.#sending.set(to, message);
   }
 
-  /** The entries up to `lastIndex` went out with it. */
+  /**
+   * Traces the remembered AppendEntries request, which was sent with the entries up to `lastIndex`.
+   */
   sentEntries(to: NodeId, lastIndex: Index): void {
     const message = this.#sending.get(to);
     if (message === undefined) return;
@@ -213,7 +226,9 @@ export class Tracing {
     this.sent(to, { ...message, entries });
   }
 
-  /** The driver sends its newest snapshot in chunks: it covers what was compacted, or more. */
+  /**
+   * Traces the start of a snapshot transfer. The snapshot covers at least the compacted entries.
+   */
   sendingSnapshot(to: NodeId): void {
     const { nodeId, currentTerm: term, log } = this.#state;
     const ends = { term, from: String(nodeId), to: String(to) };
@@ -222,13 +237,15 @@ export class Tracing {
     });
   }
 
-  /** A message came and nothing was done with it yet. */
+  /** Traces an incoming message, before the core processes it. */
   received(from: NodeId, message: Message): void {
     const shown = show(message, from, this.#state.nodeId);
     if (shown !== null) this.#emit(receiveName(shown.type), { msg: shown });
   }
 
-  /** A message that is made up: what etcd's nodes send to themselves. */
+  /**
+   * Traces a synthetic message, which corresponds to a message that an etcd node sends to itself.
+   */
   #emitOwn(name: TransitionName, type: "MsgAppResp" | "MsgVoteResp", index: Index = 0): void {
     const { nodeId, currentTerm: term } = this.#state;
     const id = String(nodeId);
@@ -263,7 +280,9 @@ const NOTHING = {
   rejectHint: 0,
 };
 
-/** The message as etcd would name it; null for those that its trace leaves out. */
+/**
+ * Converts a message to etcd's trace format. Returns null for messages that etcd does not trace.
+ */
 function show(message: Message, sender: NodeId, receiver: NodeId): TransitionMessage | null {
   const from = String(sender);
   const to = String(receiver);
@@ -290,7 +309,7 @@ function show(message: Message, sender: NodeId, receiver: NodeId): TransitionMes
     case "installSnapshotRequest":
       return { ...common, type: "MsgSnap", entries: message.lastIncludedIndex };
     case "installSnapshotResponse":
-      // How far the chunks are is nobody's concern: in etcd only the end is answered.
+      // Omit responses to intermediate chunks. etcd responds only after the whole snapshot.
       if (message.status !== "installed") return null;
       return { ...common, type: "MsgAppResp", index: message.lastIncludedIndex };
     default:

@@ -1,25 +1,25 @@
 /**
- * The handling of a node that is unfit to lead, and its consequences for the cluster.
+ * Handles local faults that make a node unfit to be leader.
  *
- * Storage does not answer: the node's heartbeats would go on for ever and hide that nothing gets
- * done, so a leader gives up its leadership, and nobody stands for election before storage has made
- * progress.
+ * Stalled storage: the leader would keep sending heartbeats without making progress, which would
+ * prevent a failover. It therefore steps down, and does not campaign until a sync completes.
  *
- * The state machine differs from that of a majority: the log of the node is as good as any, so it
- * votes and acknowledges as before. But what it would answer as a leader is wrong, so it never
- * leads again.
+ * Diverged state machine: the node's log is still correct, so it continues to vote and acknowledge
+ * entries. It never becomes leader again, because its responses to clients would be wrong.
  *
- * The node is a witness: it leads only to hand over (witness.ts).
+ * Witness: a witness becomes leader only to transfer leadership to a server (witness.ts).
  *
- * The disk is full. Reads, votes and heartbeats need no room and go on. A leader takes commands
- * only while a quorum of the voters can store them (own_entries.ts): what is in the log may be
- * committed by whoever has room, so nobody could say any more that it was not applied. And a leader
- * that has no room itself hands over to a voter that has some. No threshold of free bytes decides,
- * which somebody would have to choose while another program fills the disk behind it: a disk is
- * full where the log cannot prepare its next segment.
+ * Full disk: reads, votes and heartbeats need no space, so they continue. A leader accepts commands
+ * only while a quorum of voters can store them (own_entries.ts). It must reject a command before
+ * appending it, because an appended entry may be committed later and its outcome would be unknown.
+ * A leader whose own disk is full transfers leadership to a voter with free space.
  *
- * What room the log has left is for entries that nobody can refuse: no-ops, configurations, ticks.
- * A follower that has used it up stays behind; it votes, and stands for nothing.
+ * A disk counts as full if the log cannot preallocate its next segment. A threshold of free bytes
+ * would need tuning, and another process could still fill the disk.
+ *
+ * The remaining preallocated space is reserved for entries that cannot be rejected: no-ops,
+ * configurations and ticks. A follower that has used up this space falls behind. It still votes,
+ * but does not campaign.
  *
  * @module
  */
@@ -29,53 +29,60 @@ import { beginTransfer, bestTransferTarget, sendTimeoutNow } from "./leadership_
 import { becomeFollower } from "./role.ts";
 import type { ConsensusState } from "./state.ts";
 
-/** A sync has been under way for far too long, or has failed. */
+/** Steps down because a log sync has stalled or failed. */
 export function stepStorageStalled(state: ConsensusState): void {
   state.health.storageStalled = true;
-  // A leader without other voters stays: nobody could do better.
+  // A leader stays in its role if there is no other voting server to take over.
   if (state.role === "leader" && bestTransferTarget(state) === null) return;
   stepDown(state);
 }
 
-/** The state of this node is not what the log says. */
+/** Steps down permanently because the state machine has diverged from the majority. */
 export function stepStateDiverged(state: ConsensusState): void {
   state.health.stateDiverged = true;
   stepDown(state);
 }
 
-/** Neither leads any more nor stands. */
+/** Gives up leadership or abandons a campaign. */
 function stepDown(state: ConsensusState): void {
   if (state.role === "follower") return;
   const target = state.role === "leader" ? bestTransferTarget(state) : null;
-  // TimeoutNow needs no write here. If the heir lacks entries that others have, it loses, and the
-  // next one stands after its timeout.
+  // Sending TimeoutNow needs no disk write. If the target lacks entries, it loses the election, and
+  // another node campaigns after its election timeout.
   if (target !== null) sendTimeoutNow(state, target);
   becomeFollower(state, state.currentTerm, null);
 }
 
-/** This node's log has no room for more than it has prepared, or has room again. */
+/** Records that the local disk became full, or has free space again. */
 export function stepStorageRoom(state: ConsensusState, isFull: boolean): void {
   const hasChanged = state.health.storageFull !== isFull;
   state.health.storageFull = isFull;
-  // Its leader may wait for no answer, and would go on to take what this node cannot store.
+  // Notify the leader immediately. It may not request a response soon, and would keep accepting
+  // commands that this node cannot store.
   if (hasChanged && state.role === "follower" && state.leaderId !== null) acknowledge(state);
   handOverIfFull(state);
 }
 
-/** The members that are known to have no room: this one, and at a leader the others. */
+/**
+ * Returns the ids of the members whose disk is full. A node that is not the leader checks only
+ * itself.
+ */
 export function membersOutOfSpace(state: ConsensusState): NodeId[] {
   const others = [...state.leader.progress].filter(([, { isOutOfSpace }]) => isOutOfSpace);
   const ids = others.map(([id]) => id);
   return state.health.storageFull ? [...ids, state.nodeId].sort((a, b) => a - b) : ids;
 }
 
-/** Has a voter lead that has room, where this leader has none. Tried once an election timeout. */
+/**
+ * If the leader's disk is full, transfers leadership to a voter with free space. Retried once per
+ * election timeout.
+ */
 export function handOverIfFull(state: ConsensusState): void {
   if (state.role !== "leader" || !state.health.storageFull || state.transfer !== null) return;
   if (state.isWitness) return;
   const target = bestTransferTarget(state);
   const progress = target === null ? undefined : state.leader.progress.get(target);
   if (target === null || progress === undefined) return;
-  // Its answer has said whether it has room.
+  // `storageFull` is only known to be current if the follower has responded recently.
   if (progress.isUp && !progress.storageFull) beginTransfer(state, target, null);
 }

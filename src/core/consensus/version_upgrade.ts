@@ -1,10 +1,12 @@
 /**
- * The switch of a cluster to the next version of its state machine (types.ts).
+ * Upgrades the cluster to a newer state machine version (see `MachineVersion` in types.ts).
  *
- * It goes as that of the format does (format_upgrade.ts), and where both are due by the same entry:
- * once every server, learners too, has declared that its state machine has the version, and none
- * holds the present one. An unreachable server delays the switch, because it may return with its old
- * code. A witness never delays it: a witness applies nothing, and stores entries of any version.
+ * This works like a data format upgrade (format_upgrade.ts). If both upgrades are due, they share
+ * one entry. Every server, including learners, must have declared that it supports the new version
+ * and does not use `--hold-version`.
+ *
+ * An unreachable server delays the upgrade, because it may return with its old code. A witness
+ * never delays the upgrade, because it applies nothing and can store entries of any version.
  *
  * @module
  */
@@ -27,9 +29,8 @@ import type { ConsensusState } from "./state.ts";
 import { allServers } from "./witness_quorum.ts";
 
 /**
- * Appends the entry that raises format and version as far as every member is ready for.
- *
- * @returns Its index; null where neither can be raised.
+ * Appends a configuration with the newest data format and state machine version that all members
+ * accept. Returns its index, or null if no upgrade is possible.
  */
 export function appendUpgrade(state: ConsensusState): Index | null {
   if (state.isWitness) return null;
@@ -40,12 +41,18 @@ export function appendUpgrade(state: ConsensusState): Index | null {
   const declared = allServers(present).flatMap((member) => capabilitiesOf(state, member) ?? []);
   const upgraded = version === null ? present : upgradedTo(present, { version, declared });
   const index = appendConfiguration(state, { ...upgraded, format });
-  // It changes nobody's part: to a model checker it is an entry like others.
+  // An upgrade changes no member's role, so trace it as an ordinary entry.
   state.tracing?.replicate(1);
   return index;
 }
 
-/** The configuration with a later version, for members that have said this. */
+/**
+ * Returns `present` with the state machine version set to `version`. `declared` lists the versions
+ * that each server supports.
+ *
+ * If the current version is older than all of those, the state machines must have started at a
+ * later version. The result records it in `firstMachineVersion`.
+ */
 export function upgradedTo(
   present: Configuration,
   { version, declared }: {
@@ -61,7 +68,10 @@ export function upgradedTo(
   return isBeginning ? { ...upgraded, firstMachineVersion: first } : upgraded;
 }
 
-/** The version that a cluster of this format can have now, if it is a later one; else null. */
+/**
+ * Returns the newer state machine version to which the cluster can upgrade now, or null if there is
+ * none.
+ */
 function nextVersion(state: ConsensusState, format: Format): MachineVersion | null {
   const { configuration } = state.membership.latest;
   const present = machineVersionOf(configuration);
@@ -72,7 +82,8 @@ function nextVersion(state: ConsensusState, format: Format): MachineVersion | nu
     if (capabilities === null) return null;
     version = Math.min(version, readyVersion(capabilities));
   }
-  // Who leaves is sent entries until it knows that it does.
+  // A removed member still receives entries until it learns of its removal, so it must support
+  // their version.
   for (const [id, { removalIndex }] of state.leader.progress) {
     const capabilities = removalIndex === null ? undefined : state.peerCapabilities.get(id);
     if (capabilities !== undefined) version = Math.min(version, newestOf(capabilities));
@@ -80,7 +91,10 @@ function nextVersion(state: ConsensusState, format: Format): MachineVersion | nu
   return version > present ? version : null;
 }
 
-/** Whom a later version waits for, as this node sees it; nobody where no member has it. */
+/**
+ * Returns the servers that block the upgrade to version `next`. Empty if no known server supports
+ * that version.
+ */
 export function versionWaits(state: ConsensusState, next: MachineVersion): UpgradeWait[] {
   const { configuration } = state.membership.latest;
   const members = allServers(configuration).map((member) => ({
@@ -109,7 +123,10 @@ function newestOf({ machineVersions = ONE_MACHINE_VERSION }: Capabilities): Mach
   return machineVersions.newest;
 }
 
-/** The last version that a member agrees to. It holds none that it lacks. */
+/**
+ * Returns the newest version that a member accepts. With `holdsVersion`, this is the oldest version
+ * that it supports, so a member cannot hold the cluster at an unsupported version.
+ */
 export function readyVersion(capabilities: Omit<Capabilities, "instanceId">): MachineVersion {
   const { oldest, newest } = capabilities.machineVersions ?? ONE_MACHINE_VERSION;
   return capabilities.holdsVersion === true ? oldest : newest;

@@ -1,23 +1,33 @@
 /**
- * The witness: a member without a state machine, so that two _servers_ and something tiny outlive
- * the loss of any one of them. This is its own side; the leader's is witness_replication.ts.
+ * A witness is a member without a state machine. It lets a cluster of two _servers_ (members with
+ * data) and one small host survive the loss of any one node. This file has the witness's side, and
+ * witness_replication.ts has the leader's side.
  *
- * To Raft it is a voter that often lags. Its log is a _base_ (index, term, configuration and log
- * time of an entry) and the entries behind it. Elections, reads and leases know nothing of it.
+ * For Raft, the witness is a voter that often lags. Its log consists of a _base_ and the entries
+ * after it. A base is a snapshot without data: the index, term, configuration and log time of one
+ * entry. Elections, reads and leases treat the witness like any other voter.
  *
- * 1. A base is committed (witness_replication.ts).
- * 2. The witness takes a base only if it lacks that entry, and drops nothing else. What it lacks
- *    was committed without it, so a majority of servers has that and all before. It sees this by
- *    itself when the base arrives (install_snapshot.ts), whatever a leader knows or has forgotten.
- * 3. It counts for the entries that are on its disk, not for being there (commit.ts).
- * 4. It votes by its log, like all (request_vote.ts).
- * 5. What it acknowledged outlasts a crash; on another disk it is another member.
- * 6. Its log may be the newest: so it stands, brings one server up to date, and hands over.
- * 7. New voters among which it is: a majority of them without it has all that is committed, or a
- *    server that lags and the witness would be a quorum that has lost it (membership_change.ts).
- * 8. That is counted by a commit index of the leader's own term, which any change waits for.
- * 9. It has a vote exactly while the voting servers are even (configuration_change.ts). Beside one
- *    server it would have to store everything for ever; beside three it helps nobody.
+ * Other files refer to these rules by number:
+ *
+ * 1. A base is always a committed entry (witness_replication.ts).
+ * 2. The witness installs a base only if it lacks that entry, and never compacts its log otherwise.
+ *    Such an entry was committed without the witness, so the servers alone have a quorum for it and
+ *    for all earlier entries. The witness checks this itself when the base arrives
+ *    (install_snapshot.ts), and does not rely on the leader's view.
+ * 3. The witness counts towards a commit only for entries that are on its disk (commit.ts).
+ * 4. The witness votes based on its log, like any voter (request_vote.ts).
+ * 5. Entries that the witness has acknowledged survive a crash. With a new disk, it is a new
+ *    member.
+ * 6. The witness may have the newest log. It then campaigns, brings one server up to date, and
+ *    transfers leadership to that server.
+ * 7. If a change of voters includes the witness among the new voters, the new servers alone must
+ *    have a quorum for all committed entries. Otherwise a lagging server and the witness could form
+ *    a quorum that lacks committed entries (membership_change.ts).
+ * 8. Rule 7 is checked against a commit index of the leader's own term. Every membership change
+ *    waits for such a commit.
+ * 9. The witness votes if and only if the number of voting servers is even
+ *    (configuration_change.ts). With one server, the witness would have to store every entry
+ *    forever. With three servers, it would add no fault tolerance.
  *
  * @module
  */
@@ -28,17 +38,19 @@ import { isVoter } from "./quorum.ts";
 import type { ConsensusState } from "./state.ts";
 
 /**
- * Called when a node without leader contact has refused a candidate with an older log. A witness
- * normally campaigns last, but now it may be the only node that can win.
+ * Called after this node has rejected a candidate with an older log while there is no leader. A
+ * witness normally campaigns last, but in this case it may be the only node that can win.
  */
 export function campaignIfWitness(state: ConsensusState): void {
   if (state.isWitness && state.role !== "candidate") stepElectionTimer(state);
 }
 
 /**
- * The witness leads: it asks a server that has its whole log to stand. It waits for no commit,
- * which it may be unable to bring about, for it has no snapshot for those who lack its base. One
- * that is asked may be unfit to lead, so with each heartbeat it is the turn of the next.
+ * On a witness that is leader: sends TimeoutNow to a server that has the whole log. The target may
+ * be unfit to lead, so the witness tries the next server at each heartbeat.
+ *
+ * The witness does not wait for a commit. A commit may be impossible, because the witness has no
+ * snapshot for servers that lack its base.
  */
 export function handOverToServer(state: ConsensusState): void {
   assert(state.isWitness, () => `node ${state.nodeId} is no witness`);

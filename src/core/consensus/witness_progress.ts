@@ -7,25 +7,34 @@ import type { Index, NodeId } from "../../base/types.ts";
 import type { Membership } from "./membership.ts";
 import { isVoter, memberOf } from "./quorum.ts";
 
-/** The part of the witness's progress that a server does not have. */
+/** The fields that the leader tracks for a witness in addition to `Progress`. */
 export class WitnessProgress {
   /** True if the witness is to store entries, false if it is idle. */
   isActive: boolean;
-  /** The servers alone were not a quorum at some heartbeat since the last quorum check. */
+  /** True if the witness was needed for a quorum at any time since the last quorum check. */
   wasNeeded = false;
-  /** The witness gets a base once this entry is committed, unless it already has the entry. */
+  /**
+   * After this index is committed, the leader sends the witness a base (a snapshot without data),
+   * unless the witness already has the entry.
+   */
   wantedIndex: Index;
-  /** The base that was sent since the last heartbeat, or 0. */
+  /** The index of the base that was sent since the last heartbeat, or 0 if none was sent. */
   sentIndex: Index = 0;
-  /** The leader's last index at the last heartbeat, and at the last quorum check but one. */
+  /** The leader's last index at the last heartbeat, and at the second-to-last quorum check. */
   heartbeatIndex: Index = 0;
   checkedIndex: Index = 0;
-  /** The no-op that made the witness idle. Reset to 0 at the next quorum check. */
+  /**
+   * The index of the no-op that was appended when the witness became idle. Reset to 0 at the next
+   * quorum check.
+   */
   idleNoopIndex: Index = 0;
-  /** An idle witness receives the timer's heartbeats, but not those that reads trigger. */
+  /**
+   * True if the heartbeat timer has expired. An idle witness receives only these periodic
+   * heartbeats, and not the extra heartbeats for reads.
+   */
   isHeartbeatDue = true;
 
-  /** An idle witness first gets the base at `nextIndex`, the leader's next entry. */
+  /** A witness that starts idle receives its first base after `nextIndex` is committed. */
   constructor(nextIndex: Index, isActive: boolean) {
     this.isActive = isActive;
     this.wantedIndex = isActive ? 0 : nextIndex;

@@ -6,7 +6,7 @@
 import type { Configuration, Member, NodeId } from "../../base/types.ts";
 import { allMembers, hasQuorum } from "./quorum.ts";
 
-/** Whether a quorum fulfils `test` without the witness. */
+/** True if the servers that pass `test` form a quorum without the witness. */
 export function hasQuorumOfServers(
   configuration: Configuration,
   test: (id: NodeId) => boolean,
@@ -14,7 +14,9 @@ export function hasQuorumOfServers(
   return hasQuorum(configuration, (id) => id !== configuration.witness && test(id));
 }
 
-/** The voters that are to stay so, but for the witness. */
+/**
+ * Returns the voters except the witness. For a joint configuration, returns only the new voters.
+ */
 export function votingServers({ voters, witness }: Configuration): Member[] {
   return voters.filter(({ id }) => id !== witness);
 }

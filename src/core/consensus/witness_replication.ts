@@ -1,10 +1,15 @@
 /**
- * The leader's side of a witness (witness.ts). While the servers alone are a quorum, the witness is
- * _idle_: it receives heartbeats and writes nothing. Otherwise it is _active_, and receives entries
- * like any follower. This distinction only saves disk writes; safety never depends on it.
+ * The leader's replication to a witness (witness.ts). While the servers alone form a quorum, the
+ * witness is _idle_: it receives heartbeats and writes nothing. Otherwise it is _active_, and
+ * receives entries like any follower. This distinction only saves disk writes. Safety never depends
+ * on it.
  *
- * The witness gets a base in place of committed entries that it lacks: when it becomes active,
- * after each configuration (it must know the members), and when it becomes idle (to clear its log).
+ * Instead of missing committed entries, the witness receives a base (a snapshot without data). The
+ * leader sends a base in three cases:
+ *
+ * - The witness becomes active.
+ * - A configuration is committed, because the witness must know the members.
+ * - The witness becomes idle, so that it can clear its log.
  *
  * @module
  */
@@ -18,18 +23,15 @@ import type { ConsensusState } from "./state.ts";
 import type { WitnessProgress } from "./witness_progress.ts";
 import { hasQuorumOfServers } from "./witness_quorum.ts";
 
-/** The leader's view of a witness. */
 type ProgressOfWitness = Progress & { readonly witness: WitnessProgress };
 
-/** Whether this is the leader's view of a witness. */
 export function isOfWitness(progress: Progress): progress is ProgressOfWitness {
   return progress.witness !== null;
 }
 
 /**
- * Runs before the leader sends to a follower, and does nothing for a server.
- *
- * @returns Whether the witness gets a heartbeat now if it is idle.
+ * Prepares replication to a witness before the leader sends messages. Returns true if an idle
+ * witness is due for a heartbeat. For a server, does nothing and returns false.
  */
 export function prepareWitnessSend(state: ConsensusState, to: NodeId, progress: Progress): boolean {
   if (!isOfWitness(progress)) return false;
@@ -40,7 +42,10 @@ export function prepareWitnessSend(state: ConsensusState, to: NodeId, progress: 
   return isHeartbeatDue;
 }
 
-/** Sends the base that is due. An active witness that has its base gets entries again. */
+/**
+ * Sends the witness a base if it needs one. Resumes replication to an active witness that has its
+ * base.
+ */
 function sendBaseOrResume(state: ConsensusState, to: NodeId, progress: ProgressOfWitness): void {
   const { witness, matchIndex } = progress;
   if (!witness.isActive) progress.pause();
@@ -58,13 +63,16 @@ function sendBaseOrResume(state: ConsensusState, to: NodeId, progress: ProgressO
   else if (witness.isActive) progress.replicateFrom(matchIndex + 1);
 }
 
-/** It lacks committed entries, and gets a base in their place. */
+/**
+ * Pauses replication to the witness, so that it receives a base instead of the committed entries
+ * that it lacks.
+ */
 export function skipCommitted(state: ConsensusState, progress: ProgressOfWitness): void {
   progress.witness.wantedIndex = state.commitIndex;
   progress.pause();
 }
 
-/** A base is committed (rule 1): it is made of the commit index. */
+/** Sends the witness a base at the commit index. A base must be committed (witness.ts, rule 1). */
 function sendBase(state: ConsensusState, to: NodeId, progress: ProgressOfWitness): void {
   const { witness, session } = progress;
   const index = state.commitIndex;
@@ -90,7 +98,10 @@ function sendBase(state: ConsensusState, to: NodeId, progress: ProgressOfWitness
   });
 }
 
-/** At a heartbeat: calls the witness where the servers alone lack what there was at the last. */
+/**
+ * Runs at each heartbeat. Activates the witness if no quorum of servers has stored the entries that
+ * existed at the previous heartbeat.
+ */
 export function checkWitnessNeed(state: ConsensusState): void {
   for (const [id, progress] of state.leader.progress) {
     if (isOfWitness(progress)) checkNeed(state, id, progress);
@@ -99,7 +110,8 @@ export function checkWitnessNeed(state: ConsensusState): void {
 
 function checkNeed(state: ConsensusState, id: NodeId, progress: ProgressOfWitness): void {
   const { witness } = progress;
-  // Nobody waits for that no-op. Were it called for it, a slow server would bring about the next.
+  // Ignore the no-op that `deactivate` appended, because no client waits for it. Otherwise a slow
+  // server would reactivate the witness in a loop.
   const isNoop = witness.idleNoopIndex > 0 && witness.heartbeatIndex === witness.idleNoopIndex;
   const heartbeatIndex = witness.heartbeatIndex - (isNoop ? 1 : 0);
   witness.heartbeatIndex = state.log.lastIndex;
@@ -110,7 +122,10 @@ function checkNeed(state: ConsensusState, id: NodeId, progress: ProgressOfWitnes
   else if (!serversHave(state, heartbeatIndex)) activate(state, progress);
 }
 
-/** The connection to a server is lost: no heartbeat has to show that it is missed. */
+/**
+ * Called after a connection is lost. Activates the witness without waiting for the next heartbeat
+ * if the remaining servers do not form a quorum.
+ */
 export function activateWitnessIfNeeded(state: ConsensusState): void {
   const { configuration } = state.membership.latest;
   const { witness } = configuration;
@@ -119,7 +134,9 @@ export function activateWitnessIfNeeded(state: ConsensusState): void {
   if (progress !== undefined && isOfWitness(progress)) activate(state, progress);
 }
 
-/** At a quorum check: the witness rests where it was not needed for an election timeout. */
+/**
+ * Runs at each quorum check. Makes the witness idle if it was not needed for an election timeout.
+ */
 export function checkWitnessIdle(state: ConsensusState): void {
   for (const { witness } of state.leader.progress.values()) {
     if (witness === null) continue;
@@ -131,16 +148,17 @@ export function checkWitnessIdle(state: ConsensusState): void {
 }
 
 /**
- * Runs when a follower first reports full storage. An active witness cannot wait for the next
- * heartbeat: its remaining space is reserved for the change of voters.
+ * Runs when a follower first reports a full disk. For an active witness, the leader must react
+ * before the next heartbeat, because the remaining space is reserved for a change of voters.
  */
 export function checkWitnessSpace(state: ConsensusState, progress: Progress): void {
   if (isOfWitness(progress) && progress.witness.isActive) handleFullWitness(state, progress);
 }
 
 /**
- * The witness has used up its room. It rests if the servers keep up at all; else those that are
- * away lose their votes until they have caught up, and the others go on without it.
+ * Handles a witness that has run out of space. If a quorum of servers keeps up, even slowly, the
+ * witness becomes idle. Otherwise the lagging servers are demoted until they have caught up, so
+ * that the remaining servers can commit without the witness.
  */
 function handleFullWitness(state: ConsensusState, progress: ProgressOfWitness): void {
   const { witness } = progress;
@@ -157,7 +175,10 @@ function activate(state: ConsensusState, progress: ProgressOfWitness): void {
   witness.wasNeeded = true;
 }
 
-/** A no-op is an entry that it lacks: the base of that clears its log, also where nobody writes. */
+/**
+ * Makes the witness idle and appends a no-op. The witness lacks this entry, so the base for it
+ * clears the witness's log even if no client writes.
+ */
 function deactivate(state: ConsensusState, witness: WitnessProgress): void {
   if (!witness.isActive || state.transfer !== null) return;
   assert(state.role === "leader", "a {} makes the witness idle", state.role);
@@ -171,10 +192,11 @@ function serversHave(state: ConsensusState, index: Index): boolean {
   return hasQuorumOfServers(configuration, (id) => serverHas(state, id, index));
 }
 
-/** Whether a server is not known to be gone, and has the log up to `index`. */
+/** True if the server has the log up to `index` and is not known to be unreachable. */
 function serverHas(state: ConsensusState, id: NodeId, index: Index): boolean {
   const progress = state.leader.progress.get(id);
-  // A leader whose own disk is slow is helped by nobody.
+  // The leader always counts itself. Activating the witness would not help if the leader's own disk
+  // is slow.
   return progress === undefined
     ? id === state.nodeId
     : !progress.isDown && progress.matchIndex >= index;
