@@ -1,11 +1,13 @@
 /**
- * The recorder of a node's activity, for people who look at the cluster. A recorder lives while
- * somebody asks; without one a node compares a field with null, a message and a turn. It sets no
- * timer and changes nothing, so a cluster does the same whether anybody looks or not.
+ * Samples a node's messages and commit latencies for the live view in the browser.
  *
- * A busy node sends thousands of messages and commits a hundred thousand entries a second. Of those
- * as many are kept as people can see: of the messages of one kind to one peer the first in a while,
- * and of the entries one at a time, from its place in the log until it is committed.
+ * A recorder exists only while a client polls it. Without a recorder, the cost is one null check
+ * per message and per driver iteration. The recorder sets no timers and changes no state, so
+ * observing a cluster does not change its behavior.
+ *
+ * A busy node sends thousands of messages and commits 100,000 entries per second, which is more
+ * than the page can show. The recorder therefore keeps one message per kind, peer and sampling
+ * interval. It measures the commit latency of one entry at a time.
  *
  * @module
  */
@@ -22,16 +24,16 @@ import type {
 import type { PeerWord } from "../wire/messages/peer_codec.ts";
 import type { Timers } from "./timers.ts";
 
-/** A recorder that was not asked for so long ends, in milliseconds. */
+/** A recorder stops if it has not been read for this long. */
 const ASKED_MS = 5_000;
-/** What is older is not told, in milliseconds. */
+/** Events older than this are not reported. */
 const TOLD_MS = 1_000;
 /**
- * How long a message stands for those of its kind that follow it to the same peer: the page draws
- * no more.
+ * At most one message of each kind is recorded per peer in this interval. The page cannot draw
+ * more.
  */
 const ALIKE_MS = 250;
-/** How many messages, commits and terms are told at most. */
+/** The maximum numbers of messages, commits and term runs in one report. */
 const MESSAGES_MAX = 64;
 const COMMITS_MAX = 32;
 const TERM_RUNS_MAX = 32;
@@ -50,7 +52,7 @@ const KINDS: Readonly<Record<PeerWord["type"], ShownMessageKind>> = {
   stuck: "other",
 };
 
-/** What a node does that is not born. */
+/** The activity that an uninitialized node reports. */
 export const NO_ACTIVITY: NodeActivity = {
   votedFor: 0,
   electionTimer: null,
@@ -60,7 +62,7 @@ export const NO_ACTIVITY: NodeActivity = {
   commitMs: [],
 };
 
-/** What a recorder looks at. */
+/** The parts of a node that the recorder observes. */
 interface Watched {
   readonly clock: Clock;
   readonly consensus: Consensus;
@@ -68,30 +70,29 @@ interface Watched {
   readonly timers: Timers;
 }
 
-/** Something that was noted, and when. */
+/** A value with the time at which it was recorded. */
 type Noted<Value> = Value & { readonly atMs: number };
 
-/** Notes what one node does, from its creation on. */
+/** Records the activity of one node. Recording starts in the constructor. */
 export class ActivityRecorder implements SendWatcher {
   readonly #watched: Watched;
   #askedAtMs = 0;
   #messageCount = 0;
   readonly #messages: Noted<Omit<ShownMessage, "ageMs">>[] = [];
-  /** When a message of each kind was noted last, by peer. */
+  /** For each peer, the time at which each kind of message was last recorded. */
   readonly #notedAtMs = new Map<NodeId, Partial<Record<ShownMessageKind, number>>>();
   readonly #commits: Noted<{ readonly tookMs: number }>[] = [];
-  /** The entry that is looked at until it is committed. */
+  /** The entry whose commit latency is being measured, or null. */
   #awaited: Noted<{ readonly index: Index }> | null = null;
   #lastIndex: Index;
 
-  /** Begins to note. */
   constructor(watched: Watched) {
     this.#watched = watched;
     this.#lastIndex = watched.consensus.lastIndex;
     watched.transport.watcher = this;
   }
 
-  /** A message goes to a peer. */
+  /** Counts an outgoing message, and records it if it is sampled. */
   sent(to: NodeId, message: PeerWord): void {
     this.#messageCount += 1;
     const carried = message.type === "appendEntriesRequest" ? message.entries : null;
@@ -101,7 +102,7 @@ export class ActivityRecorder implements SendWatcher {
     const atMs = this.#watched.clock.nowMs();
     let noted = this.#notedAtMs.get(to);
     if (noted === undefined) this.#notedAtMs.set(to, noted = {});
-    // An election is over in a few messages, and each counts.
+    // Record every vote message. An election has only a few messages, and each one matters.
     if (kind !== "vote" && atMs - (noted[kind] ?? -Infinity) < ALIKE_MS) return;
     noted[kind] = atMs;
     const agrees = agreement(message);
@@ -111,7 +112,10 @@ export class ActivityRecorder implements SendWatcher {
     if (this.#messages.length > MESSAGES_MAX) this.#messages.shift();
   }
 
-  /** The core has taken a turn. False where nobody asks any more: this recorder has ended. */
+  /**
+   * Called after each iteration of the driver loop. Returns false if the recorder has stopped
+   * because no client reads it.
+   */
   turned(): boolean {
     const { clock, transport, consensus: { isLeader, lastIndex, commitIndex } } = this.#watched;
     const atMs = clock.nowMs();
@@ -133,7 +137,7 @@ export class ActivityRecorder implements SendWatcher {
     return true;
   }
 
-  /** What is known now. */
+  /** Returns the recent activity, and keeps the recorder running. */
   read(): NodeActivity {
     const { clock, consensus, timers } = this.#watched;
     const nowMs = clock.nowMs();
@@ -152,7 +156,7 @@ export class ActivityRecorder implements SendWatcher {
   }
 }
 
-/** Whether a message agrees to one before it; null where it is no answer to such. */
+/** Returns true for a positive response, false for a rejection, and null for any other message. */
 function agreement(message: PeerWord): boolean | null {
   if (message.type === "requestVoteResponse") return message.voteGranted;
   if (message.type === "appendEntriesResponse") return message.accepted;

@@ -2,7 +2,7 @@
 import { byCommand, type Words } from "../../base/advice.ts";
 import type { Index, NodeId } from "../../base/types.ts";
 
-/** The same for an error that comes of it. */
+/** Advice for a request that is rejected because node `id` postpones the data format upgrade. */
 export function holdsFormatFix(id: NodeId): Words {
   return {
     program: `start node ${id} without holdFormat`,
@@ -10,7 +10,7 @@ export function holdsFormatFix(id: NodeId): Words {
   };
 }
 
-/** For a disk without room for more of the log. */
+/** Advice for a disk that has no space left for the log. */
 export function diskFullFix(id: NodeId): Words[] {
   const replace = `or add a node with more disk space, and remove node ${id} only after the new ` +
     "node has become a voter";
@@ -22,16 +22,16 @@ export function diskFullFix(id: NodeId): Words[] {
   ];
 }
 
-/** For a disk that has bytes to spare, and takes no more files. */
+/** Advice for a disk that has free bytes but no free inodes. */
 export function noInodesFix(id: NodeId): string {
   return `the disk of node ${id} is out of inodes (see df -i): delete files of other programs, ` +
     "even small ones";
 }
 
-/** For a node that runs on although its data directory is gone, as its status says it. */
+/** Advice in the status of a running node whose data directory is missing. */
 export const PUT_IT_BACK = "put it back, or back up (raft snapshot save FILE) and replace the node";
 
-/** The same for a command that it refuses. */
+/** Advice for a command that is rejected because the node's data directory is missing. */
 export function directoryGoneFix(id: NodeId): Words[] {
   const save = "or save the node's data before the process exits";
   const replace = "only after the data is saved, stop the node and replace it";
@@ -46,20 +46,22 @@ export function directoryGoneFix(id: NodeId): Words[] {
   ];
 }
 
-/** For a client that has all that one may have by this option of a node. */
+/** Advice to raise the node option `option`, for a client that has reached that limit. */
 export function allowMoreFix(option: string): Words {
   const flag = option.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`);
   const fix = "or start the nodes with a larger";
   return { program: `${fix} ${option}`, command: `${fix} --${flag}` };
 }
 
-/** For a cluster in which too many nodes lack something. */
+/** Advice to check every node, for a problem that affects too many nodes, such as full disks. */
 export const SEE_STATUS_FIX: Words = {
   program: "check the status of each node: statusOfAll() of a client",
   command: "check the status of each node: raft status",
 };
 
-/** For a node whose state differs from that of a majority since the entry `index`. */
+/**
+ * Returns the message for a node whose state has diverged from the majority since entry `index`.
+ */
 export function deviationMessage(id: NodeId, index: Index, whatRuns = ""): string {
   return `${
     deviation(id, index)
@@ -67,7 +69,7 @@ export function deviationMessage(id: NodeId, index: Index, whatRuns = ""): strin
     "directory, and start it again";
 }
 
-/** The same for who reads at that node. */
+/** Returns the error message for a read from a node whose state has diverged. */
 export function deviatingRead(id: NodeId, index: Index): Words {
   return {
     program: `Cannot serve the read: ${deviation(id, index)}. Stop it, repair its data directory ` +
@@ -83,8 +85,8 @@ function deviation(id: NodeId, index: Index): string {
 }
 
 /**
- * For diverged states if no majority shows which is correct. No node is marked as diverged then, so
- * a rejoin without `--keep-nothing` would reuse the wrong snapshot.
+ * Advice for diverged states if no majority shows which state is correct. In that case no node is
+ * marked as diverged, so a rejoin without `--keep-nothing` would reuse the wrong snapshot.
  */
 export const UNDECIDED_DEVIATION_FIX =
   'determine which state is correct. Stop each node with a wrong state, run "raft recover ' +

@@ -1,11 +1,15 @@
 /**
- * The loop of one node: gathers what happens into turns, steps the core, and performs its effects.
- * What one turn takes in shares one batch of effects and one write to the log. When a turn comes is
- * told in turns.ts.
+ * The main loop of a node. Each iteration, called a _turn_, passes the queued inputs to the
+ * consensus core and then performs the effects that the core returns. All inputs of one turn share
+ * one batch of effects and one log write. turns.ts schedules the turns.
  *
- * A command: `propose` lets it wait; a turn hands it to the core and appends what the core says
- * (log_writer.ts), which is sent to the followers while it is synced here; the core hears of both
- * and says what is committed; that is applied and answered (apply/apply_loop.ts).
+ * The path of a command:
+ *
+ * 1. `propose` queues the command.
+ * 2. A turn passes it to the core, and appends the resulting entry to the log (log_writer.ts).
+ * 3. The entry is sent to the followers while it is synced to the local disk.
+ * 4. The core receives the sync result and the acknowledgements, and advances the commit index.
+ * 5. The entry is applied, and the client receives the result (apply/apply_loop.ts).
  *
  * @module
  */
@@ -64,15 +68,19 @@ import { Timers } from "./timers.ts";
 import { TurnSchedule } from "./turns.ts";
 import { WitnessStore } from "./witness_store.ts";
 
-/** Drives one core. */
+/** Runs one consensus core: passes inputs to it and performs its effects. */
 export class DriverLoop implements Inbox, Facts, ApplyFollower {
-  // What it is made of. Each part stands on those before it, and speaks to the driver by its inbox.
+  // The components of the driver. Each one depends on those declared before it, and calls back into
+  // the driver through the `Inbox` interface.
   readonly timers: Timers;
   readonly logTime: LogTime;
   readonly ticks: TickTimer;
   readonly cache: TailCache;
   readonly proposals = new Proposals();
-  /** Null at a server. A witness applies nothing, takes no snapshots, and serves nobody. */
+  /**
+   * Null unless this node is a witness. A witness applies no entries, takes no snapshots and serves
+   * no clients.
+   */
   readonly witness: WitnessStore | null;
   readonly writer: LogWriter;
   readonly sender: EntrySender;
@@ -81,7 +89,7 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
   readonly snapshotSender: SnapshotSender;
   readonly snapshotIntake: SnapshotIntake;
   readonly applyLoop: ApplyLoop;
-  /** Null at a witness. */
+  /** Null if this node is a witness. */
   readonly applyLag: ApplyLag | null;
   readonly reads: Reads;
   readonly states: StateComparison;
@@ -97,22 +105,25 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
   readonly #turns: TurnSchedule;
   readonly #backlog: Backlog;
   #membershipVersion: number;
-  /** The term that this node leads, as told by the soft state. */
+  /**
+   * The term in which this node is the leader, according to the latest soft state. Null if it is
+   * not the leader.
+   */
   #leadingTerm: Term | null = null;
   #inputs: Input[] = [];
   #isTurning = false;
-  /** A hard state is being made durable: inputs wait. */
+  /** True while the hard state is being saved to disk. Inputs stay queued during that time. */
   #blocked = false;
   #stopped = false;
-  /** Why it stopped, where nobody asked for it. */
+  /** The error that stopped the loop. Null while it runs and after a normal shutdown. */
   #failure: Error | null = null;
   #readTimer: TimerHandle | null = null;
-  /** Null where nobody looks. */
+  /** Null unless a caller has recently requested the node's activity. */
   #activity: ActivityRecorder | null = null;
-  /** Resolves `drain`; not null once nothing new is taken. */
+  /** Resolves the promise returned by `drain`. While this is set, new requests are rejected. */
   #resolveDrained: (() => void) | null = null;
 
-  /** Creates a loop; nothing happens before {@linkcode DriverLoop.start}. */
+  /** The loop stays idle until {@linkcode DriverLoop.start} is called. */
   constructor(options: DriverOptions) {
     this.#options = options;
     this.#membershipVersion = options.consensus.membershipVersion;
@@ -123,7 +134,7 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
     this.logTime = new LogTime(clock, lastTimestampMs);
     this.ticks = new TickTimer(options, this, this.logTime);
     const { isWitness } = options.consensus;
-    // A witness seldom sends what it has, and keeps no more than the last batch.
+    // A witness rarely sends entries, so its cache holds only the last batch.
     this.cache = new TailCache(isWitness ? 1 : tailCacheBytesMax);
     this.witness = isWitness ? new WitnessStore(options, this.logTime) : null;
     const { cache, logTime, proposals, witness } = this;
@@ -201,7 +212,7 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
     return this.logTime.now();
   }
 
-  /** Starts: the core's timers run from here. */
+  /** Starts the loop. The timers of the consensus core begin to run. */
   start(): void {
     this.states.start();
     this.#options.log.watchShortage?.(() => this.#roomChanged());
@@ -213,7 +224,10 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
     this.wake();
   }
 
-  /** A turn: steps the core with all that came in, and performs what it wants done. */
+  /**
+   * Runs one loop iteration: passes all queued inputs to the core and performs the resulting
+   * effects.
+   */
   #turn(): void {
     if (this.#blocked || this.#stopped) return;
     this.#isTurning = true;
@@ -230,11 +244,11 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
       this.#tellMembership();
       this.#checkDrained();
     } catch (error) {
-      // A broken invariant: this node stops before it does harm.
+      // An invariant is violated. Stop the node before it causes damage.
       this.fail(error);
     } finally {
       this.#isTurning = false;
-      // What came with the last steps above.
+      // Schedule another iteration for inputs that were queued during the last steps above.
       if (this.#inputs.length > 0) this.#turns.hurry();
     }
   }
@@ -251,14 +265,15 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
       contact.step(input);
       this.#noteSnapshots(input);
     }
-    // Clients' requests may be about to come in, to share what those that wait will cost.
+    // More client requests may be about to arrive. Wait, so that they join the same batch.
     if (this.#turns.isGathering) return;
     if (reads.hasQueries && reads.isDue && !this.#turns.queries.mayGrow(reads)) {
       consensus.step({ type: "readIndex", readId: reads.ask() });
       this.#armReadTimer();
     }
-    // What is proposed while a sync runs becomes the next batch: it could not be durable sooner.
-    // On a full disk that sync may be long in coming, and who waits is to be told why.
+    // Commands proposed during an fsync wait for the next batch, because they could not become
+    // durable any sooner. A full disk is the exception: the fsync may take very long, so the
+    // waiting clients should receive an error instead.
     const mayHold = consensus.isLeader && !writer.isFull;
     if (!proposals.isWaiting || (mayHold && writer.isSyncing)) return;
     if (this.#backlog.holds(mayHold)) return;
@@ -276,14 +291,14 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
       source: batch,
     });
     if (consensus.isLeader) this.#backlog.appended(consensus.lastIndex);
-    // What did not fit follows in the next turn.
+    // Commands that did not fit into this batch follow in the next iteration.
     if (this.proposals.isWaiting) this.wake();
   }
 
-  /** Performs a record once its hard state is durable; inputs wait until then. */
+  /** Performs the effects after their hard state is durable. Inputs stay queued until then. */
   #performAfter(saving: Promise<void>, effects: Effects): void {
     this.#blocked = true;
-    // It may not come to its end, and queries may gather that no turn has asked.
+    // The save may hang. Arm the timer so that queued queries can still time out.
     if (!this.reads.isEmpty) this.#armReadTimer();
     saving.then(() => {
       if (!this.#stopped) this.#perform(effects);
@@ -293,7 +308,10 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
     }).catch((error) => this.fail(error));
   }
 
-  /** Performs a record whose hard state is durable, in the order of consensus/effects.ts. */
+  /**
+   * Performs the effects in the order that consensus/effects.ts specifies. Their hard state must
+   * already be durable.
+   */
   #perform(effects: Effects): void {
     const { writer, applyLoop, proposals, lease, timers } = this;
     const { observer, transport } = this.#options;
@@ -307,7 +325,7 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
     if (effects.roundStarted !== null) lease.roundStarted(effects.roundStarted);
     for (const send of effects.messagesNow) this.#send(send);
     if (appended) {
-      // The followers work while this node writes.
+      // Send before the local fsync, so that the followers write in parallel with this node.
       transport.flush();
       writer.sync(effects.sequence);
     }
@@ -345,7 +363,10 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
     this.#turns.wake();
   }
 
-  /** Ends the node. Where its storage failed, a leader first asks another node to lead. */
+  /**
+   * Stops the node because of a fatal error. After a storage error, a leader first tries to
+   * transfer leadership.
+   */
   fail(error: unknown): void {
     if (this.#stopped) return;
     if (error instanceof StorageError) this.#abdicate();
@@ -355,7 +376,7 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
     this.#options.node.failed(cause);
   }
 
-  /** Takes a command; its sink is called exactly once. */
+  /** Submits a command. Its sink is called exactly once. */
   propose(proposal: Proposal): void {
     if (this.witness !== null) {
       return proposal.sink.proposalFailed(proposal.requestId, this.contact.notLeader());
@@ -368,7 +389,7 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
     this.wake();
   }
 
-  /** Has the members changed; resolves with the index of the configuration that holds then. */
+  /** Requests a membership change. Resolves to the log index of the resulting configuration. */
   changeMembership(request: MembershipRequest): Promise<Index> {
     if (this.#stopped) return Promise.reject(this.#shutdown());
     const { consensus, transport } = this.#options;
@@ -378,7 +399,7 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
     return this.leaderRequests.change(request, unconnected);
   }
 
-  /** Takes a query; its sink is called exactly once. */
+  /** Submits a query. Its sink is called exactly once. */
   query(query: Query, { consistency, maxAgeMs }: QueryFreshness): void {
     const { reads } = this;
     const refusal = this.witness === null ? reads.refusal : this.contact.notLeader();
@@ -386,7 +407,7 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
     if (error !== null) query.sink.queryFailed(query.requestId, error);
     else if (consistency === "stale") reads.addStale(query, maxAgeMs);
     else if (consistency === "lease" && this.#holdsLease) {
-      // It is answered at once and without a message.
+      // The leader lease is valid, so the query needs no round trip to a quorum.
       reads.addConfirmed(query, this.commitIndex);
       if (!reads.isEmpty) this.#armReadTimer();
     } else this.#confirm(query);
@@ -397,7 +418,7 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
       this.lease.isHeldIn(this.term);
   }
 
-  /** Takes a watch; its sink is told whatever becomes of it. */
+  /** Opens a watch. The sink receives its events and any error. */
   watch(
     request: Uint8Array,
     freshness: QueryFreshness,
@@ -412,39 +433,45 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
     sink.watchFailed(requestId, new InvalidRequestError(message));
   }
 
-  /** Has the leader confirmed before a query is answered. */
+  /** Queues a query that must wait until a quorum has confirmed the leader (ReadIndex). */
   #confirm(query: Query): void {
     const { writer, reads, contact } = this;
-    // A follower whose disk is full may never come to the index that the read would wait for.
+    // A follower with a full disk may never reach the read index, so redirect the client.
     const isStuck = writer.isFull && !this.isLeader;
     if (this.#isClosed || isStuck) {
       query.sink.queryFailed(query.requestId, isStuck ? contact.notLeader() : this.#shutdown());
       return;
     }
     reads.add(query);
-    // A save that does not come to its end holds up the turn in which the query would be asked.
+    // A hanging hard state save blocks the loop. Arm the timer so that the query can still time
+    // out.
     if (this.#blocked) this.#armReadTimer();
     this.wake();
   }
 
   /**
-   * Hands leadership over: to `target`, or with null to the voter that is furthest.
-   *
-   * @returns Who leads then. Rejects with a typed error.
+   * Transfers leadership to `target`, or to the most up-to-date voter if `target` is null. Resolves
+   * to the new leader and its term, or rejects with a `RaftError`.
    */
   transferLeadership(target: NodeId | null): Promise<TransferResult> {
     if (this.#stopped) return Promise.reject(this.#shutdown());
     return this.leaderRequests.transfer(target);
   }
 
-  /** What this node is doing; that is noted from now on, while somebody asks. */
+  /**
+   * Returns the node's current activity. The first call starts the recording, which continues as
+   * long as calls keep coming.
+   */
   activity(): NodeActivity {
     const { timers } = this;
     this.#activity ??= new ActivityRecorder({ ...this.#options, timers });
     return this.#activity.read();
   }
 
-  /** Takes no command and no query any more; resolves once those that it took are answered. */
+  /**
+   * Stops accepting commands and queries. Resolves after all accepted ones have received a
+   * response.
+   */
   drain(): Promise<void> {
     return new Promise((resolve) => {
       this.#resolveDrained = resolve;
@@ -453,8 +480,8 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
   }
 
   /**
-   * Ends: everything that waits is answered, and nothing is done any more. Where the node has
-   * failed, everybody is told how: few programs look elsewhere.
+   * Stops the loop and fails all pending requests. If the node has failed, each error includes the
+   * cause, because few applications check for it anywhere else.
    */
   stop(failure: Error | null = null): void {
     if (this.#stopped) return;
@@ -522,7 +549,10 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
     this.push({ type: "snapshotRestored", index: position.index });
   }
 
-  /** A node goes on for the sake of the others: see stuck_nodes.ts. */
+  /**
+   * Called after the state machine has thrown. Unless it is the only member, the node keeps running
+   * to preserve the quorum. See stuck_nodes.ts.
+   */
   stuck(error: StateMachineError): void {
     if (allMembers(this.#options.consensus.configuration).length === 1) return this.fail(error);
     this.ticks.close();
@@ -530,7 +560,7 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
     this.stuckNodes.begin(error);
   }
 
-  /** The node is stuck: what waits and what comes is answered with this error. */
+  /** Rejects all pending and future client requests with this error, because the node is stuck. */
   refuseRequests(error: RaftError): void {
     this.admission.refusal = error;
     this.reads.refuse(error);
@@ -562,11 +592,14 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
     if (this.proposals.isEmpty && this.reads.isEmpty) this.#resolveDrained();
   }
 
-  /** The data directory is gone, as `loss` says, or with null back in its place. */
+  /**
+   * Called when the data directory disappears or returns. `loss` describes what happened to it, and
+   * is null if the directory is back.
+   */
   placeChanged(loss: string | null): void {
     if (this.#stopped) return;
     this.writer.placeChanged(loss);
-    // The log looks seldom whether it gets its next segment, once it has waited for long.
+    // Free space now. After a long wait, the log only rarely retries creating its next segment.
     if (loss === null) this.taker.makeRoom();
   }
 
@@ -585,7 +618,10 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
     this.#options.node.membersChanged();
   }
 
-  /** Starts or stops the log's clock; true where a leadership ended. */
+  /**
+   * Starts or stops the log clock on a leadership change. Returns true if this node lost
+   * leadership.
+   */
   #noteLeadership(softState: SoftState | null): boolean {
     if (softState === null) return false;
     const leadingTerm = softState.role === "leader" ? softState.term : null;
@@ -600,7 +636,10 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
     return lost;
   }
 
-  /** A snapshot of the leader replaces the log, and the state as soon as it may. */
+  /**
+   * Replaces the log with a snapshot from the leader, and schedules the restore of the state
+   * machine.
+   */
   #install(received: ReceivedSnapshot): void {
     const { writer, applyLoop, proposals } = this;
     const { meta } = received.stored;
@@ -612,7 +651,7 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
     writer.restart(meta);
     if (this.witness !== null) return;
     if (this.stuckNodes.isStuck) {
-      // Its state machine gets nothing more: the next start restores the snapshot.
+      // Do not touch a stuck state machine. The node restores the snapshot at its next start.
       return this.push({ type: "snapshotRestored", index: meta.lastIncludedIndex });
     }
     applyLoop.restore({
@@ -645,7 +684,10 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
     else this.#options.transport.send(send.to, send.message, []);
   }
 
-  /** A node speaks under a term only once that term, and its vote in it, are durable. */
+  /**
+   * Asserts that the message's term is durable. A node may send messages in a term only after it
+   * has saved that term and its vote. Pre-vote messages are exempt.
+   */
   #assertDurable(message: Message): void {
     const isQuestion = (message.type === "requestVoteRequest" ||
       message.type === "requestVoteResponse") && message.preVote;
@@ -661,7 +703,7 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
   }
 
   #refuse({ source, reason }: Refusal): void {
-    // A tick has no source: nobody waits for it, and the next one is due soon.
+    // Only a tick has no source. No client waits for a tick, and the next one is due soon.
     if (source === null || this.#stopped) return;
     this.proposals.refuse(source as ProposalBatch, () => this.#refusalError(reason));
   }
@@ -691,14 +733,20 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
     this.#options.node.roleChanged();
   }
 
-  /** The core knows how far a follower is; the sender also wants to know how many bytes it has. */
+  /**
+   * Forwards snapshot responses and lost connections to the snapshot sender. The core tracks a
+   * follower's progress only by index, but the sender also tracks it in bytes.
+   */
   #noteSnapshots(input: Input): void {
     if (input.type === "connectionLost") this.snapshotSender.connectionLost(input.peer);
     if (input.type !== "message" || input.message.type !== "installSnapshotResponse") return;
     this.snapshotSender.answered(input.from, input.message);
   }
 
-  /** Where storage failed: a leader can still ask another to lead, for that needs no write. */
+  /**
+   * Asks a follower to take over leadership after a storage failure. This still works because it
+   * needs no disk write.
+   */
   #abdicate(): void {
     const { consensus, transport } = this.#options;
     if (!consensus.isLeader || consensus.term !== this.#leadingTerm) return;

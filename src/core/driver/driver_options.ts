@@ -1,5 +1,5 @@
 /**
- * The parts that a driver is made of, and its options.
+ * The options and dependencies of the driver, which runs a node's consensus core.
  *
  * @module
  */
@@ -16,72 +16,89 @@ import type { ClusterId, Format, Index, LogTimeMs } from "../../base/types.ts";
 import type { AppliedPosition } from "./inbox.ts";
 import type { RaftObserver } from "./observer.ts";
 
-/** How much one client may have. */
+/** Limits on the resources that a single client may use. */
 export interface ClientBounds {
-  /** The most watches of one client at this node; three quarters of all unless given. */
+  /** The maximum number of watches per client on this node. Default: 75% of the overall limit. */
   readonly watchesPerClient?: number | undefined;
-  /** The most sessions that one client may open here; three quarters of all unless given. */
+  /**
+   * The maximum number of sessions that one client may open through this node. Default: 75% of the
+   * overall limit.
+   */
   readonly sessionsPerClient?: number | undefined;
-  /** The most leases that one client may be granted here; three quarters of all unless given. */
+  /**
+   * The maximum number of leases that this node grants to one client. Default: 75% of the overall
+   * limit.
+   */
   readonly leasesPerClient?: number | undefined;
 }
 
-/** What may be chosen of how a node works: when it acts, and what it keeps. */
+/** Tuning options of a node: timeouts, snapshot frequency and log retention. */
 export interface NodeSettings extends ClientBounds {
-  /** The pause between a leader's messages, in milliseconds; 100 unless given. */
+  /** The interval between the leader's heartbeats, in milliseconds. Default: 100. */
   readonly heartbeatMs?: number;
-  /** How long a leader may be silent before others stand, in milliseconds; 1000 unless given. */
+  /**
+   * How long a follower waits without a message from the leader before it starts an election, in
+   * milliseconds. Default: 1000.
+   */
   readonly electionTimeoutMs?: number;
   /**
-   * A snapshot is taken after this many entries; 100,000 unless given. It is taken earlier if the
-   * entries took 5 s to apply. A count above the default raises that time in proportion.
+   * The number of log entries after which the node takes a snapshot. Default: 100,000.
+   *
+   * The node takes the snapshot earlier if the entries took 5 s to apply. A value above the default
+   * raises that time in proportion.
    */
   readonly snapshotEvery?: number;
-  /** A snapshot is taken when so many bytes were applied since the last; 256 MiB unless given. */
+  /**
+   * The node takes a snapshot after it has applied this many bytes since the last snapshot.
+   * Default: 256 MiB.
+   */
   readonly snapshotBytes?: number;
   /**
-   * How many entries that a snapshot covers stay in the log, so that a follower which was away for
-   * a moment needs no snapshot; 10,000 unless given.
+   * The number of entries that stay in the log although a snapshot covers them. They let a follower
+   * catch up after a short outage without receiving a snapshot. Default: 10,000.
    */
   readonly trailingEntries?: number;
   /**
-   * The most bytes of log files that stay for the sake of those entries; 64 MiB unless given. Where
-   * the disk runs short none stay.
+   * The maximum size, in bytes, of the log files that are retained for `trailingEntries`. None are
+   * retained if disk space is low. Default: 64 MiB.
    */
   readonly trailingBytes?: number;
   /**
-   * The most bytes of older snapshots, and of the log behind them, that stay so that `rehearse` has
-   * more to try; none unless given. Where the disk runs short none stay, nor with a log that has no
-   * `firstIndexWithin`.
+   * The maximum size, in bytes, of older snapshots and the log entries after them that are retained
+   * so that `rehearse` has more commands to replay. Nothing is retained if disk space is low, or if
+   * the log does not implement `firstIndexWithin`. Default: 0.
    */
   readonly rehearsalBytes?: number;
   /**
-   * Of a witness: how many bytes of entries it stores for a server that is away; 4 GiB unless
-   * given. Then that server loses its vote until it is back, and what is written has one copy.
+   * For a witness only: how many bytes of entries it stores while a server is unreachable. After
+   * this limit is reached, that server loses its vote until it returns, and new writes have only
+   * one copy. Default: 4 GiB.
    */
   readonly witnessStoreBytes?: number;
   /**
-   * The most bytes of entries in one message, or one entry that is larger; APPEND_BYTES_MAX unless
-   * given. Small ones make catching up slower, and its steps visible to tests.
+   * The maximum size of the entries in one message, in bytes. A single larger entry is still sent.
+   * A small value slows down catch-up, which lets tests observe its steps. Default:
+   * `APPEND_BYTES_MAX`.
    *
    * @ignore
    */
   readonly appendBytesMax?: number;
   /**
-   * How many bytes of recent entries stay in memory at most, while followers lack them;
-   * TAIL_CACHE_BYTES_MAX unless given. With few of them followers that are not quite up to date are
-   * served from storage.
+   * The maximum size, in bytes, of the recent entries that are cached in memory for followers. With
+   * a small cache, entries for a slightly lagging follower are read from storage. Default: 32 MiB.
    */
   readonly tailCacheBytesMax?: number;
   /**
-   * Watches the node, for tests and traces.
+   * Receives the node's internal events, for tests and traces.
    *
    * @ignore
    */
   readonly observer?: RaftObserver;
 }
 
-/** What a driver drives, and stands on. Each part of it takes what it needs of this. */
+/**
+ * The dependencies and settings of a driver. Each driver component picks the fields that it needs.
+ */
 export interface DriverOptions extends NodeSettings {
   readonly heartbeatMs: number;
   readonly electionTimeoutMs: number;
@@ -94,34 +111,49 @@ export interface DriverOptions extends NodeSettings {
   readonly log: Log;
   readonly hardState: HardStateStore;
   readonly snapshots: SnapshotStore;
-  /** Takes what clients are refused as they meet a limit. */
+  /** Counts and logs requests that are rejected because a client reached a limit. */
   readonly limitReports: LimitReports;
   readonly clusterId: ClusterId;
-  /** The log time of the last entry. */
+  /** The log time of the last log entry at startup. */
   readonly lastTimestampMs: LogTimeMs;
-  /** What is in the state machine already. */
+  /** The position up to which the state machine has already applied the log at startup. */
   readonly appliedPosition: AppliedPosition;
-  /** How long promises of before the start may last, in milliseconds; 0 unless given. */
+  /**
+   * How long the node must not vote after startup, in milliseconds, because a leader lease that it
+   * granted before the restart may still be valid. Default: 0.
+   */
   readonly owedMs?: number;
-  /** The entry at which this node was found to deviate in an earlier life; 0 where it was not. */
+  /**
+   * The index at which this node's state was found to have diverged before the restart, or 0 if it
+   * has not diverged.
+   */
   readonly deviatesSince: Index;
   readonly node: DriverNode;
 }
 
-/** The node around a driver: it remembers what must outlast the driver, and follows its changes. */
+/**
+ * Callbacks to the node that owns the driver. The node persists data that must outlive the driver,
+ * and reacts to state changes.
+ */
 export interface DriverNode {
-  /** Role, term or leader changed. */
+  /** Called after the role, the term or the leader has changed. */
   roleChanged(): void;
-  /** Entries were applied, or a snapshot restored; called once for many of them. */
+  /** Called after a batch of entries was applied or a snapshot was restored. */
   applied(): void;
-  /** What the core knows of the members has changed; called at the end of a turn. */
+  /**
+   * Called at the end of a driver loop iteration in which the core's information about the members
+   * changed.
+   */
   membersChanged(): void;
-  /** Notes durably that the log is about to hold entries of this format. */
+  /** Durably records the data format, before entries of that format are written to the log. */
   saveFormat(format: Format): Promise<void>;
-  /** Notes that the state here differs from that of the others since this entry. */
+  /** Records that this node's state has diverged from the other nodes since entry `index`. */
   deviates(index: Index): void;
-  /** There is another alarm by the end of this turn. */
+  /**
+   * Called when a new alarm is raised. The alarm is visible by the end of the current driver loop
+   * iteration.
+   */
   alarmed?(): void;
-  /** The driver has ended, as it could not go on; called once. */
+  /** Called once if the driver has stopped because of a fatal error. */
   failed(error: Error): void;
 }

@@ -1,6 +1,6 @@
 /**
- * The sender of entries, which carries out the core's send effects: it finds the records of a
- * range, in memory or in storage, and sends them in one message.
+ * Sends log entries to followers on behalf of the consensus core. It reads the requested range from
+ * the in-memory cache or from storage, and sends it in one AppendEntries message.
  *
  * @module
  */
@@ -16,25 +16,23 @@ type EntrySenderOptions = Pick<
   "log" | "transport" | "observer" | "appendBytesMax"
 >;
 
-/** Sends entries to followers. */
 export class EntrySender {
   readonly #options: EntrySenderOptions;
   readonly #driver: Inbox & Facts;
   readonly #cache: TailCache;
 
-  /** Creates a sender of what is in `cache`, or else in the log. */
   constructor(options: EntrySenderOptions, driver: Inbox & Facts, cache: TailCache) {
     this.#options = options;
     this.#driver = driver;
     this.#cache = cache;
   }
 
-  /** Sends what `effect` asks for, from storage if memory has dropped it. */
+  /** Sends the requested entries. Reads them from storage if they are not in the cache. */
   send(effect: SendEntries): void {
     const { log, transport, appendBytesMax = APPEND_BYTES_MAX } = this.#options;
     const firstIndex = effect.message.prevLogIndex + 1;
     if (!transport.isConnected(effect.to)) {
-      // The message would be dropped: the core hears of it when the connection stands again.
+      // The transport would drop the message. The core is notified when the peer reconnects.
       this.#report(effect, firstIndex - 1, 0);
       return;
     }
@@ -43,7 +41,7 @@ export class EntrySender {
       this.#sendParts(effect, cached);
       return;
     }
-    // The log may have been cut since the effect was given, by a leader after this one.
+    // A newer leader may have truncated this log since the core produced the effect.
     const lastIndex = Math.min(effect.lastIndex, log.lastIndex);
     if (firstIndex < log.firstIndex || firstIndex > lastIndex) {
       this.#report(effect, firstIndex - 1, 0);
@@ -58,7 +56,8 @@ export class EntrySender {
       });
       transport.flush();
     }, (error) => {
-      // A leader after this one may have replaced the log meanwhile.
+      // The read error is fatal only if this node is still the leader in that term. Otherwise a
+      // newer leader may have replaced the log during the read.
       if (this.#leadsIn(effect.message.term)) this.#driver.fail(error);
       else this.#report(effect, firstIndex - 1, 0);
     });

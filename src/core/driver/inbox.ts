@@ -1,6 +1,7 @@
 /**
- * The inbox that the parts of a driver share: the one way back into the driver, and what may be
- * read of it at any time. A part that is told more than that by another one knows it directly.
+ * The interfaces through which the driver's components use the driver: `Inbox` to call back into
+ * it, and `Facts` to read its current state. A component that needs more than this from another
+ * component holds a direct reference to that component.
  *
  * @module
  */
@@ -8,50 +9,67 @@ import type { Input } from "../consensus/input.ts";
 import type { IndexedConfiguration } from "../consensus/membership.ts";
 import type { Index, LogTimeMs, Term } from "../../base/types.ts";
 
-/** The one way back into a driver. Nothing is done within these calls but noting them. */
+/**
+ * The only way for a component to call back into the driver. Inputs are queued and are never
+ * processed inside these calls.
+ */
 export interface Inbox {
-  /** Takes an input, together with all that come before the code that runs now ends. */
+  /**
+   * Queues an input for the consensus core. All inputs queued by the current synchronous code are
+   * processed together.
+   */
   push(input: Input): void;
-  /** The node cannot go on: it ends. */
+  /** Stops the node because of a fatal error. */
   fail(error: unknown): void;
-  /** Something that waited can go on, in a turn behind the events that are ready now. */
+  /**
+   * Schedules a driver loop iteration after the pending I/O events, so that waiting work can
+   * continue.
+   */
   wake(): void;
 }
 
-/** What may be read of a node at any time; it is that of the moment. */
+/** A read-only view of the driver's current state. It may be read at any time. */
 export interface Facts {
   readonly isLeader: boolean;
   readonly term: Term;
-  /** The last entry that is known to be committed. */
+  /** The index of the last entry that is known to be committed. */
   readonly commitIndex: Index;
-  /** How far the log may be compacted without harm to a follower that keeps up. */
+  /**
+   * The index up to which the log can be compacted without removing entries that a healthy follower
+   * still needs.
+   */
   readonly compactableIndex: Index;
-  /** The last entry applied, and its term; 0 where none was since the start. */
+  /**
+   * The index and term of the last applied entry. Both are 0 if the state machine is still empty.
+   */
   readonly appliedIndex: Index;
   readonly appliedTerm: Term;
-  /** Whether a snapshot replaces the state. */
+  /** True while the state machine is being restored from a snapshot. */
   readonly isRestoring: boolean;
   /**
-   * The last entry applied to the state as it may be asked now; -1 where it may not, nor a snapshot
-   * be taken of it: a snapshot replaces it, or an entry is applied in part.
+   * The applied index if the state machine can be queried or snapshotted now. It is -1 while a
+   * snapshot is being restored or an entry is only partly applied.
    */
   readonly readableIndex: Index;
-  /** Milliseconds since the state is known to have held all that was committed; maybe infinite. */
+  /**
+   * Milliseconds since the state was last known to include all committed entries. `Infinity` if
+   * unknown.
+   */
   readonly stateAgeMs: number;
   readonly logTimeMs: LogTimeMs;
 }
 
-/** Where the state machine stands. */
+/** The position of the state machine in the log. */
 export interface AppliedPosition {
-  /** The last entry applied. */
+  /** The index of the last applied entry. */
   readonly index: Index;
-  /** Its term and its log time; 0 where nothing was applied. */
+  /** The term and log time of the last applied entry. Both are 0 if nothing has been applied. */
   readonly term: Term;
   readonly logTimeMs: LogTimeMs;
-  /** The latest configuration at or before it; null where there is none. */
+  /** The latest membership configuration at or before `index`, or null if there is none. */
   readonly configuration: IndexedConfiguration | null;
-  /** The bytes of the records that this process has applied. */
+  /** The total size of the log records that this process has applied, in bytes. */
   readonly appliedBytes: number;
-  /** The time that this process has spent applying them, in milliseconds. */
+  /** The total time that this process has spent applying entries, in milliseconds. */
   readonly applyMs: number;
 }

@@ -1,13 +1,16 @@
 /**
- * A leader's lease (dissertation §6.4.1): how long a quorum's promises to elect nobody last by this
- * node's clock. The core says which round of messages they answer: see consensus/confirmation.ts.
+ * The leader lease (dissertation §6.4.1). Followers promise not to elect another leader for some
+ * time. This module tracks, on the leader's clock, how long the promises of a quorum remain valid.
+ * The core reports which round of messages the promises belong to: see consensus/confirmation.ts.
  *
- * A follower counts its promise from when it received the round, by its own clock; this node from
- * before it sent the round, by its own, and less a margin. So the lease ends first as long as no
- * clock runs faster than another by more than the margin within one promise. That is what lease
- * reads assume and ReadIndex does not. Clocks that drift by a tenth are broken ones; but a clock
- * may also stand still, with its whole virtual machine for example. Where the time of day goes on
- * meanwhile, that is noticed: the lease ends when either clock says so.
+ * A follower's promise starts when the follower receives the round. The leader starts the lease
+ * before it sends the round, and subtracts a safety margin. The lease therefore expires before the
+ * promises do, provided that the clocks drift apart by less than the margin during one promise.
+ * Lease reads depend on this assumption, and ReadIndex does not.
+ *
+ * Only a broken clock drifts by 10%. However, a monotonic clock can also stop, for example while a
+ * virtual machine is suspended. The wall clock may still advance in that case, so the lease expires
+ * as soon as either clock passes the deadline.
  *
  * @module
  */
@@ -18,30 +21,31 @@ import type { Term } from "../../base/types.ts";
 
 interface Round {
   readonly readSequence: number;
-  /** When it was about to be sent. */
+  /** The monotonic time just before the round was sent. */
   readonly atMs: number;
   readonly wallMs: number;
 }
 
-/** How long a promise counts from the time when its round was sent, in milliseconds. */
+/**
+ * Returns the lease duration in milliseconds: the followers' promise minus a margin for clock
+ * drift. The duration counts from the time at which the round was sent.
+ */
 export function leaseDurationMs(promiseMs: number): number {
   return Math.max(0, promiseMs * (1 - LEASE_DRIFT_SHARE) - LEASE_DRIFT_MS);
 }
 
-/** The lease of one node, while it leads. */
 export class LeaderLease {
   readonly #clock: Clock;
   #term: Term = 0;
-  /** The rounds that no quorum has answered, oldest first. */
+  /** The message rounds that a quorum has not acknowledged yet, oldest first. */
   #rounds: Round[] = [];
   #promised: { readonly round: Round; readonly durationMs: number } | null = null;
 
-  /** Creates a lease that is not held. */
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
-  /** Notes the time before the messages of a round are sent. */
+  /** Records the start time of a round. Must be called before the round's messages are sent. */
   roundStarted({ term, readSequence }: RoundStarted): void {
     if (term !== this.#term) {
       this.#term = term;
@@ -50,11 +54,15 @@ export class LeaderLease {
     }
     const clock = this.#clock;
     this.#rounds.push({ readSequence, atMs: clock.nowMs(), wallMs: clock.wallMs() });
-    // Without the oldest rounds a promise counts from an older one still, or not at all.
+    // Dropping the oldest round is safe: the lease then relies on an even older round, or is not
+    // held.
     if (this.#rounds.length > LEASE_ROUNDS_MAX) this.#rounds.shift();
   }
 
-  /** A quorum answered a round, and all before it, with promises. */
+  /**
+   * Extends the lease after a quorum has acknowledged a round, and all earlier rounds, with
+   * promises.
+   */
   roundPromised({ term, readSequence, promiseMs }: RoundPromised): void {
     if (term !== this.#term) return;
     let answered: Round | null = null;
@@ -65,7 +73,7 @@ export class LeaderLease {
     this.#promised = { round: answered, durationMs: leaseDurationMs(promiseMs) };
   }
 
-  /** Whether the promises to the leader of `term` last, at this moment. */
+  /** True if this node currently holds a valid lease as the leader of `term`. */
   isHeldIn(term: Term): boolean {
     const promised = this.#promised;
     if (promised === null || term !== this.#term) return false;

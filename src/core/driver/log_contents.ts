@@ -1,5 +1,6 @@
 /**
- * The contents that a core starts from: the log and the newest snapshot, which must fit together.
+ * Derives the initial state of the consensus core from the log and the newest snapshot. The log and
+ * the snapshot must be consistent with each other.
  *
  * @module
  */
@@ -23,28 +24,34 @@ import {
 } from "../../base/types.ts";
 import { decodeConfiguration, type Identity } from "../wire/messages/storage_codec.ts";
 
-/** For a node that waits to be told of a configuration: it neither votes nor campaigns. */
+/**
+ * The empty configuration of a joining node that has not received one yet. Such a node neither
+ * votes nor campaigns.
+ */
 const NOBODY: IndexedConfiguration = { index: 0, configuration: configurationOf([], FORMAT_MIN) };
 
-/** What a core starts from. */
+/** The summary of the log and the snapshot with which the consensus core starts. */
 export interface LogContents {
   readonly baseIndex: Index;
   readonly baseTerm: Term;
   readonly lastIndex: Index;
-  /** What is known to be committed: what the snapshot covers. */
+  /** The last index in the snapshot. At startup, only these entries are known to be committed. */
   readonly commitIndex: Index;
   readonly lastTimestampMs: LogTimeMs;
   readonly termRuns: readonly TermRun[];
   readonly configurations: readonly IndexedConfiguration[];
 }
 
-/** What a core starts from, of a log that goes on from the snapshot and is as it was opened. */
+/**
+ * Builds the initial state of the consensus core. The log must continue from the snapshot, and must
+ * be unchanged since it was opened.
+ */
 export function logContents(
   log: Log,
   { snapshot, isJoining, isOnDisk }: {
     readonly snapshot: SnapshotMeta | null;
     readonly isJoining: boolean;
-    /** Whether the log is that of the data directory, and none that the program was given. */
+    /** True if the log is in the data directory. False if the application supplied its own log. */
     readonly isOnDisk: boolean;
   },
 ): LogContents {
@@ -73,8 +80,8 @@ export function logContents(
 }
 
 /**
- * Whether a configuration of the log or the snapshot has this node, and is none of a membership
- * before the one that it was last taken in for: it need not ask to join.
+ * True if a stored configuration lists this node as a member, so that the node does not need to
+ * send a join request. Configurations from before the node's latest join (`joinIndex`) are ignored.
  */
 export function knowsMember(
   { configurations }: LogContents,
@@ -86,17 +93,18 @@ export function knowsMember(
 }
 
 /**
- * The last entry that is sent to nobody once there is this snapshot, though the log may have it; 0
- * for none. Who lacks it gets the snapshot: so nobody needs an older version of the state machine
- * than that of the snapshot, also where the log is too short ever to forget its beginning.
+ * Returns the index up to which entries must not be sent to followers after this snapshot exists,
+ * or 0 if there is no such limit. A follower that lacks those entries receives the snapshot
+ * instead, even if the log still has them. As a result, no follower needs a state machine version
+ * older than the snapshot's, even if the log is too short ever to be compacted.
  */
 export function lastUnsentIndex({ configuration, configurationIndex }: SnapshotMeta): Index {
   return machineVersionOf(configuration) > MACHINE_VERSION_MIN ? configurationIndex : 0;
 }
 
 /**
- * The entry that the core takes as the one before its first. The first entry held serves where its
- * predecessor's term is not known any more.
+ * Returns the index and term of the entry that precedes the core's first entry. If the term of the
+ * entry before the log is unknown, the first entry in the log becomes the base.
  */
 function baseOf(
   log: Log,
@@ -114,7 +122,7 @@ function baseOf(
   return { baseIndex: firstIndex, baseTerm: termAt(log, firstIndex) };
 }
 
-/** The terms of the entries behind `baseIndex`. */
+/** Returns the terms of the entries after `baseIndex`, as runs of entries with the same term. */
 function termRunsAfter(log: Log, baseIndex: Index): TermRun[] {
   const firstIndex = baseIndex + 1;
   if (firstIndex > log.lastIndex) return [];
@@ -122,7 +130,7 @@ function termRunsAfter(log: Log, baseIndex: Index): TermRun[] {
   return [{ term: termAt(log, firstIndex), firstIndex }, ...behind];
 }
 
-/** The configuration of the snapshot, and those of the log behind it. */
+/** Returns the snapshot's configuration, followed by the later configurations in the log. */
 function configurationsOf(log: Log, snapshot: SnapshotMeta | null): IndexedConfiguration[] {
   const isEmpty = log.lastIndex < log.firstIndex;
   const covered = snapshot?.lastIncludedIndex ?? 0;

@@ -1,20 +1,24 @@
 /**
- * Log time, LogCabin's cluster clock: the time of the last entry, plus the time that the leader's
- * monotonic clock measured since its election. It stands still between leaders and never jumps with
- * a wall clock, so that what expires by it expires the same way on every replica.
+ * Log time is the cluster's own clock, as in LogCabin. It is the timestamp of the last entry before
+ * the election, plus the time since the election on the leader's monotonic clock. It stops while
+ * there is no leader, and changes of the wall clock do not affect it. Keys and sessions therefore
+ * expire identically on every replica.
  *
- * Nothing expires but at apply, by the log time of an entry. So a key or a session is there until
- * the first entry behind its deadline is applied: never gone too early on any replica, and gone
- * late by the time that this takes. A leader sees to it with ticks, entries that only say that time
- * has passed: at most about {@linkcode TICK_INTERVAL_MS_MIN} and a commit while there is a leader.
- * (To hide at reads what is due would take the clock of a leader that may be none any more, and
- * give two answers to what is there.)
+ * Expiry happens only when an entry is applied, based on that entry's log time. A key or session
+ * exists until the first entry after its deadline is applied, so it never expires early but may
+ * expire late. To bound the delay, the leader appends _ticks_: empty entries that only advance log
+ * time. While there is a leader, the delay is at most about {@linkcode TICK_INTERVAL_MS_MIN} plus
+ * one commit. Reads do not hide overdue keys. That would rely on the clock of a leader that may
+ * already be deposed, and two reads could disagree on whether a key exists.
  *
- * A new leader knows no more of the time than the last entry says, so what the old one counted
- * since then is forgotten, and everything lives that much longer. While something has a deadline, a
- * tick therefore follows the last entry after a tenth of the time that is left, or of the time that
- * this node has led if that is less, at least a second and at most a minute. The second rule is for
- * leaders that do not last: one a minute would otherwise let a key of an hour live for ever.
+ * A new leader knows only the timestamp of the last entry. The time that the old leader counted
+ * after that entry is lost, which extends every TTL by the same amount. To limit the loss, the
+ * leader appends ticks whenever a deadline exists. The interval after the last entry is a tenth of
+ * the shorter of two durations, clamped to between one second and one minute:
+ *
+ * - The time until the next deadline.
+ * - The time since this leader was elected. Without this rule, a key with a TTL of one hour would
+ *   never expire if the leader changed every minute.
  *
  * @module
  */
@@ -33,57 +37,60 @@ import { recordBytes } from "../storage/log/record.ts";
 import { EntryKind, type LogTimeMs } from "../../base/types.ts";
 import type { Facts, Inbox } from "./inbox.ts";
 
-/** The clock of one node's log. */
+/** A node's view of log time, the cluster clock that is recorded in log entries. */
 export class LogTime {
   readonly #clock: Clock;
-  /** The log time of the last entry of this node's log. */
+  /** The log time of the last entry in this node's log. */
   #lastEntryMs: LogTimeMs;
-  /** The monotonic time when this node was elected, or null where it does not lead. */
+  /** The monotonic time at which this node was elected, or null if it is not the leader. */
   #electedAtMs: number | null = null;
   #atElectionMs: LogTimeMs = 0;
 
-  /** Starts from the log time of the last entry, 0 for an empty log. */
+  /** `lastEntryMs` is the log time of the last entry, or 0 if the log is empty. */
   constructor(clock: Clock, lastEntryMs: LogTimeMs) {
     this.#clock = clock;
     this.#lastEntryMs = lastEntryMs;
   }
 
-  /** The log time now, in whole milliseconds from 1 on. A leader's runs, a follower's stands. */
+  /**
+   * Returns the current log time in whole milliseconds, at least 1. On a leader it advances
+   * continuously. On a follower it is the time of the last entry.
+   */
   now(): LogTimeMs {
     if (this.#electedAtMs === null) return Math.max(1, this.#lastEntryMs);
     const sinceElectionMs = Math.floor(this.#clock.nowMs() - this.#electedAtMs);
     return Math.max(1, this.#lastEntryMs, this.#atElectionMs + sinceElectionMs);
   }
 
-  /** The log time of the last entry: all that a new leader would know of it. */
+  /** The log time of the last entry. A new leader would continue from this value. */
   get lastEntryMs(): LogTimeMs {
     return this.#lastEntryMs;
   }
 
-  /** The log time at which this node was elected last. */
+  /** The log time at which this node last became the leader. */
   get atElectionMs(): LogTimeMs {
     return this.#atElectionMs;
   }
 
-  /** Notes the time of an entry that was appended, here or by a leader elsewhere. */
+  /** Records the timestamp of an appended entry, whether this node or another leader created it. */
   appended(timestampMs: LogTimeMs): void {
     this.#lastEntryMs = timestampMs;
   }
 
-  /** Starts to run, from the last entry on. */
+  /** Starts the clock from the timestamp of the last entry. */
   elected(): void {
     assert(this.#electedAtMs === null, "elected twice");
     this.#atElectionMs = this.#lastEntryMs;
     this.#electedAtMs = this.#clock.nowMs();
   }
 
-  /** Stands still. */
+  /** Stops the clock. */
   steppedDown(): void {
     this.#electedAtMs = null;
   }
 }
 
-/** An entry that says that time has passed; nobody waits for it. */
+/** Proposes a tick: an empty entry that only advances log time. No client waits for its result. */
 const TICK: Input = {
   type: "propose",
   kind: EntryKind.tick,
@@ -97,25 +104,28 @@ interface TickTimerOptions {
   readonly gate: Pick<CommandGate, "nextDeadlineMs">;
 }
 
-/** The timer of one node. */
+/**
+ * Makes the leader append ticks (empty entries that advance log time), so that keys and sessions
+ * expire on time.
+ */
 export class TickTimer {
   readonly #options: TickTimerOptions;
   readonly #driver: Inbox & Facts;
   readonly #logTime: LogTime;
   #handle: TimerHandle | null = null;
-  /** When the timer of the runtime fires. */
+  /** The monotonic time at which the pending runtime timer fires. */
   #firesAtMs = Infinity;
   #lastTickMs = -Infinity;
   #closed = false;
 
-  /** Creates a timer that waits for {@linkcode TickTimer.update}. */
+  /** The timer stays idle until {@linkcode TickTimer.update} is called. */
   constructor(options: TickTimerOptions, driver: Inbox & Facts, logTime: LogTime) {
     this.#options = options;
     this.#driver = driver;
     this.#logTime = logTime;
   }
 
-  /** Looks again when a tick is due: entries were applied, or leadership changed. */
+  /** Reschedules the next tick. Call this after entries were applied or leadership changed. */
   update(): void {
     if (this.#closed || !this.#driver.isLeader) return;
     const deadlineMs = this.#nextDeadlineMs();
@@ -124,27 +134,30 @@ export class TickTimer {
     const nowMs = clock.nowMs();
     const dueMs = nowMs + Math.max(0, this.#tickDueMs(deadlineMs) - this.#logTime.now());
     const atMs = Math.max(dueMs, this.#lastTickMs + TICK_INTERVAL_MS_MIN);
-    // A timer that fires too early looks again: cheaper than cancelling it after every entry.
+    // Keep a timer that would fire early, because it reschedules itself. That is cheaper than
+    // cancelling it after every entry.
     if (this.#handle !== null && this.#firesAtMs <= atMs) return;
     if (this.#handle !== null) clock.clearTimer(this.#handle);
     this.#firesAtMs = atMs;
     this.#handle = clock.setTimer(() => this.#fire(), atMs - nowMs);
   }
 
-  /** A tick was applied: where it left something that was due, the next one follows at once. */
+  /**
+   * Called after a tick was applied. If overdue items remain, the next tick skips the minimum
+   * interval.
+   */
   ticked(logTimeMs: LogTimeMs): void {
     const deadlineMs = this.#nextDeadlineMs();
     if (deadlineMs !== null && deadlineMs <= logTimeMs) this.#lastTickMs = -Infinity;
   }
 
-  /** Appends nothing more. */
   close(): void {
     this.#closed = true;
     if (this.#handle !== null) this.#options.clock.clearTimer(this.#handle);
     this.#handle = null;
   }
 
-  /** The log time of the next tick, where no other entry comes before it. */
+  /** Returns the log time at which the next tick is due, unless another entry is appended first. */
   #tickDueMs(deadlineMs: LogTimeMs): LogTimeMs {
     const { lastEntryMs, atElectionMs } = this.#logTime;
     const shorterMs = Math.min(deadlineMs - lastEntryMs, lastEntryMs - atElectionMs);
@@ -166,7 +179,9 @@ export class TickTimer {
     this.update();
   }
 
-  /** The log time at which the next thing is due in the state as it is applied here. */
+  /**
+   * Returns the log time of the earliest deadline in the applied state, or null if there is none.
+   */
   #nextDeadlineMs(): LogTimeMs | null {
     try {
       return this.#options.gate.nextDeadlineMs();

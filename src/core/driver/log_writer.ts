@@ -1,11 +1,13 @@
 /**
- * The writer of the log: it makes durable what the core says, and notices when the disk fails a
- * node without an error: it is full, or stands still.
+ * Writes the log and the hard state for the consensus core. It also detects disk faults that do not
+ * produce an I/O error:
  *
- * Where syncs are under way and none completes, a leader would go on with its heartbeats for ever,
- * and nothing would ever be committed again. Where there is no room for more of the log, that is
- * said to the logs, in the status, and to those whose commands are refused for it. It is the same
- * where the files are gone under their open handles: what is written then survives nothing.
+ * - Stalled disk: fsyncs are in progress, but none completes. Without detection, a leader would
+ *   send heartbeats forever and never commit another entry.
+ * - Full disk: the node reports this in its log output, in its status, and in the errors for
+ *   rejected commands.
+ * - Missing data directory: the files were removed while still open, so writes to them would not
+ *   survive a restart. The node treats this like a full disk.
  *
  * @module
  */
@@ -47,37 +49,44 @@ type LogWriterOptions = Pick<
   "clock" | "electionTimeoutMs" | "logger" | "log" | "hardState" | "consensus" | "observer" | "node"
 >;
 
-/** What has to do with each entry that is written. */
+/** The components that are updated for every appended entry. */
 interface Written {
   readonly cache: TailCache;
   readonly logTime: LogTime;
   readonly proposals: Proposals;
-  /** Null at a server. */
+  /** Null unless this node is a witness. */
   readonly witness?: WitnessStore | null;
 }
 
-/** Writes the log and the hard state of one node. */
 export class LogWriter {
-  /** How long each sync took since it began, or since the one before was complete. */
+  /**
+   * Histogram of fsync durations. Each is measured from the start of the fsync, or from the
+   * completion of the previous fsync if they overlap.
+   */
   readonly durations = new DurationHistogram();
   readonly #options: LogWriterOptions;
   readonly #driver: Inbox;
   readonly #written: Written;
   readonly #failed = (error: unknown): void => this.#driver.fail(error);
-  /** What a crash cannot take back: nothing may be said under a later term. */
+  /** The hard state that is on disk. The node must not send messages with a higher term. */
   #durable: HardState;
-  /** A sync that takes so long is stalled, in milliseconds. */
+  /** The duration after which an fsync counts as stalled, in milliseconds. */
   readonly #stallMs: number;
   #underWay = 0;
-  /** When the first of these syncs began, or the latest one completed. */
+  /**
+   * The start time of the first pending fsync, or the time of the latest completion if that is
+   * later.
+   */
   #sinceMs = 0;
   #timer: TimerHandle | null = null;
-  /** What became of the data directory; null while it is in its place. */
+  /** Describes what happened to the data directory if it is missing. Otherwise null. */
   #loss: string | null = null;
-  /** The latest effects whose appends were synced since; 0 where there are none. */
+  /**
+   * The sequence number of the latest effects that were synced while the data directory was
+   * missing, or 0 if there are none.
+   */
   #syncedAway = 0;
 
-  /** Creates a writer that has written nothing. */
   constructor(options: LogWriterOptions, driver: Inbox, written: Written) {
     this.#options = options;
     this.#driver = driver;
@@ -86,31 +95,31 @@ export class LogWriter {
     this.#stallMs = 2 * options.electionTimeoutMs;
   }
 
-  /** Whether there is no room for more of the log, or no place. */
+  /**
+   * True if the log cannot grow, because there is no free space or the data directory is missing.
+   */
   get isFull(): boolean {
     return this.#loss !== null || this.#shortage !== null;
   }
 
-  /** Whether the data directory is not in its place. */
   get isDirectoryGone(): boolean {
     return this.#loss !== null;
   }
 
-  /** Whether syncs are under way. */
   get isSyncing(): boolean {
     return this.#underWay > 0;
   }
 
   /**
-   * Whether syncs are under way, and none has completed for as long as a stall takes. Where room is
-   * lacking, a sync waits for it.
+   * True if fsyncs are pending and none has completed for two election timeouts. A full disk does
+   * not count as stalled, because an fsync then waits for free space.
    */
   get isStalled(): boolean {
     const stalledMs = this.#sinceMs + this.#stallMs;
     return this.#underWay > 0 && this.#options.clock.nowMs() >= stalledMs && !this.isFull;
   }
 
-  /** What people should know of it, a sentence each. */
+  /** Status notes for operators about the current disk fault, if there is one. */
   get notes(): Note[] {
     if (this.#loss !== null) {
       return [{ code: "data_directory_lost", message: `${this.#loss}: ${PUT_IT_BACK}` }];
@@ -126,16 +135,16 @@ export class LogWriter {
     }];
   }
 
-  /** The term that is durable: nothing may be said under a later one. */
+  /** The term that is saved on disk. The node must not send messages with a higher term. */
   get durableTerm(): Term {
     return this.#durable.currentTerm;
   }
 
   /**
-   * Makes the hard state and the format of a record of effects durable; null where it has none.
+   * Saves the hard state and the data format in `effects` to disk.
    *
-   * @returns A promise for the moment when the rest may be performed, before which no other record
-   * may be.
+   * @returns Null if there is nothing to save. Otherwise a promise that must resolve before the
+   *   caller performs the rest of these effects, or any later effects.
    */
   save(effects: Effects): Promise<void> | null {
     if (effects.hardState === null && effects.format === null) return null;
@@ -150,7 +159,9 @@ export class LogWriter {
     this.#durable = hardState;
   }
 
-  /** Changes the log; true for an append, which needs a sync. */
+  /**
+   * Appends to or truncates the log. Returns true for an append, which the caller must then sync.
+   */
   change(change: Exclude<LogChange, { readonly type: "installSnapshot" }>): boolean {
     const { log, observer } = this.#options;
     const { cache } = this.#written;
@@ -169,8 +180,9 @@ export class LogWriter {
   }
 
   /**
-   * Starts the log anew behind a snapshot. The snapshot was made durable before, and a start after
-   * a crash discards a log that does not hold its last entry: so nothing waits for the disk here.
+   * Resets the log so that it continues after a snapshot. This does not need to wait for the disk.
+   * The snapshot is already durable, and crash recovery discards a log that does not contain the
+   * snapshot's last entry.
    */
   restart(meta: SnapshotMeta): void {
     restartLogBehind(this.#options.log, meta).catch(this.#failed);
@@ -180,13 +192,18 @@ export class LogWriter {
     if (this.#written.witness?.cleared() === true) this.tellRoom();
   }
 
-  /** Tells the core whether there is room; a witness has none either where its store is full. */
+  /**
+   * Notifies the core whether storage is full. A witness also counts as full if it has reached its
+   * store limit.
+   */
   tellRoom(): void {
     const isFull = this.isFull || this.#written.witness?.isFull === true;
     this.#driver.push({ type: "storageRoom", isFull });
   }
 
-  /** Makes durable what was appended; the core is told, and a failure ends the node. */
+  /**
+   * Syncs the appended entries to disk, and then notifies the core. A failed sync stops the node.
+   */
   sync(sequence: number): void {
     const { clock, log, observer } = this.#options;
     const synced = observer?.syncing?.();
@@ -203,9 +220,12 @@ export class LogWriter {
   }
 
   /**
-   * The data directory is gone, as `loss` says, or with null back in its place. What is written
-   * meanwhile gets into the files that are open, but no start might find it: so it counts as
-   * durable only when the directory is back, with these files.
+   * Called when the data directory disappears or returns. `loss` describes what happened to it, and
+   * is null if the directory is back.
+   *
+   * While the directory is missing, writes still reach the open files, but a restart might not find
+   * those files. The writes therefore count as durable only after the directory has returned with
+   * the same files.
    */
   placeChanged(loss: string | null): void {
     const { logger, consensus } = this.#options;
@@ -224,7 +244,7 @@ export class LogWriter {
     this.#syncedAway = 0;
   }
 
-  /** Watches nothing any more. */
+  /** Stops the detection of stalled fsyncs. */
   close(): void {
     if (this.#timer !== null) this.#options.clock.clearTimer(this.#timer);
     this.#timer = null;
@@ -259,7 +279,10 @@ export class LogWriter {
     this.#sinceMs = nowMs;
   }
 
-  /** The timer is left running between syncs: it fires once in a while, so that a sync is cheap. */
+  /**
+   * Arms the stall timer. To keep each fsync cheap, the timer is not cancelled when an fsync
+   * completes.
+   */
   #arm(delayMs: number): void {
     const { clock } = this.#options;
     const dueMs = clock.nowMs() + delayMs;
@@ -271,23 +294,26 @@ export class LogWriter {
     this.#timer = null;
     if (this.#underWay === 0) return;
     const nowMs = this.#options.clock.nowMs();
-    // Where the process stood still, the completion may wait to be read.
+    // If the process was paused, the fsync may have completed without its callback having run yet.
     const stoodStill = nowMs - dueMs > stallMs / 2;
     if (stoodStill) this.#sinceMs = nowMs;
     const stalledMs = this.#sinceMs + stallMs;
-    // Moments are compared, not spans: what subtraction leaves of a span may be less than a step of
-    // the clock, and a timer of so much would fire at this same moment for ever.
+    // Compare timestamps rather than durations. Rounding can leave a duration smaller than the
+    // clock's resolution, and such a timer would fire at the same instant forever.
     if (nowMs < stalledMs) return this.#arm(stalledMs - nowMs);
     this.#driver.push({ type: "storageStalled" });
     this.#arm(stallMs);
   }
 
-  /** A shortage began or ended: a line for the log, and the core refuses or takes commands. */
+  /**
+   * Called when the log runs out of space or has space again. Logs the change and notifies the
+   * core, which then rejects or accepts commands.
+   */
   roomChanged(): void {
     const shortage = this.#shortage;
     const { logger, consensus } = this.#options;
     this.tellRoom();
-    // Without its place it lacks everything else: that was said.
+    // A missing data directory causes this shortage too, and has already been logged.
     if (this.#loss !== null) return;
     if (shortage === null) {
       const fields = { event: "disk_has_room" };
@@ -304,7 +330,10 @@ export class LogWriter {
     });
   }
 
-  /** The error for a command that this leader does not take. */
+  /**
+   * Returns the error for a command that this leader rejects because it, or too many voters, cannot
+   * store the command.
+   */
   refusal(): RefusedError {
     const shortage = this.#shortage;
     const { nodeId, withoutRoom, configuration } = this.#options.consensus.status();
@@ -343,7 +372,7 @@ export class LogWriter {
   }
 }
 
-/** What is lacking, with the numbers. */
+/** Describes why the log cannot grow, including the free and required sizes. */
 function describe({ reason, neededBytes, freeBytes, isDisk, lacksInodes }: LogShortage): string {
   assert(neededBytes > 0, () => `${neededBytes} bytes are lacking`);
   if (!isDisk) return reason;
@@ -351,11 +380,11 @@ function describe({ reason, neededBytes, freeBytes, isDisk, lacksInodes }: LogSh
     return `${reason}: writes resume after files are removed from that disk`;
   }
   const free = freeBytes === null ? "" : `${formatSize(freeBytes)} are free, `;
-  // For the next segment, and what a snapshot needs.
+  // `neededBytes` covers the next log segment and the space for a snapshot.
   return `${reason}: ${free}writes resume when ${formatSize(neededBytes)} are free`;
 }
 
-/** The way out of it. */
+/** Returns the operator's steps to fix a shortage of disk space, inodes or file descriptors. */
 function fixOf({ isDisk, lacksInodes }: LogShortage, nodeId: NodeId): readonly Words[] {
   if (!isDisk) {
     return [

@@ -1,6 +1,6 @@
 /**
- * The intake of peers' messages, which turns each into an input of the core: the records that it
- * carries are verified before anything is made of them.
+ * Converts frames from peers into messages for the consensus core. The log records or snapshot data
+ * in a frame are verified before they are used.
  *
  * @module
  */
@@ -15,18 +15,21 @@ import type { PeerFrame, StateHashMessage, StuckMessage } from "../wire/messages
 import type { AppendEntriesFrame } from "../wire/messages/peer_hot_codec.ts";
 import { decodeConfiguration } from "../wire/messages/storage_codec.ts";
 
-/** Received records: what the core hands back as `source` with an append. */
+/**
+ * Log records received from the leader. The core returns this object as the `source` of an append
+ * effect.
+ */
 export interface ReceivedRecords {
   readonly firstIndex: Index;
   readonly bytes: Uint8Array;
-  /** The offset of each record. */
+  /** The offset of each record in `bytes`. */
   readonly offsets: readonly number[];
 }
 
 /**
- * The message of a frame, with its entries or its part of a snapshot verified.
+ * Verifies the entries or the snapshot chunk in a frame, and returns the message for the core.
  *
- * @throws {ProtocolError} If what it carries is not what the message says.
+ * @throws {ProtocolError} If the payload does not match the fields of the message.
  */
 export function verifiedMessage(
   frame: Exclude<PeerFrame, StateHashMessage | StuckMessage>,
@@ -49,7 +52,7 @@ export function verifiedMessage(
   };
 }
 
-/** The records from `firstIndex` on, as a batch of their own. */
+/** Returns the records from `firstIndex` to the end as a batch, without copying them. */
 export function receivedBatch(records: ReceivedRecords, firstIndex: Index): RecordBatch {
   const offset = records.offsets[firstIndex - records.firstIndex]!;
   return {
@@ -59,7 +62,7 @@ export function receivedBatch(records: ReceivedRecords, firstIndex: Index): Reco
   };
 }
 
-/** The log time of the last record. */
+/** Returns the log time of the last record. */
 export function lastTimestampMs(records: ReceivedRecords): LogTimeMs {
   return getUint64(records.bytes, records.offsets[records.offsets.length - 1]! + 24);
 }

@@ -1,6 +1,6 @@
 /**
- * An observer that watches a node from inside, for tests and traces. Everything is told right after
- * it happened, and nothing that an observer does may change the node.
+ * Hooks that let tests and traces observe a node's internal events. Each hook is called at the
+ * moment of its event. An observer must never change the node's behavior.
  *
  * @module
  */
@@ -17,17 +17,20 @@ import type { RaftStorage } from "../storage/stores.ts";
 import type { Index, InstanceId, NodeId, Term } from "../../base/types.ts";
 import type { ToldAlarm } from "../wire/messages/node_status.ts";
 
-/** What a node starts from. */
+/** The stored state of a node at startup. */
 export interface NodeStart {
   readonly log: Log;
-  /** The newest snapshot: the state machine stands where it ends. Null: it stands at 0. */
+  /**
+   * The newest snapshot, from which the state machine starts. If null, the state machine starts at
+   * index 0.
+   */
   readonly snapshot: SnapshotMeta | null;
   readonly hardState: HardState;
-  /** The data directory. */
+  /** The id of the data directory. */
   readonly instanceId: InstanceId;
 }
 
-/** What a node starts from, as it is told to an observer. */
+/** Collects the node's stored state for {@linkcode RaftObserver.opened}. */
 export function nodeStart({ log, snapshots, hardState, directory }: RaftStorage): NodeStart {
   return {
     log,
@@ -37,36 +40,51 @@ export function nodeStart({ log, snapshots, hardState, directory }: RaftStorage)
   };
 }
 
-/** Takes what happens in one node. */
+/** Receives the internal events of one node, for tests and traces. */
 export interface RaftObserver {
   /**
-   * The log was opened, or the first entry written at birth; the node waits until the promise
-   * resolves.
+   * Called after the log was opened, or after bootstrap wrote the first entry. The node waits until
+   * the promise resolves.
    */
   opened(start: NodeStart): Promise<void>;
-  /** Records were appended, not durable yet. */
+  /** Called after records were appended to the log. They are not durable yet. */
   appended(batch: RecordBatch): void;
-  /** The entries after `lastIndexKept` were removed. */
+  /** Called after the entries after `lastIndexKept` were removed from the log. */
   truncated(lastIndexKept: Index): void;
-  /** A sync begins of everything appended so far; what is returned is called when it is done. */
+  /**
+   * Called when an fsync of all appended entries starts. The returned callback is called when the
+   * fsync completes.
+   */
   syncing?(): () => void;
-  /** A piece of a snapshot, or a witness's base, is about to be stored. */
+  /**
+   * Called before the node stores a snapshot chunk, or a witness stores a base (a snapshot without
+   * data).
+   */
   receiving?(request: InstallSnapshotRequest): void;
-  /** A snapshot from the leader replaced every entry; the state machine follows in its time. */
+  /**
+   * Called after a snapshot from the leader replaced the whole log. The state machine is restored
+   * later.
+   */
   installed(meta: SnapshotMeta): void;
-  /** Everything up to `index` is known to be committed, in `term`, and durable here. */
+  /**
+   * Called when all entries up to `index` are durable on this node and known to be committed.
+   * `term` is the node's durable term at that time.
+   */
   committed(index: Index, term: Term): void;
-  /** An entry is about to be applied. */
+  /** Called before an entry is applied. */
   applying(header: EntryHeader, payload: Uint8Array): void;
-  /** Role, term or leader changed. */
+  /** Called after the role, the term or the leader has changed. */
   roleChanged(state: SoftState): void;
-  /** The states of nodes were found to differ. */
+  /** Called when this node is stuck, or detects that the states of nodes have diverged. */
   alarmed?(alarm: ToldAlarm, kind: AlarmKind): void;
-  /** A message goes out; its entries, where it has any, are not in it. */
+  /** Called when the node sends a message. Log entries are not included in `message`. */
   said?(message: Message, to: NodeId): void;
-  /** The entries of a message that was told of go out with it now. */
+  /**
+   * Called when the entries of a message are actually sent. The message itself was already reported
+   * to `said()`.
+   */
   sentEntries?(message: AppendEntriesRequest): void;
 }
 
-/** `stuck`: this node cannot apply an entry. `diverged`: the states of nodes differ. */
+/** `stuck`: this node cannot apply an entry. `diverged`: the nodes have different states. */
 export type AlarmKind = "stuck" | "diverged";

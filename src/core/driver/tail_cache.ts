@@ -1,6 +1,6 @@
 /**
- * The most recent records in memory, as they were encoded or received: replication to followers
- * that keep up, and application, take them from here instead of from storage.
+ * An in-memory cache of the most recent log records, in encoded form. Replication to up-to-date
+ * followers and the apply loop read from this cache instead of from storage.
  *
  * @module
  */
@@ -10,36 +10,42 @@ import type { RecordBatch } from "../storage/log/log.ts";
 import { recordEnd } from "../storage/log/record.ts";
 import type { Index } from "../../base/types.ts";
 
-/** Records of a range, in order, in one or more pieces of memory. */
+/** A range of consecutive log records, in one or more buffers. */
 export interface RecordParts {
   readonly parts: readonly Uint8Array[];
   readonly lastIndex: Index;
   readonly bytes: number;
 }
 
-/** Stands where a batch was dropped, so that its bytes are not kept. */
+/** Placeholder for an evicted batch, so that the batch's bytes can be garbage collected. */
 const DROPPED: RecordBatch = { firstIndex: 0, lastIndex: 0, bytes: new Uint8Array(0) };
 
-/** A bounded tail of the log. */
+/** A size-limited cache of the end of the log. */
 export class TailCache {
   readonly #bytesMax: number;
-  /** Consecutive, ascending; those before #head were dropped and are {@linkcode DROPPED}. */
+  /**
+   * Consecutive batches in index order. The slots before `#head` were evicted and hold
+   * {@linkcode DROPPED}.
+   */
   #batches: RecordBatch[] = [];
   #head = 0;
   #bytes = 0;
 
-  /** Creates an empty cache that keeps at most `bytesMax`, but always the last batch. */
+  /** The cache holds at most `bytesMax` bytes, except that it always keeps the last batch. */
   constructor(bytesMax: number) {
     assert(bytesMax > 0, () => `cache of ${bytesMax} bytes`);
     this.#bytesMax = bytesMax;
   }
 
-  /** The index of the first record held, or infinity where none is. */
+  /** The index of the first cached record, or `Infinity` if the cache is empty. */
   get firstIndex(): Index {
     return this.#batches[this.#head]?.firstIndex ?? Infinity;
   }
 
-  /** Adds the next records of the log. */
+  /**
+   * Appends a batch, which must directly follow the previous one. Evicts old batches if the cache
+   * is full.
+   */
   push(batch: RecordBatch): void {
     const last = this.#batches[this.#batches.length - 1];
     assert(
@@ -58,8 +64,9 @@ export class TailCache {
   }
 
   /**
-   * Drops records up to `index`, which nobody is known to need any more, but for the latest few:
-   * what is kept for no reader costs memory, and more work to whoever collects the garbage.
+   * Evicts the records up to `index`, which no known reader needs, but keeps at least
+   * `TAIL_CACHE_BYTES_KEPT` bytes. Unneeded records would waste memory and add work for the garbage
+   * collector.
    */
   release(index: Index): void {
     while (this.#head < this.#batches.length - 1) {
@@ -69,7 +76,7 @@ export class TailCache {
     }
   }
 
-  /** Forgets the records after `lastIndexKept`. */
+  /** Removes the records after `lastIndexKept`. */
   truncateSuffix(lastIndexKept: Index): void {
     while (this.#batches.length > this.#head) {
       const last = this.#batches[this.#batches.length - 1]!;
@@ -91,12 +98,12 @@ export class TailCache {
     }
   }
 
-  /** The batch that holds `index`, or null. */
+  /** Returns the cached batch that contains `index`, or null. */
   batchAt(index: Index): RecordBatch | null {
     if (index < this.firstIndex) return null;
     let low = this.#head;
     let high = this.#batches.length - 1;
-    // Readers follow the end closely, so the last batch is asked for most.
+    // Check the last batch first, because most reads are near the end of the log.
     if (this.#batches[high]!.firstIndex <= index) low = high;
     while (low < high) {
       const middle = (low + high + 1) >>> 1;
@@ -108,8 +115,8 @@ export class TailCache {
   }
 
   /**
-   * Records from `firstIndex` up to `lastIndex`, at least one and as many as fit into `bytesMax`;
-   * null where the first is not held.
+   * Returns the records from `firstIndex` to `lastIndex`, limited to `bytesMax` but always at least
+   * one. Returns null if the first record is not cached.
    */
   range(firstIndex: Index, lastIndex: Index, bytesMax: number): RecordParts | null {
     const parts: Uint8Array[] = [];
@@ -135,7 +142,10 @@ export class TailCache {
   }
 }
 
-/** The offset of the record with `index` in a batch, or the end for the one behind the last. */
+/**
+ * Returns the byte offset of record `index` in a batch. For `lastIndex + 1`, returns the end of the
+ * batch.
+ */
 export function offsetOf(batch: RecordBatch, index: Index): number {
   let offset = 0;
   for (let i = batch.firstIndex; i < index; i += 1) offset = recordEnd(batch.bytes, offset);

@@ -1,28 +1,31 @@
 /**
- * The timers that the core arms, on the clock of the runtime. Arming is frequent (each message of a
- * leader arms two), so a timer of the runtime that would fire too early is kept and set again when
- * it fires, instead of being cancelled each time.
+ * Implements the consensus core's timers on the runtime's clock. Timers are re-armed often: every
+ * message from the leader re-arms two. A runtime timer that would fire too early is therefore not
+ * cancelled. It is set again when it fires.
  *
- * # Who succeeds a leader whose process is gone
+ * # Elections after the leader's process has exited
  *
- * The voters notice that at about the same time: each connection with it ends, and its address
- * refuses a new one. If all of them stood at once, votes would be split; so each gives those before
- * it, by id, the time to be elected.
+ * All voters detect this at about the same time, because their connections to the leader close and
+ * reconnecting is refused. If they all campaigned at once, they would split the vote. They
+ * therefore campaign in turns, ordered by node id. Each voter waits long enough for the voters
+ * before it to be elected.
  *
- * A turn is a guess of how long an election takes. If it is wrong, a candidate more stands, which
- * is as safe as any election, and votes may be split; so turns come again, later each time, and at
- * worst the election timeout decides as it does without this.
+ * The length of a turn is an estimate of how long an election takes. If it is too short, an
+ * additional candidate campaigns. That is safe but may split the vote, so the turns repeat with
+ * exponential backoff. In the worst case the normal election timeout applies.
  *
- * # Who succeeds a leader whose machine is dead
+ * # Elections after the leader's host has failed
  *
- * That refuses nothing, so only its silence tells, and nobody stands before an election timeout of
- * it has passed: so long lasts the promise that each has given. Then each voter has one turn, by
- * id, and the random part of its election timer comes behind the last one. The first waits for a
- * turn as well, as the others may have heard the leader a little later.
+ * A dead host does not refuse connections, so only a timeout can detect the failure. No voter
+ * campaigns before a full election timeout has passed, because each voter has promised that to the
+ * leader. After that, each voter gets one turn, ordered by node id. The randomized election timer
+ * expires after the last turn. Even the first voter waits for one turn, because the others may have
+ * received the leader's last message slightly later.
  *
- * That random part is also patience with a leader that is only slow, and turns depose one a little
- * sooner that stops without warning. So where its leader has faltered of late, or it has stood
- * still itself, a node takes no turn, and makes up for that: it draws from the later half.
+ * The random part of the election timeout also gives a slow leader time to recover, and turns
+ * shorten that time. A node therefore skips its turn if the leader's messages were recently late,
+ * or if the node itself was paused. To compensate, it picks its timeout from the upper half of the
+ * random range.
  *
  * @module
  */
@@ -35,29 +38,37 @@ import type { Term } from "../../base/types.ts";
 import type { DriverOptions } from "./driver_options.ts";
 import type { Inbox } from "./inbox.ts";
 
-/** How long a follower may not know of a commitment when nothing else is sent, at most. */
+/**
+ * The maximum delay before the leader sends a new commit index to a follower if it has nothing else
+ * to send.
+ */
 const COMMIT_NOTICE_MS_MAX = 10;
 
 /**
- * A timer of the runtime may fire so much early by its own rounding; setting it again would spin.
+ * A runtime timer may fire this many milliseconds early because of rounding. It then counts as
+ * expired, because setting it again would cause a busy loop.
  */
 const EARLY_MS_MAX = 1;
 
 /**
- * With a shorter election timeout there are no turns after a silence, in milliseconds: they would
- * gain little, and a slow line or a busy machine is silent for so long without any warning.
+ * The minimum election timeout, in milliseconds, at which voters campaign in turns after the leader
+ * times out. With a shorter timeout, turns gain little, and a slow network or a busy host can cause
+ * such a gap without warning.
  */
 const TURNS_TIMEOUT_MS_MIN = 500;
 
-/** A leader that is heard again after more than so many heartbeats has faltered. */
+/**
+ * The leader counts as unsteady if the gap between two of its messages exceeds this many heartbeat
+ * intervals.
+ */
 const FALTER_HEARTBEATS = 2.5;
 
-/** For how many election timeouts that is remembered. */
+/** The number of election timeouts for which the leader counts as unsteady after a late message. */
 const FALTER_ELECTION_TIMEOUTS = 30;
 
 const TWO_POW_32 = 4294967296;
 
-/** On what the turns of a succession depend. */
+/** The options needed to decide when each voter campaigns after the leader has failed. */
 type SuccessionOptions = Pick<DriverOptions, "random" | "heartbeatMs"> & {
   readonly consensus: Pick<Consensus, "nodeId" | "leaderId" | "configuration">;
 };
@@ -68,35 +79,36 @@ type TimerOptions =
   & { readonly consensus: Pick<Consensus, "term"> };
 
 interface ArmedTimer {
-  /** When it expires, or infinity where it is not armed. */
+  /** The monotonic time at which the timer expires, or `Infinity` if it is not armed. */
   deadlineMs: number;
-  /** How long that was when it was armed last. */
+  /** The duration with which the timer was last armed. */
   durationMs: number;
-  /** The timer of the runtime, and when it fires. */
+  /**
+   * The underlying runtime timer and the time at which it fires, which may be before the deadline.
+   */
   handle: TimerHandle | null;
   firesAtMs: number;
 }
 
-/** The timers of one node. */
 export class Timers {
   readonly #options: TimerOptions;
   readonly #driver: Pick<Inbox, "push">;
   readonly #succession: SuccessionTurns;
   readonly #owedUntilMs: number;
   readonly #timers = new Map<Timer, ArmedTimer>();
-  /** Timers whose expiry the core has not been told. */
+  /** Timers that have expired, but whose expiry the core has not processed yet. */
   readonly #due = new Set<Timer>();
-  /** Timers that were armed anew or canceled before the core was told of their expiry. */
+  /** Timers that were re-armed or cancelled before the core processed their expiry. */
   readonly #overtaken = new Set<Timer>();
-  /** When a leader was last heard, and of which term. */
+  /** The time and term of the last message from a leader. */
   #heardMs = 0;
   #heardTerm: Term = 0;
-  /** When one was last heard again that had faltered. */
+  /** The last time that a message from the leader arrived late. */
   #falteredMs = -Infinity;
-  /** The timer of this node's turn to succeed a silent leader. */
+  /** The timer for this node's turn to campaign after the leader has timed out. */
   #turn: TimerHandle | null = null;
 
-  /** Creates timers that tell `driver` when they expire. */
+  /** An expired timer is pushed to `driver` as an input. */
   constructor(options: TimerOptions, driver: Pick<Inbox, "push">) {
     this.#options = options;
     this.#driver = driver;
@@ -104,7 +116,7 @@ export class Timers {
     this.#owedUntilMs = options.clock.nowMs() + (options.owedMs ?? 0);
   }
 
-  /** Arms or cancels as the core wants. */
+  /** Arms or cancels a timer as requested by the core. */
   change(change: TimerChange): void {
     const timer = this.#timer(change.timer);
     if (this.#due.delete(change.timer)) this.#overtaken.add(change.timer);
@@ -116,7 +128,7 @@ export class Timers {
     const nowMs = this.#options.clock.nowMs();
     timer.deadlineMs = nowMs + timer.durationMs;
     if (change.timer === "leaderContact") this.#leaderHeard(nowMs);
-    // A promise that is shorter does not end one of an earlier life.
+    // A new, shorter promise not to vote must not cut short a promise made before the restart.
     if (change.timer === "promise" && timer.deadlineMs < this.#owedUntilMs) {
       timer.deadlineMs = this.#owedUntilMs;
     }
@@ -125,8 +137,8 @@ export class Timers {
   }
 
   /**
-   * Whether an expiry that the core is about to be told is void. It waits for a turn, or
-   * for a hard state that is being written, and meanwhile a message may have armed the timer anew.
+   * Returns true if a queued expiry is obsolete and must not be passed to the core. While the
+   * expiry waited in the input queue, a message may have re-armed the timer.
    */
   takeOvertaken(timer: Timer): boolean {
     if (this.#overtaken.delete(timer)) return true;
@@ -134,14 +146,13 @@ export class Timers {
     return false;
   }
 
-  /** The election timer, for people; null where it is not armed. */
+  /** The remaining and total time of the election timer, for display. Null if it is not armed. */
   get election(): { readonly leftMs: number; readonly durationMs: number } | null {
     const { deadlineMs, durationMs } = this.#timer("election");
     if (deadlineMs === Infinity) return null;
     return { leftMs: Math.max(0, deadlineMs - this.#options.clock.nowMs()), durationMs };
   }
 
-  /** Cancels all. */
   close(): void {
     for (const timer of this.#timers.values()) {
       timer.deadlineMs = Infinity;
@@ -176,8 +187,8 @@ export class Timers {
       return;
     }
     if (name === "election" && lateMs > this.#options.electionTimeoutMs) {
-      // This process stood still: the leader's messages of that time wait to be read. Campaigning
-      // now would depose a leader that never failed.
+      // This process was paused, so the leader's messages may be waiting unread. Campaigning now
+      // could depose a healthy leader.
       this.change({ timer: name, armed: true });
       return;
     }
@@ -197,7 +208,10 @@ export class Timers {
     this.#cancelTurn();
   }
 
-  /** The leader has been silent for an election timeout, and for `lateMs` more. */
+  /**
+   * Schedules this node's turn to campaign. Called after no message has arrived from the leader for
+   * an election timeout plus `lateMs`.
+   */
   #awaitTurn(lateMs: number): void {
     const { clock, random, heartbeatMs, electionTimeoutMs, consensus } = this.#options;
     const { nodeId, leaderId, configuration } = consensus;
@@ -244,8 +258,9 @@ export class Timers {
       case "transfer":
         return electionTimeoutMs;
       case "election": {
-        // "Election timeouts are chosen randomly from a fixed interval (§5.2)": one to two of them.
-        // A witness stands when every server has had its turn.
+        // "Election timeouts are chosen randomly from a fixed interval (§5.2)": here, one to two
+        // times `electionTimeoutMs`. A witness waits two to three times, so that every server
+        // campaigns first.
         const first = consensus.configuration.witness === consensus.nodeId ? 2 : 1;
         return electionTimeoutMs * (first + random.uint32() / TWO_POW_32);
       }
@@ -253,49 +268,58 @@ export class Timers {
   }
 }
 
-/** The least and the most that each voter gives the one before it, in milliseconds. */
+/**
+ * The minimum and maximum time that each voter gives the preceding voter to win an election, in
+ * milliseconds.
+ */
 const TURN_MS_MIN = 10;
 const TURN_MS_MAX = 50;
 
-/** From here on the election timeout comes first, whatever it is. */
+/** The cap on the backoff exponent. At this value the delay exceeds any election timeout. */
 const TRIES_MAX = 24;
 
 function turnMsOf(heartbeatMs: number): number {
   return Math.min(TURN_MS_MAX, Math.max(TURN_MS_MIN, heartbeatMs / 2));
 }
 
-/** How many have their turns before this node. */
+/**
+ * Returns the number of voters that campaign before this node: those with a lower id, except the
+ * failed leader.
+ */
 function rankOf({ nodeId, leaderId, configuration }: SuccessionOptions["consensus"]): number {
   return votingServers(configuration).filter(({ id }) => id < nodeId && id !== leaderId).length;
 }
 
-/** The turns of one node. */
+/**
+ * Computes when this node campaigns after the leader's process has exited. Voters take turns by
+ * node id, with exponential backoff.
+ */
 export class SuccessionTurns {
   readonly #options: SuccessionOptions;
-  /** How many turns have come since somebody led. */
+  /** The number of turns that this node has had since it last knew a leader. */
   #tries = 0;
 
-  /** Nobody had a turn yet. */
   constructor(options: SuccessionOptions) {
     this.#options = options;
   }
 
   /**
-   * How long this node leaves succession to those before it, in milliseconds. Where its last turn
-   * came to nothing, the time to be elected was too short: everybody gets twice as much.
+   * Returns how long this node waits for the preceding voters before it campaigns, in milliseconds.
+   * The delay doubles after each turn that elected no leader, because the election needed more
+   * time.
    */
   delayMs(): number {
     const { random, heartbeatMs, consensus } = this.#options;
-    // It is the first turn after that leader.
+    // The failed leader is still recorded, so this is the first turn. Reset the backoff.
     if (consensus.leaderId !== null) this.#tries = 0;
     const rank = rankOf(consensus);
     const turnMs = turnMsOf(heartbeatMs);
     const before = this.#tries === 0 ? rank : rank + 1;
-    // A little by chance, for nodes that do not agree on who is before them.
+    // Add jitter in case the nodes disagree about their order.
     return turnMs * 2 ** this.#tries * (before + random.uint32() / TWO_POW_32 / 4);
   }
 
-  /** A turn has come. */
+  /** Records that this node's turn has come, which increases the backoff. */
   come(): void {
     this.#tries = Math.min(TRIES_MAX, this.#tries + 1);
   }

@@ -1,70 +1,77 @@
 /**
- * The schedule of a driver's turns: it says when the next one is due.
+ * Schedules the iterations (_turns_) of the driver loop.
  *
- * What a peer or the disk says is waited for by somebody, and is taken in as soon as the code that
- * runs now ends. Clients' requests gather until all that has arrived on other connections is read:
- * so they share one batch, one sync and one message to each follower. A turn that is hurried
- * meanwhile leaves them gathering.
+ * Peer messages and disk completions are on the critical path, so they are processed as soon as the
+ * current synchronous code ends. Client requests are collected until all data that has arrived on
+ * other connections is read. They then share one batch, one fsync and one message to each follower.
+ * An urgent turn in the meantime does not interrupt this collection.
  *
  * # Batches
  *
- * A batch of commands shares a sync and the messages with the followers, one of queries the
- * confirmation of the leader.
+ * A batch of commands shares one fsync and the messages to the followers. A batch of queries shares
+ * one leadership confirmation.
  *
- * Clients that are answered together ask again together, but not at once: the first few of them
- * would have a batch for themselves, for whose end all the others then wait, and so on for ever.
- * (With 64 commands under way batches of 8 and 56 took turns.) So a batch waits until most of those
- * that were under way lately are there again, for a millisecond at most. Where they do not come,
- * because these clients do not go on like that, batches are begun at once for a while, for longer
- * each time.
+ * Clients that receive their responses together send their next requests at nearly, but not
+ * exactly, the same time. The first few would form a small batch, all others would wait for it, and
+ * the pattern would repeat forever. With 64 concurrent commands, batches of 8 and 56 would
+ * alternate. A batch therefore waits up to one millisecond until it reaches most of the recent
+ * number of concurrent requests. If the requests do not arrive, the clients do not follow this
+ * pattern, and waiting is disabled with exponential backoff.
  *
  * @module
  */
 import type { Clock, TimerHandle } from "../../base/runtime/runtime.ts";
 import type { Inbox } from "./inbox.ts";
 
-/** A batch of so many requests costs hardly more for each than a larger one. */
+/** The batch size above which the cost per request barely decreases. */
 const BATCH_WORTH = 256;
 
-/** The share of the requests under way for which a batch waits. */
+/** The fraction of the recent concurrent requests that a batch waits for. */
 const SHARE = 0.9;
 
-/** For fewer requests under way nothing waits: their clients may have nothing in common. */
+/**
+ * With fewer concurrent requests than this, batches never wait, because the clients may be
+ * unrelated.
+ */
 const PENDING_MIN = 4;
 
 const WAIT_MS = 1;
 
-/** The most batches that are begun at once after one has waited in vain. */
+/** The maximum number of batches that start without waiting after a wait has timed out. */
 const SKIPS_MAX = 1024;
 
-/** How many requests there are. */
 interface RequestCounts {
-  /** Those that wait for a batch. */
+  /** The number of requests that are waiting for a batch. */
   readonly waitingCount: number;
-  /** All that are under way, those that wait among them. */
+  /** The number of requests in progress, including the waiting ones. */
   readonly pendingCount: number;
 }
 
-/** Holds batches back. */
+/** Briefly delays a batch so that more requests can join it. */
 export class Gathering {
   readonly #clock: Clock;
   readonly #driver: Pick<Inbox, "wake">;
-  /** The most requests under way since the last batch, and between the two before. */
+  /**
+   * The peak number of concurrent requests since the last batch, and in the interval before that.
+   */
   #most = 0;
   #mostBefore = 0;
   #timer: TimerHandle | null = null;
-  /** The batch at hand has waited for as long as it may. */
+  /** True if the current batch has reached its maximum wait. */
   #isLate = false;
   #skips = 0;
   #skipsNext = 1;
 
-  /** `driver` is woken when a batch has waited for long enough. */
+  /** `driver` is woken when a batch reaches its maximum wait. */
   constructor(clock: Clock, driver: Pick<Inbox, "wake">) {
     this.#clock = clock;
     this.#driver = driver;
   }
 
-  /** Whether a batch of those that wait is to wait for more; if not, it is begun now. */
+  /**
+   * Returns true if the batch should wait for more requests. If it returns false, the caller must
+   * start the batch now.
+   */
   mayGrow({ waitingCount, pendingCount }: RequestCounts): boolean {
     this.#most = Math.max(this.#most, pendingCount);
     const most = Math.max(this.#most, this.#mostBefore);
@@ -95,18 +102,17 @@ export class Gathering {
   }
 }
 
-/** Calls a driver's turn. */
+/** Schedules the iterations of the driver loop, and merges repeated requests for one. */
 export class TurnSchedule {
   readonly #clock: Clock;
   readonly #turn: () => void;
-  /** Whether a batch of commands waits for more of them. */
+  /** Decides whether a batch of commands waits for more commands. */
   readonly commands: Gathering;
-  /** Whether a confirmation waits for more queries. */
+  /** Decides whether a ReadIndex confirmation waits for more queries. */
   readonly queries: Gathering;
   #isGathering = false;
   #isHurried = false;
 
-  /** Schedules calls of `turn`; none so far. */
   constructor(clock: Clock, turn: () => void) {
     this.#clock = clock;
     this.#turn = turn;
@@ -114,12 +120,12 @@ export class TurnSchedule {
     this.queries = new Gathering(clock, this);
   }
 
-  /** Whether more clients' requests may be about to come in. */
+  /** True while pending I/O events may still deliver more client requests. */
   get isGathering(): boolean {
     return this.#isGathering;
   }
 
-  /** A turn behind the events that are ready now. */
+  /** Schedules an iteration after the pending I/O events. */
   wake(): void {
     if (this.#isGathering) return;
     this.#isGathering = true;
@@ -129,7 +135,9 @@ export class TurnSchedule {
     });
   }
 
-  /** A turn behind the code that runs now: one, however often it is asked for there. */
+  /**
+   * Schedules an iteration as a microtask. Repeated calls before it runs have no further effect.
+   */
   hurry(): void {
     if (this.#isHurried) return;
     this.#isHurried = true;

@@ -1,10 +1,11 @@
 /**
- * The store of a witness (consensus/witness.ts): how much its log holds, measured against the room
- * that it was given. That is no hard limit: what comes is stored, and its leader is told.
+ * Tracks the size of a witness's log against its capacity (see consensus/witness.ts). The limit is
+ * soft: the witness stores every entry that it receives, and reports to the leader that it is full.
  *
- * At rest it writes nothing, so no write would show that another program has filled its disk: it
- * looks. Its room is half of what is free at most, as files take more than their entries, and the
- * change of the voters must still fit.
+ * An idle witness writes nothing, so it would not notice if another program filled its disk. It
+ * therefore polls the free space. Its capacity is at most half of the free space, because log files
+ * are larger than their entries, and the membership change that follows a full store must still
+ * fit.
  *
  * @module
  */
@@ -28,10 +29,10 @@ type WitnessStoreOptions = Pick<
   "clock" | "log" | "logger" | "snapshots" | "witnessStoreBytes"
 >;
 
-/** The result of a failed check of the disk. */
+/** The result of a failed disk check. */
 export interface WriteFault {
   readonly code: WitnessDiskFault;
-  /** For people. */
+  /** A human-readable description. */
   readonly reason: string;
 }
 
@@ -39,36 +40,40 @@ export class WitnessStore {
   readonly #options: WitnessStoreOptions;
   readonly #logTime: LogTime;
   readonly #givenBytes: number;
-  /** What was free on its disk when it stored nothing, or would have been. */
+  /** The free disk space in bytes, as it would be if the witness stored no entries. */
   #freeBytes = Infinity;
   #timer: TimerHandle | null = null;
   #isClosed = false;
   #writeFault: WriteFault | null = null;
-  /** Entries that a leader has replaced count on until the next base. */
+  /**
+   * The size of the stored entries. Entries that a leader has overwritten still count until a base
+   * (a snapshot without data) replaces the log.
+   */
   #bytes = 0;
-  /** The log time of the first entry. */
+  /** The log time of the first stored entry. */
   #sinceMs: LogTimeMs = 0;
 
-  /** Starts from what the log holds. */
+  /** Initializes the stored size from the existing log. */
   constructor(options: WitnessStoreOptions, logTime: LogTime) {
     const { log, snapshots, witnessStoreBytes = WITNESS_STORE_BYTES_DEFAULT } = options;
     this.#options = options;
     this.#logTime = logTime;
     this.#givenBytes = witnessStoreBytes;
     if (log.lastIndex < log.firstIndex) return;
-    // Of a program's own log there may be no more than an estimate.
+    // A log supplied by the application may provide only an estimate.
     const { held } = log.recovery;
     this.#bytes = held?.bytes ?? log.usage?.bytes ?? 0;
     this.#sinceMs = held?.firstTimestampMs ?? snapshots.latest?.meta.logTimeMs ?? 0;
   }
 
-  /** Looks how much is free on its disk, now and from time to time. */
+  /** Measures the free disk space now, and then periodically. */
   async watchDisk(): Promise<void> {
     const { clock, logger, snapshots } = this.#options;
     const freeBytes = await snapshots.freeBytes();
     if (this.#isClosed) return;
     const wasShort = this.isDiskShort;
-    // What it has stored since is counted entry by entry.
+    // While entries are stored, keep the earlier measurement, because `#bytes` already accounts for
+    // them.
     const isDue = this.#bytes === 0 || this.#timer === null;
     if (isDue && freeBytes !== null) this.#freeBytes = freeBytes + 2 * this.#bytes;
     if (this.isDiskShort && !wasShort) {
@@ -81,7 +86,7 @@ export class WitnessStore {
     this.#timer = clock.setTimer(() => void this.watchDisk(), WITNESS_LOOK_MS);
   }
 
-  /** Records the result of a check of the disk, and logs a change. */
+  /** Records the result of a disk check, and logs it if it differs from the previous result. */
   diskChecked(fault: WriteFault | null): void {
     const { logger } = this.#options;
     const before = this.#writeFault;
@@ -95,18 +100,17 @@ export class WitnessStore {
     logger.error("The disk of the witness does not accept writes", fields);
   }
 
-  /** Looks no more. */
   close(): void {
     this.#isClosed = true;
     if (this.#timer !== null) this.#options.clock.clearTimer(this.#timer);
   }
 
-  /** Whether it may be unable to store as much as a base. */
+  /** True if the disk may be too full to store even a base (a snapshot without data). */
   get isDiskShort(): boolean {
     return this.#freeBytes < WITNESS_FREE_BYTES_MIN;
   }
 
-  /** What people should know of it, a sentence each. */
+  /** Status notes for operators about a full or failing disk. */
   get notes(): Note[] {
     if (this.#writeFault !== null) {
       const message = "the disk of the witness does not accept writes, so the witness cannot " +
@@ -126,12 +130,12 @@ export class WitnessStore {
     return Math.min(this.#givenBytes, Math.max(1, Math.floor(this.#freeBytes / 2)));
   }
 
-  /** Whether its room is used up. */
+  /** True if the stored entries have reached the witness's capacity. */
   get isFull(): boolean {
     return this.#bytes >= this.#bytesMax;
   }
 
-  /** What the witness says of itself. */
+  /** The witness's own part of the status response. */
   get status(): Pick<
     WitnessStatus,
     "isCalled" | "isFull" | "storedBytes" | "storeBytesMax" | "storingMs" | "diskFault"
@@ -148,7 +152,7 @@ export class WitnessStore {
     };
   }
 
-  /** Notes entries that were appended; true where they have used up the room. */
+  /** Records appended entries. Returns true if they made the store full. */
   appended({ bytes }: RecordBatch): boolean {
     const wasFull = this.isFull;
     if (this.#bytes === 0) this.#sinceMs = recordHeader(bytes, 0).timestampMs;
@@ -164,7 +168,10 @@ export class WitnessStore {
     return true;
   }
 
-  /** Notes that a base has replaced the log; true where there was no room before. */
+  /**
+   * Records that a base (a snapshot without data) has replaced the log. Returns true if the store
+   * was full before.
+   */
   cleared(): boolean {
     const wasFull = this.isFull;
     this.#bytes = 0;

@@ -1,14 +1,16 @@
 /**
- * Decides whether the state machine of this node is behind. Such a node can vote and store entries,
- * but as a leader it would answer no request until it has caught up.
+ * Detects whether this node's state machine lags behind its log. A lagging node can vote and store
+ * entries, but as leader it could not respond to any request until it has caught up.
  *
- * A count of entries cannot decide this, because the cost of an entry depends on the state machine.
- * The state machine is behind while any of these conditions holds:
+ * The number of unapplied entries is not a good measure, because the cost of an entry depends on
+ * the state machine. Instead, the state machine lags while any of these conditions holds:
  *
  * - It has not applied the log that the node had at startup.
- * - It has not applied what was committed when the node regained contact with a leader.
+ * - It has not applied the entries that were committed when the node regained contact with a
+ *   leader.
  * - It is restoring a snapshot.
- * - A stored and committed entry has waited longer than APPLY_LAG_ELECTION_TIMEOUTS.
+ * - A durable, committed entry has waited for more than APPLY_LAG_ELECTION_TIMEOUTS election
+ *   timeouts.
  *
  * @module
  */
@@ -21,21 +23,21 @@ import type { Facts, Inbox } from "../inbox.ts";
 type ApplyLagOptions = Pick<DriverOptions, "clock" | "consensus" | "electionTimeoutMs">;
 type ApplyLagDriver = Pick<Facts, "appliedIndex" | "isRestoring"> & Pick<Inbox, "wake">;
 
-/** For a server only: a witness applies nothing. */
+/** Measures apply lag and reports it to the core. Not used on a witness, which applies nothing. */
 export class ApplyLag {
   readonly #options: ApplyLagOptions;
   readonly #driver: ApplyLagDriver;
-  /** The last entry of the log at startup; 0 after the replay. */
+  /** The last index of the log at startup. Reset to 0 after the replay. */
   #replayIndex: Index;
-  /** The leader's commit index at the last contact that followed a gap. */
+  /** The leader's commit index when this node last regained contact with a leader. */
   #catchUpIndex: Index = 0;
   #contactAtMs = -Infinity;
   #leaderCommit: Index = 0;
-  /** One entry at a time is timed, from the moment when it can be applied. */
+  /** The entry whose apply delay is being measured. Only one entry is measured at a time. */
   #timedIndex: Index = 0;
   #timedSinceMs = 0;
   #isSlow = false;
-  /** The value that the core has. */
+  /** The value of `isBehind` that was last reported to the core. */
   #reported = false;
 
   constructor(options: ApplyLagOptions, driver: ApplyLagDriver) {
@@ -62,7 +64,9 @@ export class ApplyLag {
     return Math.max(commitIndex, Math.min(lastIndex, this.#leaderCommit));
   }
 
-  /** Call before the core takes `input`, so that the response to it carries the current value. */
+  /**
+   * Call before the core processes `input`, so that its response reports the current lag status.
+   */
   beforeStep(input: Input): void {
     if (input.type === "message") {
       if (input.message.type === "appendEntriesRequest") this.#measure(input.message.leaderCommit);
@@ -78,7 +82,9 @@ export class ApplyLag {
     if (!this.isBehind) this.#driver.wake();
   }
 
-  /** Passes a change to the core. Call only while the core may take inputs. */
+  /**
+   * Reports `isBehind` to the core if it has changed. Call only while the core can accept inputs.
+   */
   report(): void {
     const { isBehind } = this;
     if (isBehind === this.#reported) return;
@@ -103,7 +109,7 @@ export class ApplyLag {
     if (appliedIndex >= this.#timedIndex) {
       this.#timedIndex = this.#appliableIndex;
       this.#timedSinceMs = nowMs;
-      // A slow state machine recovers when it applies one timed entry in time, or has no backlog.
+      // Clear `#isSlow` if the measured entry was applied in time, or if there is no backlog.
       this.#isSlow &&= isLate && appliedIndex < this.#timedIndex;
     } else if (isLate) this.#isSlow = true;
     this.report();

@@ -1,11 +1,12 @@
 /**
- * The apply loop: it applies committed entries in order, each once, and answers whoever proposed
- * them here.
+ * The apply loop applies each committed entry once and in order. It also delivers the results of
+ * the proposals that were made on this node.
  *
- * Between slices of a few milliseconds other events get their turn: heartbeats, elections, appends.
- * An entry that takes longer, such as one that deletes a million keys, is applied in parts. Until
- * its last one the state is between two, as while a snapshot is restored: nobody may ask it, and it
- * is in no snapshot, hash or watch. A node that ends meanwhile begins the entry anew.
+ * The loop yields to the event loop every few milliseconds, so that heartbeats, elections and
+ * appends continue. A long entry, such as one that deletes a million keys, is applied in several
+ * parts. Until the last part, the state is inconsistent, as it is while a snapshot is restored. It
+ * must not be used for queries, snapshots, hashes or watches. If the node stops in between, it
+ * applies the whole entry again after the restart.
  *
  * @module
  */
@@ -49,13 +50,13 @@ import type { AppliedPosition, Inbox } from "../inbox.ts";
 import type { Proposal, Proposals } from "../requests/proposals.ts";
 import { offsetOf, type TailCache } from "../tail_cache.ts";
 
-/** The most entries that are applied before other events get their turn. */
+/** The maximum number of entries that are applied before yielding to the event loop. */
 const APPLY_SLICE_ENTRIES = 4096;
 
 /**
- * With a machine that splits long commands, the clock is read once in this many entries, because a
- * reading costs about a tenth of a put. With any other machine it is read after every entry: fast
- * commands say nothing about the cost of the next one. Must be a power of two.
+ * If the state machine splits long commands into parts, the loop reads the clock only once per this
+ * many entries, because a clock read costs about a tenth of a put. For other state machines it
+ * reads the clock after every entry, because any command may be slow. Must be a power of two.
  */
 const CLOCK_STRIDE_ENTRIES = 32;
 
@@ -69,7 +70,7 @@ const SESSION_EXPIRED = "The session has expired or was closed: this attempt was
 const OTHER_COMMAND = "Cannot apply the command because its request id was used for another one";
 const OTHER_ID = ["use another request id, or omit it so that each command gets a unique id"];
 
-/** Where a state machine stands to which nothing was applied. */
+/** The position of a state machine that has applied no entries. */
 export const NOTHING_APPLIED: AppliedPosition = {
   index: 0,
   term: 0,
@@ -79,17 +80,17 @@ export const NOTHING_APPLIED: AppliedPosition = {
   applyMs: 0,
 };
 
-/** Who follows what is applied. */
+/** The callbacks through which the apply loop reports its progress. */
 export interface ApplyFollower extends Pick<Inbox, "fail"> {
-  /** Called after each entry that all nodes look at their states after; see AgreedEntries. */
+  /** Called after each entry at which all nodes hash their state. See `AgreedEntries`. */
   agreed(index: Index): void;
-  /** Called after each tick. */
+  /** Called after a tick entry is applied. */
   ticked(logTimeMs: LogTimeMs): void;
-  /** Called after each stretch of entries. */
+  /** Called after each batch of entries is applied. */
   applied(position: AppliedPosition): void;
   /** Called after a snapshot replaced the state. */
   restored(position: AppliedPosition): void;
-  /** Called where the state machine has failed at an entry: nothing is applied any more. */
+  /** Called if the state machine throws while applying an entry. No further entries are applied. */
   stuck(error: StateMachineError): void;
 }
 
@@ -98,19 +99,18 @@ type ApplyLoopOptions = Pick<
   "clock" | "log" | "gate" | "observer" | "appliedPosition"
 >;
 
-/** A state that replaces that of the state machine. */
+/** A pending snapshot restore, which replaces the state of the state machine. */
 interface Restore {
-  /** Where it stands. */
+  /** The applied position after the restore. */
   readonly position: AppliedPosition;
   readonly run: () => Promise<void>;
 }
 
-/** The applying half of a node. */
 export class ApplyLoop {
-  /** Whether the state machine was given anything since the node started. */
+  /** True if the state machine has received a command or tick since the node started. */
   hasFedMachine = false;
   #lastWriteIndex: Index = 0;
-  /** Monotonic times of the last write, and of the start of the current run. */
+  /** The monotonic times of the last write and of the start of the current `#run` call. */
   #lastWriteAtMs = 0;
   #runAtMs = 0;
   /** Entries up to this index come from a snapshot, or were in the log when the node started. */
@@ -124,7 +124,7 @@ export class ApplyLoop {
   #appliedLogTimeMs: LogTimeMs = 0;
   #appliedBytes: number;
   #applyMs: number;
-  /** The clock is read after each entry whose index has none of these bits. */
+  /** The clock is read after each entry for which `index & #clockMask` is 0. */
   readonly #clockMask: number;
   #configuration: IndexedConfiguration | null = null;
   #appliableIndex: Index;
@@ -132,21 +132,21 @@ export class ApplyLoop {
   readonly #ahead: CommandsAheadOf;
   #running = false;
   #stopped = false;
-  /** An entry is applied in part. */
+  /** True while an entry is partially applied. */
   #isWithin = false;
-  /** For how many the state stands still. */
+  /** The number of readers that have paused the loop with `hold`. */
   #holderCount = 0;
-  /** A snapshot is to replace the state, or does. */
+  /** True while a snapshot restore is pending or running. */
   #isRestoring = false;
   #nextRestore: Restore | null = null;
-  /** What was read last, to be applied. */
+  /** The batch of entries that was last read from storage. */
   #batch: RecordBatch | null = null;
-  /** What is read while the entries before it are applied. */
+  /** The read-ahead of the next batch, which runs while the current batch is applied. */
   #reading: { readonly firstIndex: Index; readonly batch: Promise<RecordBatch> } | null = null;
-  /** Reused for every entry. */
+  /** Reused for every entry, to avoid allocations. */
   readonly #context = { index: 0, term: 0, logTimeMs: 0 };
 
-  /** Creates a loop that waits for {@linkcode ApplyLoop.advance}. */
+  /** The loop applies nothing until {@linkcode ApplyLoop.advance} is called. */
   constructor(
     options: ApplyLoopOptions,
     follower: ApplyFollower,
@@ -165,19 +165,18 @@ export class ApplyLoop {
     this.#appliableIndex = this.#appliedIndex;
   }
 
-  /** The last entry applied. */
   get appliedIndex(): Index {
     return this.#appliedIndex;
   }
 
-  /** The term of the last entry applied since the start, 0 where there is none. */
+  /** The term of the entry at `appliedIndex`, or 0 if nothing has been applied or restored. */
   get appliedTerm(): Term {
     return this.#appliedTerm;
   }
 
   /**
-   * The last command applied, or the end of the snapshot if no command followed. The log holds no
-   * time of day, so the time is that at which this node applied it.
+   * The last applied command, or the last index of the snapshot if no command followed it. `timeMs`
+   * is the time at which this node applied it, because the log stores no wall-clock time.
    */
   get lastWrite(): LastWrite | undefined {
     const index = this.#lastWriteIndex;
@@ -187,26 +186,32 @@ export class ApplyLoop {
     return { index, timeMs, isReplayed: index <= this.#replayedIndex };
   }
 
-  /** Lets entries up to `index` be applied: now, as far as they are in memory. */
+  /**
+   * Allows the entries up to `index` to be applied. Entries that are in memory may be applied
+   * before this method returns.
+   */
   advance(index: Index): void {
     assert(index >= this.#appliableIndex, "appliable falls to {}", index);
     this.#appliableIndex = index;
     if (!this.#running) this.#run();
   }
 
-  /** Whether a snapshot replaces the state. */
+  /** True while a snapshot restore is pending or running. */
   get isRestoring(): boolean {
     return this.#isRestoring;
   }
 
-  /** Whether the state is that after the last entry applied; else it may not be asked. */
+  /**
+   * True if the state corresponds exactly to `appliedIndex`. Otherwise the state must not be
+   * queried.
+   */
   get isWhole(): boolean {
     return !this.#isRestoring && !this.#isWithin;
   }
 
   /**
-   * Lets a snapshot replace the state. Entries behind it are applied once it has; a snapshot that
-   * comes meanwhile is restored next.
+   * Replaces the state with a snapshot, and then continues with the entries after it. If a restore
+   * is already running, this restore runs next.
    */
   restore(restore: Restore): void {
     const { index } = restore.position;
@@ -218,14 +223,16 @@ export class ApplyLoop {
     this.#runRestores().catch((error) => this.#fail(error));
   }
 
-  /** Lets the state stand still for a while, as somebody reads it in parts; then go on. */
+  /**
+   * Pauses (`true`) or resumes (`false`) the loop, so that a long read sees an unchanging state.
+   * Calls can be nested.
+   */
   hold(isHeld: boolean): void {
     this.#holderCount += isHeld ? 1 : -1;
     assert(this.#holderCount >= 0, "the state is let go that nobody held");
     if (this.#holderCount === 0 && !this.#running) this.#run();
   }
 
-  /** Applies nothing more. */
   stop(): void {
     this.#stopped = true;
   }
@@ -241,7 +248,7 @@ export class ApplyLoop {
     };
   }
 
-  /** Another state than that of the entries that were applied here. */
+  /** Sets the applied position, at startup or after a snapshot restore. */
   #standAt({ index, term, logTimeMs, configuration }: AppliedPosition): void {
     this.#appliedIndex = index;
     this.#appliedTerm = term;
@@ -273,7 +280,8 @@ export class ApplyLoop {
       }
       const before = this.#appliedIndex;
       const mayContinue = this.#applyBatch(batch, budget, endMs);
-      // The follower serves queries and watches, which a replay would not repeat.
+      // Stop measuring before the callback. It serves queries and watches, which are not part of
+      // the time needed to replay the log.
       this.#applyMs += clock.nowMs() - nowMs;
       if (!mayContinue) return;
       this.#follower.applied(this.#position);
@@ -295,14 +303,17 @@ export class ApplyLoop {
     return this.#cache.batchAt(index);
   }
 
-  /** The entries are only in storage: a restart, or a long catch-up. */
+  /**
+   * Reads entries that are not in the cache from storage, then resumes the loop. This happens after
+   * a restart or during a long catch-up.
+   */
   #readAndRun(): void {
     const firstIndex = this.#appliedIndex + 1;
     const ahead = this.#reading;
     this.#reading = null;
     const reading = ahead?.firstIndex === firstIndex ? ahead.batch : this.#read(firstIndex);
     reading.then((batch) => {
-      // A snapshot may have covered the entries, and their log be gone.
+      // A snapshot may have replaced these entries during the read.
       const isCovered = this.#isRestoring || this.#appliedIndex >= firstIndex;
       if (this.#stopped) return;
       if (!isCovered) {
@@ -321,13 +332,14 @@ export class ApplyLoop {
     return this.#options.log.read(range);
   }
 
-  /** Reads what is to be applied next, if it has to be read. */
+  /** Starts reading the next batch from storage, unless it is cached or not yet committed. */
   #readAhead(firstIndex: Index): void {
     if (firstIndex > this.#appliableIndex || this.#cache.batchAt(firstIndex) !== null) {
       return;
     }
     const batch = this.#read(firstIndex);
-    // Whoever wants it hears of an error; nobody may.
+    // Prevent an unhandled rejection if the batch is never used. `#readAndRun` handles the error
+    // otherwise.
     batch.catch(() => {});
     this.#reading = { firstIndex, batch };
   }
@@ -344,7 +356,10 @@ export class ApplyLoop {
     if (!this.#running) this.#run();
   }
 
-  /** Applies the entries of `batch` that are due; false where one failed, or has to wait. */
+  /**
+   * Applies up to `countMax` entries of `batch`. Returns false if an entry failed or is only
+   * partially applied.
+   */
   #applyBatch(batch: RecordBatch, countMax: number, endMs: number): boolean {
     const { clock } = this.#options;
     let index = this.#appliedIndex + 1;
@@ -358,7 +373,8 @@ export class ApplyLoop {
         const wasWithin = this.#isWithin;
         this.#isWithin = !this.#applyRecord(batch.bytes, offset);
         if (this.#isWithin) {
-          // Of the entries before it others hear behind it, when there is a state again.
+          // Do not report the preceding entries yet. The state is inconsistent until this entry is
+          // complete.
           this.#appliedBytes += offset;
           clock.defer(() => this.#run());
           return false;
@@ -366,7 +382,8 @@ export class ApplyLoop {
         this.#appliedIndex = index;
         if (this.#agreed.isNext(index, this.#appliedLogTimeMs)) this.#follower.agreed(index);
         offset = recordEnd(batch.bytes, offset);
-        // Others hear of much that has changed before more does.
+        // Stop after a long entry or at the end of the time slice, so that the changes so far are
+        // reported before more entries are applied.
         if (wasWithin || ((index & clockMask) === 0 && clock.nowMs() >= endMs)) break;
       }
       this.#appliedBytes += offset;
@@ -377,7 +394,10 @@ export class ApplyLoop {
     return true;
   }
 
-  /** Applies an entry, or a part of it: then it returns false, and is to be called again. */
+  /**
+   * Applies one entry. Returns false if only a part was applied, in which case it must be called
+   * again for the same entry.
+   */
   #applyRecord(bytes: Uint8Array, offset: number): boolean {
     const header = recordHeader(bytes, offset);
     assert(header.index === this.#appliedIndex + 1, "entry {} out of order", header.index);
@@ -416,7 +436,10 @@ export class ApplyLoop {
     return true;
   }
 
-  /** Names the entry, unless the error is one of this program, which says what it has to. */
+  /**
+   * Handles an exception during apply. A state machine error is reported with a description of the
+   * entry. Assertion failures and corrupt data errors are passed on unchanged.
+   */
   #failAt(
     bytes: Uint8Array,
     { offset, error }: { readonly offset: number; readonly error: unknown },
@@ -427,7 +450,7 @@ export class ApplyLoop {
     const thrown = error instanceof Error ? error.message || error.name : String(error);
     const client = this.#proposals.loggedAt(index)?.sink.clientName;
     const entry = describeEntry(bytes, offset) + (client === undefined ? "" : `, from ${client}`);
-    // How far the machine came with it nobody can tell.
+    // The failed entry may be partially applied, so the state must not be read.
     this.#isWithin = true;
     this.#stopped = true;
     this.#follower.stuck(new StateMachineError(index, `${thrown} (${entry})`, { cause: error }));
@@ -442,7 +465,10 @@ export class ApplyLoop {
   }
 }
 
-/** The kind of an entry, and who sent it; not its bytes, which not everybody may read. */
+/**
+ * Describes the kind, size and sender of an entry for an error message. Omits the payload, which
+ * may be confidential.
+ */
 function describeEntry(bytes: Uint8Array, offset: number): string {
   const kind = recordKind(bytes, offset);
   if (kind === EntryKind.tick) return "a clock tick from the leader";
@@ -492,22 +518,26 @@ function answerError(
 }
 
 /**
- * After which entries all nodes look at their states, to compare them: every so many entries, and
- * with the first entry of each stretch of log time. The log alone says so, so nodes agree on it
- * without a word, whoever leads, and also where one applies them much later.
+ * Selects the entries after which all nodes hash their state for comparison. It selects every
+ * `STATE_HASH_ENTRIES`-th entry, and the first entry in each `STATE_HASH_INTERVAL_MS` of log time.
+ *
+ * The selection depends only on the log. All nodes therefore select the same entries without
+ * coordination, even if they apply them at different times.
  */
 export class AgreedEntries {
   #nextIndex: Index = STATE_HASH_ENTRIES;
   #nextLogTimeMs: LogTimeMs = STATE_HASH_INTERVAL_MS;
 
-  /** The entry that was applied last is this one, whatever came before. */
+  /** Schedules the next hash, given the index and log time of the last applied entry. */
   startAfter(index: Index, logTimeMs: LogTimeMs): void {
     this.#nextIndex = (Math.floor(index / STATE_HASH_ENTRIES) + 1) * STATE_HASH_ENTRIES;
     this.#nextLogTimeMs = (Math.floor(logTimeMs / STATE_HASH_INTERVAL_MS) + 1) *
       STATE_HASH_INTERVAL_MS;
   }
 
-  /** Whether the entry that is applied now is one of them. */
+  /**
+   * Returns true if the state must be hashed after this entry, and then schedules the next hash.
+   */
   isNext(index: Index, logTimeMs: LogTimeMs): boolean {
     if (index < this.#nextIndex && logTimeMs < this.#nextLogTimeMs) return false;
     this.startAfter(index, logTimeMs);
@@ -515,16 +545,19 @@ export class AgreedEntries {
   }
 }
 
-/** Of fewer entries it says nothing: their reads would hardly go on side by side. */
+/**
+ * The minimum number of entries for a prefetch. With fewer entries, too few memory reads overlap to
+ * give a speedup.
+ */
 const ENTRIES_MIN = 4;
 
 /**
- * Tells the gate of the commands that it is about to apply, a few at a time; see
- * {@linkcode HookedStateMachine.prepare}.
+ * Passes upcoming commands to the state machine in small groups, so that it can prefetch their data
+ * into the CPU cache. See {@linkcode HookedStateMachine.prepare}.
  */
 export class CommandsAheadOf {
   readonly #gate: CommandGate;
-  /** Reused for every call. */
+  /** Reused for every call, to avoid allocations. */
   readonly #ahead = {
     bytes: new Uint8Array(0) as Uint8Array,
     count: 0,
@@ -532,15 +565,13 @@ export class CommandsAheadOf {
     ends: new Int32Array(COMMANDS_AHEAD_MAX),
   };
 
-  /** Tells this gate. */
   constructor(gate: CommandGate) {
     this.#gate = gate;
   }
 
   /**
-   * Tells of the commands among the next entries, the first of which is the record at `offset`.
-   *
-   * @returns The index of the first entry that it did not look at, behind `last` at most.
+   * Prefetches for the commands among the next entries, starting with the record at `offset`.
+   * Returns the index of the first entry after this group, which is at most `last + 1`.
    */
   tell(
     bytes: Uint8Array,

@@ -1,17 +1,21 @@
 /**
- * The restoration of a state machine when a node starts, from the newest snapshot.
+ * Restores the state machine from the newest snapshot when a node starts.
  *
- * # A cluster that took the place of another one
+ * # Renumbering after a restore or recovery
  *
- * Its only node gives its last entry a new index at its first start; `leapFrom` says why. A log
- * has no gaps, so the entries keep their numbers for as long as they are there: the state as of the
- * last one becomes a snapshot at the new index, and the log begins anew behind it. Only the program
- * that starts the node has the state machine for that. The key-value store takes the new index for
- * its newest revision, in that snapshot or with the format that older builds do not read.
+ * A restored or recovered cluster must not reuse the indexes of the old cluster (see `leapFrom`).
+ * At its first start, its only node therefore jumps to a higher index, `renumberTo` in the identity
+ * file.
  *
- * That snapshot is the commit point. A crash before it lets all begin again; after it the log ends
- * before the snapshot, and a start empties it as it does for one that came from a leader. The
- * identity says no more that there is something to do once both are durable.
+ * A log cannot have gaps. The node therefore applies the whole log, writes a snapshot at the new
+ * index, and restarts the log after it. This happens at startup because only the application that
+ * starts the node has the state machine. The key-value store uses the new index as its latest
+ * revision, either in that snapshot or after the upgrade to a format that supports it.
+ *
+ * Writing the snapshot is the commit point. After a crash before that point, the procedure starts
+ * again. After a later crash, the log ends before the snapshot, so startup discards the log as it
+ * does for a snapshot from a leader. `renumberTo` is cleared after the snapshot and the new log are
+ * both durable.
  *
  * @module
  */
@@ -29,18 +33,17 @@ import { Proposals } from "../requests/proposals.ts";
 import { TailCache } from "../tail_cache.ts";
 import { ApplyLoop, NOTHING_APPLIED } from "./apply_loop.ts";
 
-/** What is set, and who hears of it. */
+/** The state machine to restore (behind its `CommandGate`), and the logger. */
 interface Restored {
   readonly gate: CommandGate;
   readonly logger: Logger;
 }
 
 /**
- * Restores the state machine and the remembered answers, and does what the identity asks for, if
- * anything.
+ * Restores the state machine and the deduplication cache, and returns the applied position. Also
+ * renumbers the log if the identity file requests it.
  *
- * @returns Where the state machine stands then.
- * @throws {BadDataError} If the snapshot is damaged: then nothing was changed on disk.
+ * @throws {BadDataError} If the snapshot is corrupt. Nothing on disk has been changed in that case.
  */
 export async function restoreState(
   runtime: Runtime,
@@ -56,7 +59,10 @@ export async function restoreState(
   return position;
 }
 
-/** Restores the newest snapshot but a base, and empties a log that does not go on from it. */
+/**
+ * Restores the newest snapshot, and discards the log if it does not continue from that snapshot. A
+ * witness's snapshot (a base) has no state to restore.
+ */
 async function readSnapshot(
   { log, snapshots }: RaftStorage,
   { gate, logger }: Restored,
@@ -77,7 +83,7 @@ async function readSnapshot(
   return positionOf(meta);
 }
 
-/** Where a state machine stands that was set to a snapshot. */
+/** Returns the applied position of a state machine that was restored from this snapshot. */
 export function positionOf(meta: SnapshotMeta): AppliedPosition {
   return {
     index: meta.lastIncludedIndex,
@@ -90,9 +96,9 @@ export function positionOf(meta: SnapshotMeta): AppliedPosition {
 }
 
 /**
- * Whether the log still ends with the entry that made this node the only member, or with the backup
- * that was restored. An older build that was started in between knows nothing of new numbers:
- * others may have joined since.
+ * True if the log still ends where the restore or recovery left it, so renumbering is safe. An
+ * older release ignores `renumberTo`. If such a release ran in between, other nodes may have
+ * joined.
  */
 function isUntouched({ log, directory: { identity } }: RaftStorage): boolean {
   if (log.lastIndex === identity.renumberTo - 1) return true;
@@ -133,7 +139,7 @@ async function renumber(
   return positionOf(meta);
 }
 
-/** Applies what is in the log: there is nobody else who could have to agree to it. */
+/** Applies the whole log. This node is the only voter, so all its entries count as committed. */
 function applyAll(
   { clock }: Runtime,
   { log }: RaftStorage,

@@ -1,20 +1,21 @@
 /**
- * The comparison of the nodes' states, which finds out when they differ: a defect that makes
- * commands do different things on different nodes, a snapshot that was restored wrongly, memory
- * that forgot.
+ * Detects divergence by comparing state hashes between nodes. Possible causes are a
+ * non-deterministic command, a wrongly restored snapshot and memory corruption.
  *
- * After each agreed entry (apply_loop.ts), and where nothing was applied for a while, a node
- * takes hashes of its state and tells them to every other one; each compares by itself, so it does
- * not matter who leads. What most voters have is taken for right. A node that differs from them
- * _deviates_: it stops serving. Where no majority has the same (two voters that differ), nobody can
- * say who is right: nobody stops, and all raise an alarm.
+ * A node hashes its state after each entry that `AgreedEntries` selects (apply_loop.ts), and after
+ * an idle period. It sends the hashes to all other servers. Each node compares the hashes itself,
+ * so the leader has no special role.
  *
- * An alarm stays until somebody acts: until a node that it names is replaced, or comes back on a
- * directory that was set up anew (`raft recover rejoin`). A node that deviates remembers it in its
- * directory, and tells it with each hash.
+ * The state of the majority of voters counts as correct. A node with a different state has
+ * diverged, and stops serving clients. If there is no majority, as with two voters that differ, the
+ * correct state is unknown. All nodes then raise an alarm but keep serving.
  *
- * What is not seen: a snapshot that a leader sent before it was found to deviate makes its receiver
- * deviate alike, and a majority that is wrong in the same way is taken for right.
+ * An alarm stays until an operator replaces an affected node or reinitializes its data directory
+ * (`raft recover rejoin`). A diverged node records the divergence in its data directory, and
+ * reports it with every hash.
+ *
+ * Two cases are not prevented. A leader that sends a snapshot before its divergence is detected
+ * passes the wrong state to the receiver. A majority with the same wrong state counts as correct.
  *
  * @module
  */
@@ -36,10 +37,10 @@ import type { Facts, Inbox } from "../inbox.ts";
 import type { Reads } from "../requests/reads.ts";
 import { namedNodes } from "../../../base/counted.ts";
 
-/** How the hash of the tables is made: command_gate.ts. */
+/** The version of the algorithm that hashes the deduplication tables (command_gate.ts). */
 const TABLES_VERSION = 1;
 
-/** The node of an alarm where no majority says who is right. */
+/** The node id of an alarm for which no majority exists, so the diverged node is unknown. */
 const NOBODY: NodeId = 0;
 
 type StateComparisonOptions =
@@ -49,38 +50,43 @@ type StateComparisonOptions =
     readonly consensus: Pick<Consensus, "nodeId" | "configuration">;
     readonly gate: Pick<CommandGate, "stateHash">;
     readonly node: Pick<DriverNode, "deviates" | "alarmed">;
-    /** What this node tells of its program. */
+    /** This node's software version, for alarm messages. */
     readonly version?: string;
   };
 
 interface RaisedAlarm extends ToldAlarm {
-  /** The nodes that it is about, by their data directories: it ends when one is another. */
+  /**
+   * The affected nodes and their data directories. The alarm ends when any of these directories is
+   * replaced.
+   */
   readonly nodes: ReadonlyMap<NodeId, InstanceId | "">;
 }
 
-/** The states of one cluster, as one node sees them. */
+/** Exchanges state hashes with the other nodes, and raises an alarm if they differ. */
 export class StateComparison {
-  /** Says to the driver that entries are of interest: no timer runs that will look at them. */
+  /**
+   * True if the idle timer is not running. The driver needs to call `applied` only in that case.
+   */
   awaitsEntries = true;
   readonly #options: StateComparisonOptions;
   readonly #driver: Pick<Facts & Inbox, "push" | "readableIndex" | "term">;
   readonly #reads: Pick<Reads, "refuse">;
   readonly #nodeId: NodeId;
-  /** What was told of the state after each entry, this node's own hashes included. */
+  /** The known state hashes by log index and node, including this node's own hashes. */
   readonly #told = new Map<Index, Map<NodeId, StateHashes>>();
-  /** By the node that deviates, or NOBODY. */
+  /** The active alarms, keyed by the id of the diverged node or by `NOBODY`. */
   readonly #alarms = new Map<NodeId, RaisedAlarm>();
-  /** The data directories that the members had when they told something. */
+  /** The data directory of each member. Hashes from a directory that was replaced are discarded. */
   #instances: ReadonlyMap<NodeId, InstanceId | ""> = new Map();
   #deviatesSince: Index;
-  /** The last entry after which this node took hashes. */
+  /** The index at which this node last hashed its state. */
   #takenIndex: Index = 0;
-  /** What was applied last when the timer was set. */
+  /** The applied index when the idle timer was started. */
   #armedIndex: Index = 0;
   #timer: TimerHandle | null = null;
   #isClosed = false;
 
-  /** Starts to compare; what an earlier life found is an alarm from the start. */
+  /** Raises an alarm immediately if a divergence of this node was detected before the restart. */
   constructor(
     options: StateComparisonOptions,
     driver: Pick<Facts & Inbox, "push" | "readableIndex" | "term">,
@@ -96,23 +102,25 @@ export class StateComparison {
     if (deviatesSince > 0) this.#add(this.#alarmAbout(this.#nodeId, deviatesSince));
   }
 
-  /** The driver starts: a node that deviates serves nobody from the start. */
+  /** Called when the driver starts. A node that has already diverged stops serving immediately. */
   start(): void {
     if (this.#deviatesSince > 0) this.#stopServing(this.#deviatesSince);
   }
 
-  /** What somebody must act upon. */
   get alarms(): readonly ToldAlarm[] {
     const alarms = [...this.#alarms.values()];
     return alarms.map(({ nodeId, index, message }) => ({ nodeId, index, message }));
   }
 
-  /** The entry at which this node was found to deviate; 0 where it was not. */
+  /** The index at which this node's divergence was detected, or 0 if it has not diverged. */
   get deviatesSince(): Index {
     return this.#deviatesSince;
   }
 
-  /** Takes hashes of the state: entry `index` was applied just now, and nothing behind it. */
+  /**
+   * Hashes the state, sends the hashes to the peers and compares them. `index` must be the last
+   * applied entry.
+   */
   take(index: Index): void {
     if (this.#isClosed) return;
     this.#takenIndex = index;
@@ -130,11 +138,13 @@ export class StateComparison {
       if (id !== nodeId) this.#tell(id, index, own);
     }
     transport.flush();
-    // Whoever has not told of the earlier ones by now was waited for long enough.
+    // Also compare the earlier indexes, without waiting any longer for missing hashes.
     for (const told of [...this.#told.keys()]) this.#compare(told);
   }
 
-  /** Entries were applied: where no more follow for a while, the state is compared as it is. */
+  /**
+   * Starts the idle timer. If no more entries are applied before it expires, the state is hashed.
+   */
   applied(index: Index): void {
     if (!this.awaitsEntries || this.#isClosed || index <= this.#takenIndex) return;
     this.awaitsEntries = false;
@@ -142,19 +152,22 @@ export class StateComparison {
     this.#timer = this.#options.clock.setTimer(() => this.#expired(), STATE_HASH_INTERVAL_MS);
   }
 
-  /** A peer cannot apply this entry: if this node could, it tells of a state behind it. */
+  /**
+   * Called when a peer reports that it is stuck at `index`. If this node has applied that entry, it
+   * sends a newer hash to show the peer that the entry can be applied.
+   */
   tellPast(index: Index): void {
     const { readableIndex } = this.#driver;
     if (this.#takenIndex < index && readableIndex >= index) this.take(readableIndex);
   }
 
-  /** A snapshot replaced the state: what this node found of the one before is void. */
+  /** Discards this node's own hashes after a snapshot has replaced the state. */
   restored(): void {
     for (const told of this.#told.values()) told.delete(this.#nodeId);
     this.#takenIndex = 0;
   }
 
-  /** A peer can be told from now on. */
+  /** Sends this node's retained hashes to a newly connected peer. */
   connected(peer: NodeId): void {
     for (const [index, told] of this.#told) {
       const own = told.get(this.#nodeId);
@@ -162,18 +175,18 @@ export class StateComparison {
     }
   }
 
-  /** A peer told what its state was. */
+  /** Records and compares the state hashes of a peer. */
   heard(from: NodeId, message: StateHashMessage): void {
     const { index, tables, tablesVersion, machine, machineVersion, deviatesSince } = message;
     if (this.#isClosed || !this.#instances.has(from)) return;
     if (deviatesSince > 0) this.#raise(from, deviatesSince);
     this.#note(index, from, { tables, tablesVersion, machine, machineVersion });
-    // Where everybody has come to rest, the state is that after this entry.
+    // If this node is at the same index, as in an idle cluster, hash the state now for comparison.
     if (index === this.#driver.readableIndex && index !== this.#takenIndex) this.take(index);
     else this.#compare(index);
   }
 
-  /** The members have changed: an alarm about a directory that was replaced is over. */
+  /** Clears the alarms and hashes of data directories that were removed or replaced. */
   membersChanged(): void {
     const before = this.#instances;
     this.#noteInstances();
@@ -187,7 +200,6 @@ export class StateComparison {
     }
   }
 
-  /** Ends. */
   close(): void {
     this.#isClosed = true;
     if (this.#timer !== null) this.#options.clock.clearTimer(this.#timer);
@@ -220,7 +232,9 @@ export class StateComparison {
     this.#told.delete([...this.#told.keys()].reduce((least, one) => Math.min(least, one)));
   }
 
-  /** Compares what is known of the state after an entry; nothing, where this node is not there. */
+  /**
+   * Compares the known hashes for `index`. Does nothing if this node has no hash for that index.
+   */
   #compare(index: Index): void {
     const told = this.#told.get(index);
     const own = told?.get(this.#nodeId);
@@ -247,7 +261,7 @@ export class StateComparison {
     for (const [id, hashes] of comparable) if (!isSame(hashes, right)) this.#raise(id, index);
   }
 
-  /** Node `id` deviates. */
+  /** Raises a divergence alarm for node `id`. If that is this node, it also stops serving. */
   #raise(id: NodeId, index: Index): void {
     if (this.#alarms.has(id)) return;
     this.#alarms.delete(NOBODY);
@@ -257,7 +271,7 @@ export class StateComparison {
     this.#stopServing(index);
   }
 
-  /** The state of this node is wrong since that entry. */
+  /** Rejects reads and gives up leadership, because this node's state diverged at `index`. */
   #stopServing(index: Index): void {
     this.#reads.refuse(new NoQuorumError(deviatingRead(this.#nodeId, index)));
     this.#options.node.deviates(index);
@@ -295,7 +309,10 @@ export class StateComparison {
     this.#options.node.alarmed?.();
   }
 
-  /** Which program runs where, as far as it is known now; empty where no other node has said it. */
+  /**
+   * Text for an alarm message that lists the software version of each node. Empty if fewer than two
+   * nodes have a known version.
+   */
   get #whatRuns(): string {
     const { transport, version: own } = this.#options;
     const runners = new Map<string, NodeId[]>();
@@ -319,7 +336,9 @@ export class StateComparison {
   }
 }
 
-/** Hashes that programs of different versions make need not be equal. */
+/**
+ * True if both nodes used the same hash versions. Otherwise equal states can have different hashes.
+ */
 function isComparable(one: StateHashes, other: StateHashes): boolean {
   return one.tablesVersion === other.tablesVersion && one.machineVersion === other.machineVersion;
 }

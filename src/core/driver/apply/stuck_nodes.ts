@@ -1,16 +1,19 @@
 /**
- * The nodes that are _stuck_: their state machine has thrown at an entry. Such a node applies and
- * serves nothing more, for its state may be between two. Its log is as good as any, so it goes on
- * to vote and to store: were it to end, one command would take the quorum away, at each start anew.
+ * Tracks _stuck_ nodes. A node is stuck if its state machine threw an exception at a log entry. A
+ * stuck node applies no more entries and serves no clients, because the failed entry may be partly
+ * applied. Its log is still valid, so it continues to vote and to store entries. If it exited
+ * instead, a single command would destroy the quorum, and would do so again after every restart.
  *
- * It may lead as well, unlike one that deviates. Where most are stuck the longest log may be with
- * one of them, and somebody has to tell what is committed. It takes no commands then, and hands
- * over to the first voter that gets past the entry.
+ * Unlike a node with diverged state, a stuck node may be the leader. If most nodes are stuck, a
+ * stuck node may have the longest log, and some leader must announce the commit index. A stuck
+ * leader accepts no commands. It transfers leadership to the first voter that applies the failed
+ * entry.
  *
- * How to mend it depends on whether any node has got past that entry, for that one may have
- * answered a client. So who is stuck says that again and again, and the others answer by a hash of
- * a later state (state_comparison.ts), as those of older programs do in their own time. Those who
- * are stuck pass that on, for a node forgets at its next start what it has applied.
+ * The correct repair depends on whether any node has applied the entry, because that node may have
+ * responded to a client. A stuck node therefore announces its state periodically, and healthy peers
+ * respond with the hash of a later state (state_comparison.ts). Peers that run an older release
+ * send such hashes on their own schedule. Stuck nodes relay this information to each other, because
+ * a node forgets after a restart which entries it had applied.
  *
  * @module
  */
@@ -37,10 +40,10 @@ import type { StuckMessage } from "../../wire/messages/peer_codec.ts";
 import type { DriverOptions } from "../driver_options.ts";
 import type { Facts } from "../inbox.ts";
 
-/** How often in an election timeout a node says that it is stuck. */
+/** Number of times per election timeout that a stuck node notifies its peers. */
 const TELLS_PER_TIMEOUT = 4;
 
-/** For how many election timeouts that is believed. */
+/** Number of election timeouts after which a peer's "stuck" message expires. */
 const BELIEVED_TIMEOUTS = 3;
 
 type StuckNodesOptions = Pick<
@@ -48,42 +51,45 @@ type StuckNodesOptions = Pick<
   "clock" | "logger" | "observer" | "consensus" | "transport" | "electionTimeoutMs" | "node"
 >;
 
-/** What it needs of the driver. */
 interface StuckDriver extends Pick<Facts, "appliedIndex" | "isLeader" | "term"> {
   transferLeadership(target: NodeId): Promise<unknown>;
-  /** Every request is answered with this error from now on. */
+  /** Rejects all pending and future client requests with this error. */
   refuseRequests(error: RaftError): void;
 }
 
-/** Where a node is stuck, and why. */
+/** The index of the entry that a node cannot apply, and the reason. */
 type Stuck = Pick<StuckMessage, "index" | "reason">;
 
 export class StuckNodes {
   readonly #options: StuckNodesOptions;
   readonly #driver: StuckDriver;
   readonly #peers = new Map<NodeId, Stuck & { readonly heardMs: number }>();
-  /** The last entry that each peer is known to have applied, whatever became of it since. */
+  /**
+   * The highest index that each peer is known to have applied, even if the peer has since
+   * restarted.
+   */
   readonly #applied = new Map<NodeId, Index>();
-  /** The last entry that a stuck peer knows any node to have applied, and that node. */
+  /**
+   * Relayed by stuck peers: the highest index that some node has applied, and the id of that node.
+   */
   #hearsay: { readonly id: NodeId; readonly index: Index } = { id: 0, index: 0 };
   #own: Stuck | null = null;
-  /** The last alarm about this node that was logged. */
+  /** The last logged alarm message about this node, kept to avoid duplicate log lines. */
   #logged = "";
   #isHandingOver = false;
   #timer: TimerHandle | null = null;
 
-  /** Nobody is stuck yet. */
   constructor(options: StuckNodesOptions, driver: StuckDriver) {
     this.#options = options;
     this.#driver = driver;
   }
 
-  /** Whether this node is. */
+  /** True if this node is stuck. */
   get isStuck(): boolean {
     return this.#own !== null;
   }
 
-  /** Each member that is. */
+  /** All members that are known to be stuck, including this node. */
   get all(): StuckNode[] {
     return this.#memberIds.flatMap((nodeId) => {
       const stuck = this.#stuckOf(nodeId);
@@ -93,12 +99,14 @@ export class StuckNodes {
     });
   }
 
-  /** An alarm for each of them. */
+  /** One alarm for each stuck member. */
   get alarms(): ToldAlarm[] {
     return this.all.map((stuck) => this.#alarmAbout(stuck.nodeId, stuck));
   }
 
-  /** The state machine of this node has failed. */
+  /**
+   * Marks this node as stuck after its state machine has thrown, and starts notifying the peers.
+   */
   begin({ index, message, cause }: StateMachineError): void {
     this.#own = { index, reason: message.slice(0, STUCK_REASON_LENGTH_MAX) };
     const { consensus, logger, node } = this.#options;
@@ -113,7 +121,7 @@ export class StuckNodes {
     node.alarmed?.();
   }
 
-  /** A peer says that it is stuck. */
+  /** Records a peer's message that the peer is stuck. */
   heard(from: NodeId, { index, reason, passedBy }: StuckMessage): void {
     if (!this.#memberIds.includes(from)) return;
     if (this.#stuckOf(from)?.index !== index) this.#options.node.alarmed?.();
@@ -122,7 +130,7 @@ export class StuckNodes {
     this.applied(from, index - 1);
   }
 
-  /** A peer has applied the entries up to this one. */
+  /** Records that a peer has applied all entries up to `index`. */
   applied(from: NodeId, index: Index): void {
     if (!this.#memberIds.includes(from)) return;
     this.#applied.set(from, Math.max(index, this.#applied.get(from) ?? 0));
@@ -130,7 +138,6 @@ export class StuckNodes {
     if (this.#own !== null && this.#timer !== null) this.#act(this.#own);
   }
 
-  /** Ends. */
   close(): void {
     if (this.#timer !== null) this.#options.clock.clearTimer(this.#timer);
     this.#timer = null;
@@ -149,14 +156,18 @@ export class StuckNodes {
     this.#act(own);
   }
 
-  /** Tells clients and people what is known by now, and has a node lead that can. */
+  /**
+   * Updates the alarm and the error that clients receive. If this node is the leader, it transfers
+   * leadership to a voter that has applied the failed entry.
+   */
   #act(own: Stuck): void {
     const { consensus, logger, observer, transport } = this.#options;
     const alarm = this.#alarmAbout(consensus.nodeId, own);
     const able = this.#memberIds.filter((id) =>
       this.#stuckOf(id) === null && transport.isConnected(id)
     );
-    // Where another node may serve the client is to go there; else it is to hear why at once.
+    // If another node may be able to serve the client, return an error that makes the client try
+    // that node. Otherwise reject the request immediately with the reason.
     const { message } = alarm;
     const fix = stuckAdvice(this.#past(consensus.nodeId, own.index));
     const coded: CodedReason = { reasonCode: "node_stuck", reasonArgs: [own.reason, fix] };
@@ -177,7 +188,7 @@ export class StuckNodes {
     );
     if (heir === undefined || !this.#driver.isLeader || this.#isHandingOver) return;
     this.#isHandingOver = true;
-    // One that fails is tried again with the next word.
+    // A failed transfer is retried at the next periodic notification or peer message.
     void this.#driver.transferLeadership(heir.id).catch(() => {}).then(() => {
       this.#isHandingOver = false;
     });
@@ -196,7 +207,10 @@ export class StuckNodes {
     };
   }
 
-  /** Who has applied the entry at which a node is stuck: perhaps itself, in an earlier life. */
+  /**
+   * Returns the nodes known to have applied the entry at which `nodeId` is stuck. The result can be
+   * `nodeId` itself, if it applied the entry before a restart.
+   */
   #passed(nodeId: NodeId, index: Index): NodeId[] {
     const seen = this.#memberIds.filter((id) => id !== nodeId && this.#appliedAt(id) >= index);
     return seen.length === 0 && this.#hearsay.index >= index ? [this.#hearsay.id] : seen;
@@ -207,7 +221,10 @@ export class StuckNodes {
     return isOwn ? this.#driver.appliedIndex : this.#applied.get(id) ?? 0;
   }
 
-  /** Who has not said so for a while may have been started anew, with other code. */
+  /**
+   * Returns where the member is stuck, or null if it is not stuck. An old report is ignored,
+   * because the peer may have restarted with different code.
+   */
   #stuckOf(id: NodeId): Stuck | null {
     const { clock, consensus, electionTimeoutMs } = this.#options;
     if (id === consensus.nodeId) return this.#own;
@@ -216,7 +233,7 @@ export class StuckNodes {
     return stuck !== undefined && stuck.heardMs >= sinceMs ? stuck : null;
   }
 
-  /** Those who apply entries: a witness gets past none, and serves nobody. */
+  /** The ids of all members except the witness, which applies no entries and serves no clients. */
   get #memberIds(): NodeId[] {
     const { configuration } = this.#options.consensus;
     return allMembers(configuration).map(({ id }) => id).filter((id) =>

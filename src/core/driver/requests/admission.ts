@@ -1,18 +1,19 @@
 /**
- * The admission of commands to the log: every check that can be made of one before it is there.
- * What is in the log is applied whatever it says, on every node; so whoever is refused here is told
- * that nothing was applied, and what to do.
+ * Admission control: runs every check that is possible before a command is appended to the log.
+ * After a command is in the log, every node applies it regardless of its content. A client that is
+ * rejected here receives an error that states that nothing was applied, and what to do.
  *
- * "Is there room?" is asked at four places, each for what it alone knows:
+ * Capacity is checked in four layers, because each layer has information that the others lack:
  *
- * 1. The client, for its own memory: beyond CLIENT_REQUESTS_MAX under way a request waits there,
- *    which costs the cluster nothing (client/operations/request_scheduler.ts).
- * 2. The connection, for the node's memory: it holds any client to that number, also one that is
- *    not ours (node/clients/client_service_connection.ts).
- * 3. Here, for the state: the store's quota, and a client's share of leases and sessions. Who
- *    passes joins a queue that is bounded for all clients together (proposals.ts).
- * 4. The core, for the log: whether enough voters have disk space, and how much is appended and not
- *    committed. It refuses a whole batch (consensus/own_entries.ts).
+ * 1. The client protects its own memory. Requests beyond `CLIENT_REQUESTS_MAX` in flight wait in
+ *    the client, at no cost to the cluster (client/operations/request_scheduler.ts).
+ * 2. The connection protects the node's memory. It enforces the same limit on every client,
+ *    including third-party clients (node/clients/client_service_connection.ts).
+ * 3. This module protects the replicated state. It checks the store's quota and the per-client
+ *    limits for leases and sessions. Accepted commands enter a bounded queue that all clients share
+ *    (proposals.ts).
+ * 4. The consensus core protects the log. It checks that enough voters have disk space, and limits
+ *    the uncommitted entries. It rejects a whole batch at once (consensus/own_entries.ts).
  *
  * @module
  */
@@ -36,28 +37,26 @@ import type { ClientShares } from "./client_shares.ts";
 import type { Proposal } from "./proposals.ts";
 import { describeWait } from "./upgrade_advice.ts";
 
-/** The largest command that fits into an entry with its id. */
+/** The maximum command size that fits into one log entry together with the command id. */
 const COMMAND_BYTES_MAX = ENTRY_BYTES_MAX - COMMAND_ID_BYTES;
 
 const RAISING = "Cannot validate the command while the state machine version is being upgraded";
 
 type AdmissionOptions = Pick<DriverOptions, "consensus" | "gate" | "limitReports">;
 
-/** What else it stands on. */
 interface AdmissionParts {
   readonly contact: LeaderContact;
   readonly shares: ClientShares;
 }
 
 export class Admission {
-  /** Why a leader takes no command any more; null while it does. */
+  /** If set, a leader rejects every command with this error. It is set when the node is stuck. */
   refusal: RaftError | null = null;
   readonly #options: AdmissionOptions;
   readonly #driver: Facts;
   readonly #contact: LeaderContact;
   readonly #shares: ClientShares;
 
-  /** Judges for this driver. */
   constructor(options: AdmissionOptions, driver: Facts, { contact, shares }: AdmissionParts) {
     this.#options = options;
     this.#driver = driver;
@@ -65,7 +64,7 @@ export class Admission {
     this.#shares = shares;
   }
 
-  /** The command as it is to wait for the log, or why it may not. */
+  /** Validates a command. Returns the proposal to queue, or the error that rejects it. */
   judge(proposal: Proposal): Proposal | RaftError {
     const { commandId, command } = proposal;
     if (command.length > COMMAND_BYTES_MAX) {
@@ -80,12 +79,13 @@ export class Admission {
     if (this.refusal !== null) return isLeader ? this.refusal : this.#contact.notLeader();
     const early = gate.inForce.isTold ? this.#earlyError(proposal) : null;
     if (early !== null) return isLeader ? early : this.#contact.notLeader();
-    // Whoever has the newest format need not look.
+    // Skip inspecting the command if the cluster already uses the newest format.
     if (format < FORMAT_MAX && isLeader && gate.formatOf(command) > format) {
       return tooEarlyError(consensus);
     }
     const refusal = gate.refusal(commandId, command);
-    // A leader that is of a newer version may well take it.
+    // A follower redirects instead of rejecting, because a leader on a newer version may accept the
+    // command.
     if (refusal !== null) {
       return isLeader ? this.#refusedError(refusal) : this.#contact.notLeader();
     }
@@ -94,8 +94,9 @@ export class Admission {
   }
 
   /**
-   * Why a command has to wait for a later version; null where it need not. It is judged by what is
-   * applied, which no other leader can take back, and which `refusal` is told.
+   * Returns an error if the command needs a newer state machine version than the active one,
+   * otherwise null. The check uses the version in the applied state, because no other leader can
+   * revert that version and `gate.refusal` validates against it.
    */
   #earlyError({ commandId, command }: Proposal): RaftError | null {
     const { gate, consensus } = this.#options;
@@ -109,12 +110,16 @@ export class Admission {
       );
     }
     const error = versionError(consensus, needed);
-    // A cluster that has just formed gets its version with the last connection.
+    // Return a retryable error if the upgrade is imminent. A new cluster upgrades its version as
+    // soon as the last member connects.
     const isSoon = error === null || gate.inForce.isTooOld;
     return isSoon ? new OverloadedError(error?.message ?? RAISING) : error;
   }
 
-  /** The error for what the state machine refuses, which its next version may take. */
+  /**
+   * Returns the error for a command that the state machine rejects. The error accounts for a
+   * pending upgrade, because the next version may accept the command.
+   */
   #refusedError(refusal: string): RaftError {
     const { gate: { inForce }, consensus } = this.#options;
     const { version, versions } = inForce;
@@ -129,7 +134,7 @@ export class Admission {
     );
   }
 
-  /** Why a command is refused to whoever sends it; null where it is allowed. */
+  /** Returns an error if the client lacks permission for the command, otherwise null. */
   #denialOf({ sink, commandId, command }: Proposal): RaftError | null {
     const { judge = null } = sink;
     if (judge === null) return null;
@@ -140,16 +145,17 @@ export class Admission {
       );
     }
     const denied = judge.commandError(commandId, command);
-    // A follower may not have heard yet that it is allowed.
+    // A follower redirects instead of denying, because it may not have applied the permission yet.
     return denied === null || isLeader ? denied : this.#contact.notLeader();
   }
 
-  /** Why the state machine has no room for what a command writes; null where it has. */
+  /** Returns an error if the command would exceed the state machine's quota, otherwise null. */
   #shortageFor({ commandId, command }: Proposal): RaftError | null {
     const { gate, limitReports } = this.#options;
     const error = gate.shortage(commandId, command);
     if (error === null) return null;
-    // It may be in the log, sent to a former leader: then it is applied, and was not refused.
+    // The command may be a retry that a previous leader has already appended. It would then be
+    // applied, so a definite rejection would be wrong.
     if (!this.#hasAppliedAll) {
       return new OverloadedError(
         "Cannot accept the command until the new leader has applied its log",
@@ -160,7 +166,10 @@ export class Admission {
     return error;
   }
 
-  /** Refuses a client what it has too much of, where the command gives it something to keep. */
+  /**
+   * Enforces the per-client limit if the command creates a session or a lease. Returns the proposal
+   * to queue, or an error.
+   */
   #withinShare(proposal: Proposal): Proposal | RaftError {
     const { sink, commandId, command } = proposal;
     if (sink.clientName === undefined) return proposal;
@@ -170,15 +179,15 @@ export class Admission {
     return answered instanceof RaftError ? answered : { ...proposal, sink: answered };
   }
 
-  /** Whether a leader has applied what was in the log before it led. */
+  /** True if this leader has applied all entries from earlier terms. */
   get #hasAppliedAll(): boolean {
     return this.#driver.appliedTerm === this.#driver.term;
   }
 }
 
 /**
- * The error for a command that needs a later version of the state machine than that in force; null
- * where no member keeps the cluster from it.
+ * Returns the error for a command that needs a newer state machine version than the active one.
+ * Returns null if no member blocks the upgrade.
  */
 export function versionError(consensus: Consensus, needed: MachineVersion): RefusedError | null {
   const version = machineVersionOf(consensus.configuration);
@@ -193,7 +202,10 @@ export function versionError(consensus: Consensus, needed: MachineVersion): Refu
   );
 }
 
-/** The error for what some member does not know yet; the leader can say which. */
+/**
+ * Returns the error for a request that needs a newer data format than the cluster uses. On the
+ * leader, the error lists the members that block the upgrade.
+ */
 export function tooEarlyError(consensus: Consensus): RaftError {
   const { configuration: { format }, formatWaits } = consensus.status();
   const holders = formatWaits.filter(({ cause }) => cause === "holds_format");

@@ -1,6 +1,6 @@
 /**
- * The text for a refused membership change. Older nodes and clients match some of these sentences
- * (wire/messages/legacy_text.ts).
+ * Error messages and advice for rejected membership changes. Older nodes and clients match the
+ * exact text of some of these messages (wire/messages/legacy_text.ts).
  *
  * @module
  */
@@ -14,18 +14,18 @@ import { describeWait } from "./upgrade_advice.ts";
 
 interface RefusalText {
   readonly message: string;
-  /** The facts behind the refusal, one sentence each. */
+  /** The reasons for the rejection, one sentence each. */
   readonly why: readonly string[];
   /** The steps that an operator can take. */
   readonly fix?: readonly Words[];
-  /** Set if the node that asked to join handles this refusal specially. */
+  /** Set if a joining node handles this kind of rejection specially. */
   readonly reasonCode?: RefusalCode;
 }
 
 const FEATURES = { "spare": "add a spare", "any_id": "assign an id", "witness": "add a witness" };
 const REMOVE_FIRST = "remove it first, or use another id";
 
-/** Explains a refusal to the user. */
+/** Returns the user-facing message, reasons and advice for a rejected membership change. */
 export function describeRefusal({ cause }: ChangeRefusal): RefusalText {
   return { message: messageOf(cause), why: [], ...detailsOf(cause) };
 }
@@ -151,7 +151,8 @@ function detailsOf(cause: RefusalCause): Partial<RefusalText> {
     case "id_in_use": {
       const { holder, address, contact } = cause;
       const id = freeId(cause.members);
-      // The leader does not know the joining node's flags. A current node rewrites this advice.
+      // The leader does not know the joining node's flags, so this advice uses placeholders. A
+      // joining node on a current release rewrites the advice.
       const unknown = { clusterName: "", flags: [], needsCertificate: false };
       const start = { id, data: `raft-data/${id}`, address, listen: address, ...unknown };
       const fix = idInUseFix(holder, { member: contact || "HOST:PORT", start });

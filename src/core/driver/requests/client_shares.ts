@@ -1,11 +1,11 @@
 /**
- * Each client's share of the common resources: the watches of this node, and the sessions and
- * leases that this node has granted as a leader. One client is refused before it has all of them,
- * so that others find some.
+ * Per-client limits on shared resources: the watches on this node, and the sessions and leases that
+ * this node has granted as the leader. The limits stop one client from using up a resource that
+ * other clients need.
  *
- * Who has a session or a lease is nothing that the log knows: only the leader that took the command
- * does, and only while it runs. So behind a change of leader a client may have as many again. How
- * many there are in all is bounded by the replicated state.
+ * The log does not record which client a session or lease counts against. Only the leader that
+ * accepted the command knows that, and only in memory. After a leader change, a client can
+ * therefore use its full limit again. The replicated state enforces the overall limits.
  *
  * @module
  */
@@ -21,20 +21,23 @@ import type { ProposalOutcome } from "../../wire/messages/client_messages.ts";
 import type { ClientBounds } from "../driver_options.ts";
 import type { ProposalSink } from "./requests.ts";
 
-/** Whether something that was granted is still there. */
+/** Returns true if the session or lease with this id still exists. */
 type IsThere = (id: Index) => boolean;
 
-/** Those that are gone are forgotten when there are so many, then when those left have doubled. */
+/**
+ * The number of tracked ids at which ended sessions or leases are first pruned. Later prunes happen
+ * whenever the number has doubled.
+ */
 const LOOKED_THROUGH_MIN = 64;
-/** In a millisecond so many are looked through at most for somebody who is refused. */
+/** The maximum number of ids scanned per millisecond for a client that is at its limit. */
 const LOOKED_THROUGH_PER_MS = 1000;
 
-/** What one client was granted of one kind. */
+/** Tracks either the sessions or the leases of one client. */
 class Holding {
   readonly #ids = new Set<Index>();
   #lookAt = LOOKED_THROUGH_MIN;
   #lookedAtMs = -Infinity;
-  /** Commands that are under way. */
+  /** The number of pending commands that would each create another session or lease. */
   askedCount = 0;
 
   get count(): number {
@@ -46,7 +49,10 @@ class Holding {
     if (this.#ids.size >= this.#lookAt) this.#forgetGone(isThere);
   }
 
-  /** Makes room among `max`, where some of them are gone. */
+  /**
+   * True if the client holds fewer than `max`. At the limit, this first prunes ids that no longer
+   * exist, subject to a rate limit.
+   */
   hasRoom(max: number, { nowMs, isThere }: { nowMs: number; isThere: IsThere }): boolean {
     if (this.count < max) return true;
     const restMs = nowMs - this.#lookedAtMs + 1;
@@ -62,7 +68,7 @@ class Holding {
   }
 }
 
-/** All that one client has. */
+/** The watches, sessions and leases of one client. */
 class ClientShare {
   watchCount = 0;
   readonly session: Holding = new Holding();
@@ -73,14 +79,16 @@ class ClientShare {
   }
 }
 
-/** Those who have nothing are forgotten when so many are known, and then twice as many as are. */
+/**
+ * The number of tracked clients at which clients without resources are first pruned. Later prunes
+ * happen whenever the number has doubled.
+ */
 const CLIENTS_KNOWN_MIN = 1024;
 
-/** What the shares stand on. */
 export interface ClientSharesOptions extends ClientBounds {
   readonly clock: Clock;
   readonly limitReports: LimitReports;
-  /** Whether a session or a lease is there by now. */
+  /** Returns true if the session or lease currently exists in the state machine. */
   readonly isThere: (grant: Grant, id: Index) => boolean;
 }
 
@@ -89,12 +97,11 @@ export class ClientShares {
   readonly #clients = new Map<string, ClientShare>();
   #clientsMax = CLIENTS_KNOWN_MIN;
 
-  /** Nobody has anything. */
   constructor(options: ClientSharesOptions) {
     this.#options = options;
   }
 
-  /** A client wants another watch: counts it, or says why there is none for it. */
+  /** Counts a new watch for the client. Returns an error instead if the client is at its limit. */
   beginWatch(client: string): RaftError | null {
     const max = this.#options.watchesPerClient ?? WATCHES_MAX * CLIENT_SHARE;
     const share = this.#shareOf(client);
@@ -103,15 +110,15 @@ export class ClientShares {
     return null;
   }
 
-  /** A watch of a client has ended. */
   endWatch(client: string): void {
     this.#shareOf(client).watchCount -= 1;
   }
 
   /**
-   * A client wants to be granted something.
+   * Counts a command that creates a session or a lease against the client's limit.
    *
-   * @returns Who is to be told the answer of the command in place of `sink`; or why it is refused.
+   * @returns A sink that the caller must use instead of `sink`, or an error if the client is at its
+   *   limit.
    */
   ask(grant: Grant, client: string, sink: ProposalSink): ProposalSink | RaftError {
     const { clock, isThere, sessionsPerClient, leasesPerClient } = this.#options;
@@ -162,7 +169,7 @@ export class ClientShares {
   }
 }
 
-/** What a client is told that has too many. */
+/** The parts of the error message for a client that has reached a limit. */
 interface BoundWords {
   readonly limit: LimitName;
   readonly option: keyof ClientBounds;

@@ -1,21 +1,24 @@
 /**
- * A node's contact with its leader: who it is, when it was heard, and how old the state here is.
+ * Tracks a node's contact with its leader: the leader's identity, the time of its last message, and
+ * the age of the local state.
  *
- * # How old a state is
+ * # The age of the state
  *
- * That is the time since a moment at which it held everything that was committed. A node cannot
- * know that of the present; it knows it of a moment of its own clock for which a leader proved a
- * commit index (consensus/confirmation.ts), once that is applied here together with an entry of
- * that leader's own term: then nothing of an earlier term is missing either. So a node that starts
- * and applies its log again has no age that is good enough for anybody before it has caught up, and
- * neither a message that waited nor a leader that is cut off makes a state look younger than it is.
+ * The age is the time since the state last included every committed entry. A node cannot know this
+ * for the present, only for a past timestamp of its own clock. The leader proves a commit index for
+ * that timestamp (consensus/confirmation.ts). The proof takes effect after the node has applied
+ * that index and an entry of the leader's own term, because then no entry of an earlier term can be
+ * missing.
  *
- * Only a number for that moment travels to the leader and back: the moment itself never leaves the
- * node, so that no other clock and no journey counts. A process starts at a random number, so that
- * what an earlier one of this node gave out means nothing to it.
+ * As a result, a restarted node that is replaying its log has no valid age until it has caught up.
+ * Neither a delayed message nor a partitioned leader can make the state appear fresher than it is.
  *
- * A clock may stand still, with its whole virtual machine for example, while the time of day goes
- * on: the age is what has passed by whichever clock says more.
+ * Only a token for the timestamp travels to the leader and back. The timestamp itself never leaves
+ * the node, so other clocks and network delays cannot distort it. Each process starts its tokens at
+ * a random number, so that it does not recognize tokens from before a restart.
+ *
+ * A monotonic clock can stop while the wall clock advances, for example in a suspended virtual
+ * machine. The age is therefore the larger of the durations that the two clocks measure.
  *
  * @module
  */
@@ -32,21 +35,23 @@ import type { LeaderHint } from "./requests.ts";
 
 type LeaderContactOptions = Pick<DriverOptions, "clock" | "consensus" | "random" | "logger">;
 
-/** One node's contact with its leader, or as leader with a quorum. */
+/** Tracks a follower's contact with its leader, or a leader's contact with a quorum. */
 export class LeaderContact {
   readonly #options: LeaderContactOptions;
   readonly #driver: Facts;
   readonly #tokens: AgeTokens;
   readonly #freshness: Freshness;
   #heardAtMs = -Infinity;
-  /** The token that the core puts into answers, and the latest one that was proven. */
+  /**
+   * The age token that the core currently puts into its responses, and the latest token that the
+   * leader has confirmed.
+   */
   #token = 0;
   #provenToken = 0;
   #knewLeader = false;
   #lastTerm: Term = 0;
   #changesCount = 0;
 
-  /** Nobody was heard yet. */
   constructor(options: LeaderContactOptions, driver: Facts) {
     this.#options = options;
     this.#driver = driver;
@@ -54,15 +59,15 @@ export class LeaderContact {
     this.#freshness = new Freshness(options.clock);
   }
 
-  /** Milliseconds since a leader was heard; 0 at a leader. */
+  /** Milliseconds since the last message from a leader. Always 0 on the leader. */
   get ageMs(): number {
     if (this.#options.consensus.isLeader) return 0;
     return this.#options.clock.nowMs() - this.#heardAtMs;
   }
 
   /**
-   * Milliseconds since the state here is known to have held everything that was committed; infinite
-   * where that is not known since the start.
+   * Milliseconds since the local state was last known to include all committed entries. `Infinity`
+   * if that has not happened since startup.
    */
   get stateAgeMs(): number {
     const { clock, consensus } = this.#options;
@@ -74,35 +79,41 @@ export class LeaderContact {
     return this.#freshness.ageMs;
   }
 
-  /** Who leads, as this node knows it; the address is empty where only the id is known. */
+  /** The current leader, or null if none is known. The address is empty if only the id is known. */
   get leader(): LeaderHint | null {
     const { leaderId, configuration } = this.#options.consensus;
     if (leaderId === null) return null;
     return { id: leaderId, address: memberOf(configuration, leaderId)?.address ?? "" };
   }
 
-  /** The error for what only a leader takes, with the one to go to. */
+  /**
+   * Returns the error for a request that only the leader can handle, with a hint about the leader.
+   */
   notLeader(): NotLeaderError {
     const { witness } = this.#options.consensus.configuration;
-    // A witness leads for a moment, and serves nobody.
+    // Never redirect clients to a witness. It is the leader only briefly, and serves no clients.
     const leader = this.leader?.id === witness ? null : this.leader;
     return new NotLeaderError(leader?.id ?? null, leader?.address || null);
   }
 
-  /** How often somebody else led, or led again, than before. */
+  /**
+   * The number of leader changes that this node has seen, including re-elections of the same
+   * leader.
+   */
   get changesCount(): number {
     return this.#changesCount;
   }
 
-  /** Role, term or leader changed: tells people who leads, by a log line. */
+  /** Counts and logs leader changes. Called after the role, the term or the leader has changed. */
   roleChanged({ role, term, leaderId: leader }: SoftState): void {
     const { logger } = this.#options;
-    // There is one leader a term (§5.2).
+    // Each term has at most one leader (§5.2).
     if (leader !== null && term !== this.#lastTerm) {
       this.#lastTerm = term;
       this.#changesCount += 1;
     }
-    // Who leads is worth a line; who tries to, again and again while a quorum is away, is not.
+    // Log failed elections only at debug level, because they repeat for as long as there is no
+    // quorum.
     if (role === "leader") logger.info("Became leader", { event: "leader", term });
     else if (leader !== null) logger.info("Following a leader", { event: "leader", term, leader });
     else if (this.#knewLeader) logger.warn("No leader is known", { event: "no_leader", term });
@@ -110,12 +121,14 @@ export class LeaderContact {
     this.#knewLeader = leader !== null;
   }
 
-  /** Has the core take an input. */
+  /**
+   * Passes an input to the consensus core, and updates the contact time and the age of the state.
+   */
   step(input: Input): void {
     const { consensus, clock } = this.#options;
     const ledTerm = consensus.isLeader ? consensus.term : null;
     const isRequest = input.type === "message" && input.message.type === "appendEntriesRequest";
-    // The moment comes before anything that the step makes known.
+    // Take the timestamp first, so that it precedes everything that the core learns in this step.
     if (isRequest || (input.type === "timer" && input.timer === "heartbeat")) {
       this.#tellToken(clock.nowMs());
     }
@@ -134,7 +147,7 @@ export class LeaderContact {
     } else if (message.type === "installSnapshotRequest") this.#heardAtMs = clock.nowMs();
   }
 
-  /** A single voter is its own quorum: nobody commits anything without it, at any moment. */
+  /** True if this node alone is a quorum. In that case no entry can be committed without it. */
   get #isAlone(): boolean {
     const { configuration, nodeId } = this.#options.consensus;
     return hasQuorum(configuration, (id) => id === nodeId);
@@ -147,7 +160,10 @@ export class LeaderContact {
     this.#options.consensus.step({ type: "ageToken", token });
   }
 
-  /** The first message that tells a token says all: the next ones know of later commits, too. */
+  /**
+   * Records the leader's proof for an age token. Only the first message with the token is used,
+   * because later messages would needlessly require a higher commit index.
+   */
   #proven(token: number, term: Term, commitIndex: Index): void {
     if (token === this.#provenToken) return;
     this.#provenToken = token;
@@ -163,32 +179,32 @@ export class LeaderContact {
   }
 }
 
-/** A moment, by both clocks of this machine. */
+/** A timestamp from both the monotonic clock and the wall clock of this host. */
 interface Moment {
   readonly atMs: number;
   readonly wallMs: number;
 }
 
-/** The moments of one process. */
+/** Maps timestamps of this process to 32-bit tokens, which can be sent to the leader and back. */
 export class AgeTokens {
   readonly #clock: Clock;
-  /** By number, wrapped around. */
+  /** Ring buffers of timestamps, indexed by the token modulo their length. */
   readonly #atMs = new Float64Array(AGE_TOKENS_KEPT);
   readonly #wallMs = new Float64Array(AGE_TOKENS_KEPT);
   #latest: number;
   #latestAtMs = -Infinity;
   #count = 0;
 
-  /** Creates numbers that follow `start`, of 32 bits. */
+  /** Tokens are 32-bit numbers that count up from `start`. */
   constructor(clock: Clock, start: number) {
     this.#clock = clock;
     this.#latest = start >>> 0;
   }
 
-  /** The number for `nowMs`, or for a moment shortly before; never 0. */
+  /** Returns a token for `nowMs`, or for a slightly earlier time. The token is never 0. */
   at(nowMs: number): number {
     if (nowMs - this.#latestAtMs < AGE_TOKEN_MS) return this.#latest;
-    // 0 says that there is none; the number that is left out was never given away.
+    // Skip 0 on wraparound, because it means "no token".
     const step = this.#latest === 0xffffffff ? 2 : 1;
     this.#latest = (this.#latest + step) >>> 0;
     this.#count += step;
@@ -199,7 +215,7 @@ export class AgeTokens {
     return this.#latest;
   }
 
-  /** The moment of a number; null where it is forgotten, or was never given out. */
+  /** Returns the timestamp of a token, or null if the token is too old or was never issued. */
   momentOf(token: number): Moment | null {
     const distance = (this.#latest - token) >>> 0;
     if (token === 0 || distance >= Math.min(this.#count, AGE_TOKENS_KEPT)) return null;
@@ -208,28 +224,33 @@ export class AgeTokens {
   }
 }
 
-/** Everything committed before a moment is at or below an index, or in an entry of a later term. */
+/**
+ * A leader's guarantee about `moment`: every entry committed before then is at or below
+ * `commitIndex`, or precedes the first entry of `term`.
+ */
 interface Proof {
   readonly moment: Moment;
   readonly term: Term;
   readonly commitIndex: Index;
 }
 
-/** The age of one node's state. */
+/** Computes the age of a node's state from the leader's proofs and the applied index. */
 export class Freshness {
   readonly #clock: Clock;
-  /** The latest moment of which the state is known to be complete. */
+  /** The latest time for which the state is known to include all committed entries. */
   #completeAt: Moment | null = null;
-  /** The proof that waits for its entries to be applied, and the latest one. */
+  /** The proof that is waiting for its entries to be applied, and the most recent proof. */
   #waiting: Proof | null = null;
   #latest: Proof | null = null;
 
-  /** Creates the age of a state of which nothing is known. */
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
-  /** Milliseconds since the state is known to have been complete; infinite where it never was. */
+  /**
+   * Milliseconds since the state was last known to include all committed entries. `Infinity` if it
+   * never was.
+   */
   get ageMs(): number {
     const completeAt = this.#completeAt;
     if (completeAt === null) return Infinity;
@@ -237,13 +258,15 @@ export class Freshness {
     return Math.max(this.#clock.nowMs() - atMs, this.#clock.wallMs() - wallMs);
   }
 
-  /** The leader of `term` is proven to have known all that was committed before `moment`. */
+  /**
+   * Records that the leader of `term` is confirmed to know every entry committed before `moment`.
+   */
   proven(moment: Moment, term: Term, commitIndex: Index): void {
     this.#latest = { moment, term, commitIndex };
     this.#waiting ??= this.#latest;
   }
 
-  /** The state holds all entries up to `index`, which is of `term`. */
+  /** Records that the state includes all entries up to `index`, whose term is `term`. */
   applied(index: Index, term: Term): void {
     for (;;) {
       const waiting = this.#waiting;

@@ -1,7 +1,7 @@
 /**
- * The requests that only a leader carries out, for somebody who waits for their outcome: changes of
- * the members, and transfers of leadership. The core gets each request as a source, and hands it
- * back with the outcome.
+ * Tracks pending membership changes and leadership transfers, which only a leader can perform. Each
+ * request is passed to the consensus core as an opaque `source`, and the core returns it with the
+ * outcome.
  *
  * @module
  */
@@ -27,17 +27,17 @@ interface Change {
 }
 
 interface Transfer {
-  /** Whom the caller wants, or null for whoever is furthest. */
+  /** The requested new leader, or null for the most up-to-date voter. */
   readonly target: NodeId | null;
   readonly result: Promise<TransferResult>;
   readonly resolve: (result: TransferResult) => void;
   readonly reject: (error: RaftError) => void;
 }
 
-/** The failures of a transfer after which this node leads as before. */
+/** The transfer failures after which this node is still the leader. */
 type KeptOffice = Exclude<TransferFailure, "not_leader" | "leader_unknown">;
 
-/** Why a leader keeps its office, where the caller has named the node that was to take it. */
+/** The reason text for each failed transfer to a specific node. */
 const KEPT_OFFICE: Readonly<Record<KeptOffice, string>> = {
   "not_a_voter": "it is not a voter",
   "is_witness": "it is the witness, which has no data to serve",
@@ -50,29 +50,27 @@ const KEPT_OFFICE: Readonly<Record<KeptOffice, string>> = {
   "elected_again": "this node was elected again",
 };
 
-/** The same where any voter would have done. */
+/** The reason text for each failed transfer without a specific target. */
 const KEPT_OFFICE_OF_ANY: Readonly<Record<KeptOffice, string>> = {
   ...KEPT_OFFICE,
   "target_down": "no other voter is connected to the leader",
   "target_behind": "no other voter has applied the log yet",
 };
 
-/** Those who wait at one node. */
 export class LeaderRequests {
   readonly #driver: Inbox;
   readonly #contact: LeaderContact;
   readonly #changes = new Set<Change>();
   readonly #transfers = new Set<Transfer>();
 
-  /** Nobody waits yet. */
   constructor(driver: Inbox, contact: LeaderContact) {
     this.#driver = driver;
     this.#contact = contact;
   }
 
   /**
-   * Asks the core for a change of the members; resolves when it is committed. `unconnected` are
-   * those whom this node does not reach.
+   * Submits a membership change to the core, and resolves after the change is committed.
+   * `unconnected` lists the peers to which this node has no connection.
    */
   change(request: MembershipRequest, unconnected: readonly NodeId[]): Promise<Index> {
     return new Promise((resolve, reject) => {
@@ -82,7 +80,7 @@ export class LeaderRequests {
     });
   }
 
-  /** The core told how a change ended. */
+  /** Settles a membership change with the outcome that the core reported. */
   changed(outcome: ChangeOutcome): void {
     const change = outcome.source as Change;
     if (!this.#changes.delete(change)) return;
@@ -99,8 +97,8 @@ export class LeaderRequests {
   }
 
   /**
-   * Asks the core for a transfer. One under way that would do as well is shared: whoever wants any
-   * other leader takes the next.
+   * Submits a leadership transfer to the core. The caller shares a pending transfer instead if that
+   * transfer has the same target, or if `target` is null.
    */
   transfer(target: NodeId | null): Promise<TransferResult> {
     for (const transfer of this.#transfers) {
@@ -108,7 +106,7 @@ export class LeaderRequests {
     }
     let settle: Pick<Transfer, "resolve" | "reject"> | null = null;
     const result = new Promise<TransferResult>((resolve, reject) => settle = { resolve, reject });
-    // Whoever asked may have gone.
+    // Avoid an unhandled rejection if the caller is no longer waiting.
     result.catch(() => {});
     const transfer: Transfer = { target, result, ...settle! };
     this.#transfers.add(transfer);
@@ -116,7 +114,10 @@ export class LeaderRequests {
     return result;
   }
 
-  /** The core told how a transfer ended; for one that it began by itself nobody waits. */
+  /**
+   * Settles a transfer with the outcome that the core reported. Ignores transfers that the core
+   * started by itself.
+   */
   transferred(outcome: TransferOutcome): void {
     const transfer = outcome.source as Transfer;
     if (!this.#transfers.delete(transfer)) return;
@@ -124,12 +125,13 @@ export class LeaderRequests {
     if (outcome.failure === null) {
       transfer.resolve({ leaderId: outcome.leaderId, term: outcome.term });
     } else if (outcome.failure === "replaced" && transfer.target === null && next !== undefined) {
-      // Whoever wants any other leader is served by that one too, as if it had come first.
+      // This caller accepts any new leader, so it shares the result of the transfer that replaced
+      // its own.
       next.result.then(transfer.resolve, transfer.reject);
     } else transfer.reject(this.#transferError(outcome.failure, transfer.target));
   }
 
-  /** The node stops. */
+  /** Rejects all pending requests because the node is stopping. */
   failAll(error: () => RaftError): void {
     for (const { reject } of this.#changes) {
       reject(

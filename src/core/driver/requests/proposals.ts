@@ -1,7 +1,7 @@
 /**
- * The commands that this node's clients proposed: those that wait for the log, and those that are
- * in it and wait to be applied. A batch is turned into records once, into one piece of memory that
- * goes to disk and to every follower as it is.
+ * Tracks the commands that this node's clients have proposed, from the queue through the log until
+ * they are applied. Each batch is encoded once into a single buffer. The same buffer is written to
+ * disk and sent to every follower.
  *
  * @module
  */
@@ -26,7 +26,7 @@ import { EntryKind, type Index } from "../../../base/types.ts";
 import { FairQueue } from "../../../base/collections/fair_queue.ts";
 import type { ProposalSink } from "./requests.ts";
 
-/** A command, and who waits for its answer. */
+/** A command and the sink that receives its result. */
 export interface Proposal {
   readonly commandId: Uint8Array;
   readonly command: Uint8Array;
@@ -34,33 +34,32 @@ export interface Proposal {
   readonly requestId: number;
 }
 
-/** Proposals that the core takes or refuses as one. */
+/** A group of proposals that the core accepts or rejects as a whole. */
 export interface ProposalBatch {
   readonly proposals: readonly Proposal[];
-  /** The index of the first one, once it is in the log. */
+  /** The log index of the first proposal. It is 0 until the batch is appended. */
   firstIndex: Index;
 }
 
-/** The proposals of one node. */
 export class Proposals {
   #waiting: Proposal[] = [];
-  /** Those that were left over when a batch was taken: they waited for longer than #waiting. */
+  /** Proposals that did not fit into an earlier batch. They are older than those in `#waiting`. */
   readonly #leftOver = new FairQueue<Proposal>();
-  /** Of both together. */
+  /** The number and size of the proposals in `#waiting` and `#leftOver` together. */
   #waitingCount = 0;
   #waitingBytes = 0;
-  /** Taken out for the core, and neither in the log nor answered so far. */
+  /** The batch that was passed to the core and has not been appended or rejected yet. */
   #taken: ProposalBatch | null = null;
-  /** In the log, ascending by firstIndex; those before #head are answered. */
+  /** The batches in the log, in index order. Batches before `#head` have received their results. */
   #logged: ProposalBatch[] = [];
   #head = 0;
   #loggedCount = 0;
-  /** Those in the log that have no answer. */
+  /** The number of proposals that are in the log and have no result yet. */
   #inLogCount = 0;
   #refusedCount = 0;
   #unknownCount = 0;
 
-  /** What became of the commands so far. */
+  /** The proposal counters, for metrics. */
   get readings(): ProposalReadings {
     return {
       logged: this.#loggedCount,
@@ -70,35 +69,35 @@ export class Proposals {
     };
   }
 
-  /** Whether commands wait for the log. */
+  /** True if any command is waiting to be appended to the log. */
   get isWaiting(): boolean {
     return this.waitingCount > 0;
   }
 
-  /** How many of them. */
+  /** The number of commands that are waiting to be appended to the log. */
   get waitingCount(): number {
     return this.#waitingCount;
   }
 
-  /** How many are in the log and not applied. */
+  /** The number of commands that are in the log but not applied yet. */
   get inLogCount(): number {
     return this.#inLogCount;
   }
 
-  /** How many have no answer. */
+  /** The number of commands that are queued or in the log, and have no result yet. */
   get pendingCount(): number {
     return this.waitingCount + this.#inLogCount;
   }
 
-  /** Whether every command was answered. */
+  /** True if every command has received its result. */
   get isEmpty(): boolean {
     return this.waitingCount === 0 && this.#taken === null && this.#logged.length === 0;
   }
 
-  /** Takes a command, or answers that the queue is full. */
+  /** Queues a command, or fails it with an `OverloadedError` if the queue is full. */
   add(proposal: Proposal): void {
     const bytes = proposal.command.length;
-    // A queue that is empty takes a command of any size.
+    // An empty queue accepts a command of any size.
     const full = this.waitingCount >= PROPOSALS_WAITING_MAX ||
       (this.#waitingBytes > 0 && this.#waitingBytes + bytes > PROPOSALS_WAITING_BYTES_MAX);
     if (full) {
@@ -114,8 +113,8 @@ export class Proposals {
   }
 
   /**
-   * Takes waiting commands out, about `bytesMax` of them and at least one. Where there are more
-   * than fit, or than PROPOSALS_BATCH_MAX, the clients take turns.
+   * Removes and returns queued commands: at least one, and up to about `bytesMax` bytes or
+   * `PROPOSALS_BATCH_MAX` commands. If not all fit, they are chosen round-robin across clients.
    */
   takeWaiting(bytesMax: number): Proposal[] {
     assert(this.isWaiting, "no proposal waits");
@@ -142,14 +141,17 @@ export class Proposals {
     return taken;
   }
 
-  /** Takes a batch out for the core, which has it appended or refuses it before the next. */
+  /**
+   * Removes a batch from the queue for the core. The batch must be appended or rejected before the
+   * next call.
+   */
   takeBatch(bytesMax: number): ProposalBatch {
     assert(this.#taken === null, "a batch is under way");
     this.#taken = { proposals: this.takeWaiting(bytesMax), firstIndex: 0 };
     return this.#taken;
   }
 
-  /** Notes that a batch is in the log from `firstIndex` on. */
+  /** Records that the batch was appended to the log, starting at `firstIndex`. */
   logged(batch: ProposalBatch, firstIndex: Index): void {
     this.#taken = null;
     batch.firstIndex = firstIndex;
@@ -159,7 +161,8 @@ export class Proposals {
   }
 
   /**
-   * Takes out the proposal that the entry at `index` carries, or null where it is nobody's here.
+   * Removes and returns the proposal for the entry at `index`. Returns null if no client of this
+   * node is waiting for that entry.
    */
   takeLogged(index: Index): Proposal | null {
     const batch = this.#logged[this.#head];
@@ -171,20 +174,23 @@ export class Proposals {
     return batch.proposals[position]!;
   }
 
-  /** Who waits for the entry that is being applied, if anybody; it goes on to wait. */
+  /**
+   * Returns the proposal for the entry that is being applied, without removing it. Returns null if
+   * there is none.
+   */
   loggedAt(index: Index): Proposal | null {
     const batch = this.#logged[this.#head];
     return batch?.proposals[index - batch.firstIndex] ?? null;
   }
 
-  /** Answers a batch that is not appended, each command with an `error` of its own. */
+  /** Fails a batch that was not appended. Each command receives its own error instance. */
   refuse({ proposals }: ProposalBatch, error: () => RaftError): void {
     this.#taken = null;
     this.#refusedCount += proposals.length;
     for (const { sink, requestId } of proposals) sink.proposalFailed(requestId, error());
   }
 
-  /** Answers everything that is not in the log with `error`: nothing of it was applied. */
+  /** Fails all commands that are not in the log yet. None of them was applied. */
   failWaiting(error: () => RaftError): void {
     const taken = this.#taken?.proposals ?? [];
     const waiting = [...taken, ...this.#leftOver.takeAll(), ...this.#waiting];
@@ -196,7 +202,10 @@ export class Proposals {
     for (const proposal of waiting) proposal.sink.proposalFailed(proposal.requestId, error());
   }
 
-  /** Answers everything in the log as unknown: another leader may commit it or replace it. */
+  /**
+   * Fails all commands in the log with an unknown outcome, because another leader may commit or
+   * overwrite them.
+   */
   failLogged(appliedIndex: Index, reason: string): void {
     const batches = this.#logged.slice(this.#head);
     this.#logged = [];
@@ -224,38 +233,45 @@ export class Proposals {
 }
 
 /**
- * Keeps a leader's log to as many commands that are not applied as keep node and line busy. What is
- * in the log keeps its order, so whoever came later would wait for all of it; what is held back is
- * taken from each client in turn.
+ * Limits the unapplied commands in the leader's log to the number needed to keep the node and the
+ * network busy. The order of the log is fixed, so a new client would have to wait for the whole
+ * backlog. Commands that are held in the queue can instead be scheduled round-robin across clients.
  */
 export class Backlog {
   readonly #clock: Clock;
   readonly #proposals: Proposals;
-  /** Commands wait until some of those in the log are applied. */
+  /** True while queued commands must wait until some commands in the log are applied. */
   #isHolding = false;
-  /** The shortest time in which commands in the log were applied, in milliseconds. */
+  /** The shortest observed time from appending a command to applying it, in milliseconds. */
   #commitMs = 0;
-  /** An entry whose way is measured, and when it went into the log. */
+  /** The entry whose latency is being measured, and the time at which it was appended. */
   #measured: { readonly index: Index; readonly atMs: number } | null = null;
 
-  /** Nothing is in the log yet. */
   constructor(clock: Clock, proposals: Proposals) {
     this.#clock = clock;
     this.#proposals = proposals;
   }
 
-  /** Whether the commands that wait have to go on waiting; only where this node `mayHold` them. */
+  /**
+   * True if queued commands must keep waiting because the backlog is full. Always false unless
+   * `mayHold` is set.
+   */
   holds(mayHold: boolean): boolean {
     this.#isHolding = mayHold && this.#isFull;
     return this.#isHolding;
   }
 
-  /** Commands were appended, up to this entry. */
+  /**
+   * Records that commands up to `index` were appended, and starts a latency measurement if none is
+   * running.
+   */
   appended(index: Index): void {
     this.#measured ??= { index, atMs: this.#clock.nowMs() };
   }
 
-  /** Entries were applied; true where commands that were held back can go on. */
+  /**
+   * Records that entries up to `index` were applied. Returns true if held commands can now proceed.
+   */
   applied(index: Index): boolean {
     if (this.#measured !== null && index >= this.#measured.index) {
       const tookMs = this.#clock.nowMs() - this.#measured.atMs;
@@ -266,8 +282,8 @@ export class Backlog {
   }
 
   /**
-   * Another leadership may have other ways. True where commands were held back: this node may have
-   * to refuse them now.
+   * Resets the latency measurement, because the latency may differ under a new leadership. Returns
+   * true if commands were being held, which this node may now have to reject.
    */
   roleChanged(): boolean {
     this.#measured = null;
@@ -281,7 +297,7 @@ export class Backlog {
   }
 }
 
-/** The bytes of the records of `proposals`. */
+/** Returns the total size of the log records for `proposals`, in bytes. */
 export function proposalsBytes(proposals: readonly Proposal[]): number {
   let bytes = 0;
   for (const { commandId, command } of proposals) {
@@ -290,7 +306,7 @@ export function proposalsBytes(proposals: readonly Proposal[]): number {
   return bytes;
 }
 
-/** Encodes commands: each payload is the command id and the command. */
+/** Encodes commands as log records. Each payload is the command id followed by the command. */
 export function encodeProposals(
   proposals: readonly Proposal[],
   header: BatchHeader,

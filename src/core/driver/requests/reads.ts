@@ -1,10 +1,11 @@
 /**
- * Queries that wait: for leadership to be confirmed, then for the confirmed index to be applied.
- * All queries of a turn share one confirmation, and those that come while it is under way share the
- * next. Then they are answered from the state as it is.
+ * Queues and serves queries. A linearizable query first waits for a quorum to confirm the leader
+ * (ReadIndex), and then for the confirmed index to be applied. It is then served from the current
+ * state. All queries of one driver loop iteration share one confirmation. Queries that arrive while
+ * it is in progress share the next one.
  *
- * Queries of every consistency share one time slice. After it is used up, the remaining queries wait
- * until other events, such as heartbeats, have had their turn.
+ * Queries of all consistency levels share one time slice. After the slice is used up, the remaining
+ * queries wait until other events, such as heartbeats, have been processed.
  *
  * @module
  */
@@ -33,30 +34,33 @@ import type { Facts, Inbox } from "../inbox.ts";
 import { FairQueue } from "../../../base/collections/fair_queue.ts";
 import type { QuerySink } from "./requests.ts";
 
-/** A query, and who waits for its answer. */
+/** A query and the sink that receives its result. */
 export interface Query {
   readonly query: Uint8Array;
   readonly sink: QuerySink;
   readonly requestId: number;
-  /** When it was asked, on the monotonic clock. */
+  /** The time at which the query arrived, on the monotonic clock. */
   readonly askedAtMs: number;
 }
 
-/** How fresh a query is unless told otherwise. */
+/** The default consistency of a query. */
 export const LINEARIZABLE: QueryFreshness = { consistency: "linearizable", maxAgeMs: 0 };
 
-/** Asked for by a caller that wants to know when it would be answered, and no more. */
+/**
+ * A sentinel query that runs nothing. The caller uses it only to wait until a read could be served.
+ */
 export const READ_POINT: Uint8Array = new Uint8Array(0);
 
 /**
- * How many election timeouts a confirmed query waits for its entries: a node may have to catch up.
+ * The number of election timeouts that a confirmed query waits for its read index to be applied.
+ * The node may need this time to catch up.
  */
 const CONFIRMED_ELECTION_TIMEOUTS = 5;
 
 /**
- * With a machine that splits long queries, one query in this many is timed and stands for the
- * others, because two clock readings cost about a tenth of a get. A prime number keeps a regular
- * mix of queries from hiding the slow ones. With any other machine every query is timed.
+ * If the state machine splits long queries into steps, only one query in this many is timed,
+ * because two clock readings cost about a tenth of a get. The number is prime so that a periodic
+ * mix of queries cannot hide the slow ones. With other state machines, every query is timed.
  */
 const TIMED_QUERY_STRIDE = 31;
 
@@ -65,13 +69,13 @@ type ReadsOptions = Pick<DriverOptions, "clock" | "random" | "electionTimeoutMs"
   readonly gate: Pick<CommandGate, "answersInParts" | "beginQuery" | "isTooEarly">;
 };
 
-/** A query that waits only for its turn. */
+/** A query that can be served, and waits only for the next time slice. */
 interface ReadyQuery extends Query {
-  /** Set for a stale read, whose age is checked when it is served. */
+  /** Set only for a stale read. The age of the state is checked when the read is served. */
   readonly maxAgeMs?: number;
 }
 
-/** A query that is being answered in parts, and where the state stood when it began. */
+/** A query that runs in several steps, with the age and index of the state when it started. */
 interface LongRead {
   readonly query: Query;
   readonly ageMs: number;
@@ -79,98 +83,111 @@ interface LongRead {
   readonly work: LongWork<Uint8Array>;
 }
 
-/** What queries need of the parts around them. */
 interface ReadsParts {
-  /** The error for what the state has no format for. */
+  /** Returns the error for a query that needs a newer data format than the cluster uses. */
   readonly tooEarly: () => RaftError;
-  /** Lets the state stand still while a query is answered in parts; or go on. */
+  /**
+   * Pauses or resumes applying entries, so that the state does not change during a multi-step
+   * query.
+   */
   readonly hold: (isHeld: boolean) => void;
 }
 
-/** The queries of one node. */
 export class Reads {
-  /** Says to the driver that queries may wait here: else no turn and no entry is of interest. */
+  /**
+   * True if queries may be waiting. If false, the driver skips this class in each loop iteration
+   * and after applying entries.
+   */
   hasQueries = false;
-  /** How many of the queries are watches that begin; those count themselves. */
+  /**
+   * The number of queued queries that belong to starting watches. `Watches` maintains this counter.
+   */
   watchCount = 0;
   readonly #options: ReadsOptions;
   readonly #driver: Facts & Inbox;
   readonly #parts: ReadsParts;
   #refusal: RaftError | null = null;
-  /** Queries in #confirmed. */
+  /** The total number of queries in `#confirmed`. */
   #confirmedCount = 0;
   #nextReadId: number;
-  /** How many queries shared the last confirmation. */
+  /** The number of queries that shared the last ReadIndex confirmation. */
   #askedCount = 0;
   #waiting: Query[] = [];
   #asked: { readonly readId: number; readonly queries: Query[]; readonly atMs: number } | null =
     null;
-  /** Need no confirmation, and wait until the state may be asked. */
+  /** Stale reads that wait until the state is readable. They need no confirmation. */
   #stale: { readonly query: Query; readonly maxAgeMs: number }[] = [];
-  /** Confirmed, by ascending index. */
+  /** Confirmed queries that wait for their read index to be applied, in index order. */
   #confirmed: { readonly readIndex: Index; readonly queries: Query[]; readonly atMs: number }[] =
     [];
-  /** May be served, and are too many for one go. */
+  /** Queries that can be served but did not fit into the current time slice. */
   readonly #ready = new FairQueue<ReadyQuery>();
-  /** What was answered since other events had their turn. */
+  /** The bytes of results produced since serving last yielded to other events. */
   #servedBytes = 0;
-  /** The time spent on queries since serving last paused for other events. */
+  /** The time spent on queries since serving last yielded to other events, in milliseconds. */
   #servedMs = 0;
-  /** Queries that were run since the last timed one. */
+  /** The number of queries that have run since the last timed query. */
   #untimedCount = 0;
   #isServing = false;
-  /** One at a time, for nothing is applied meanwhile. */
+  /**
+   * The multi-step query in progress. Only one runs at a time, because it pauses applying entries.
+   */
   #long: LongRead | null = null;
-  /** Others that turned out to be long: they begin anew once entries had their turn. */
+  /** Other multi-step queries. Each one starts over after pending entries have been applied. */
   #nextLong: { readonly query: Query; readonly ageMs: number }[] = [];
 
-  /** Creates an empty queue. */
   constructor(options: ReadsOptions, driver: Facts & Inbox, parts: ReadsParts) {
     this.#options = options;
     this.#driver = driver;
     this.#parts = parts;
-    // A late answer to a read of an earlier run must not meet one of this run.
+    // Start at a random id, so that a late response to a read from before a restart cannot match a
+    // new read.
     this.#nextReadId = options.random.uint32() * 65536 + 1;
   }
 
-  /** Whether queries wait for the next confirmation, and none is under way. */
+  /** True if queries are waiting for a ReadIndex confirmation and none is in progress. */
   get isDue(): boolean {
     return this.#asked === null && this.#waiting.length > 0;
   }
 
-  /** How many of them. */
+  /** The number of queries that are waiting for the next confirmation. */
   get waitingCount(): number {
     return this.#waiting.length;
   }
 
-  /** How many clients may ask at the same time: as many as shared the last confirmation. */
+  /**
+   * An estimate of the number of concurrent readers: at least as many as shared the last
+   * confirmation.
+   */
   get pendingCount(): number {
     return Math.max(this.#waiting.length, this.#askedCount);
   }
 
-  /** Whether anything waits at all. */
+  /** True if no query is waiting at any stage. */
   get isEmpty(): boolean {
     return this.#asked === null && this.#waiting.length === 0 && this.#confirmed.length === 0 &&
       this.#stale.length === 0 && this.#ready.size === 0 && this.#long === null &&
       this.#nextLong.length === 0;
   }
 
-  /** Why no query is answered any more; null where they are. */
+  /** The error with which all queries are rejected, or null if the node serves queries. */
   get refusal(): RaftError | null {
     return this.#refusal;
   }
 
-  /** The state is not to be trusted: every query is answered with this error from now on. */
+  /** Rejects all future queries with this error, because the local state cannot be trusted. */
   refuse(error: RaftError): void {
     this.#refusal = error;
   }
 
-  /** Watches that begin wait here too, and take no query's place. */
+  /**
+   * The queue limit. Starting watches wait in the same queues, but do not count against the limit.
+   */
   get #waitingMax(): number {
     return READS_WAITING_MAX + this.watchCount;
   }
 
-  /** Takes a query, or answers that the queue is full. */
+  /** Queues a query for the next ReadIndex confirmation, or rejects it if the queue is full. */
   add(query: Query): void {
     this.hasQueries = true;
     const { length } = this.#waiting;
@@ -178,7 +195,9 @@ export class Reads {
     else refuse(query, `${length} reads are waiting for the leader's confirmation`);
   }
 
-  /** Takes a query that needs no confirmation: it is served as soon as the state may be asked. */
+  /**
+   * Accepts a stale read. It needs no confirmation, and is served as soon as the state is readable.
+   */
   addStale(query: Query, maxAgeMs: number): void {
     this.hasQueries = true;
     if (this.#driver.readableIndex >= 0) this.#serveStaleInTurn(query, maxAgeMs);
@@ -186,7 +205,9 @@ export class Reads {
     else refuse(query, `${this.#stale.length} reads are waiting until the state is readable`);
   }
 
-  /** Takes a query that needs no confirmation: it may be served once `readIndex` is applied. */
+  /**
+   * Accepts a query whose read index is already known. It is served after `readIndex` is applied.
+   */
   addConfirmed(query: Query, readIndex: Index): void {
     this.hasQueries = true;
     if (readIndex <= this.#driver.readableIndex) {
@@ -196,7 +217,7 @@ export class Reads {
     else refuse(query, `${this.#confirmedCount} reads are waiting to be served`);
   }
 
-  /** Starts a confirmation for everything that waits, and returns its id for the core. */
+  /** Starts a confirmation for all waiting queries. Returns the read id to pass to the core. */
   ask(): number {
     const readId = this.#nextReadId;
     this.#nextReadId += 1;
@@ -206,7 +227,9 @@ export class Reads {
     return readId;
   }
 
-  /** The core confirmed a read, or could not. */
+  /**
+   * Handles the core's result for a ReadIndex request, which is either a read index or a failure.
+   */
   outcome(outcome: ReadOutcome): void {
     const asked = this.#asked;
     if (asked === null || asked.readId !== outcome.readId) return;
@@ -218,12 +241,12 @@ export class Reads {
     } else if (outcome.reason === "no_leader") {
       fail(asked.queries, "this node has no leader");
     } else {
-      // Leadership changed under it: ask again, whoever leads now.
+      // Leadership changed during the confirmation. Retry with the new leader.
       this.#waiting = [...asked.queries, ...this.#waiting];
     }
   }
 
-  /** Serves what the applied index allows. */
+  /** Serves the waiting queries that the current applied index allows. */
   applied(): void {
     this.#servedBytes = 0;
     if (this.#stale.length > 0 && this.#driver.readableIndex >= 0) {
@@ -241,7 +264,7 @@ export class Reads {
     this.hasQueries = !this.isEmpty;
   }
 
-  /** Serves or queues the confirmed queries whose index is applied. */
+  /** Serves or queues the confirmed queries whose read index has been applied. */
   #serveConfirmed(): void {
     while (this.#confirmed.length > 0) {
       if (this.#confirmed[0]!.readIndex > this.#driver.readableIndex) return;
@@ -256,7 +279,10 @@ export class Reads {
     return this.#servedBytes >= READS_SERVED_BYTES_MAX || this.#servedMs >= MACHINE_SLICE_MS;
   }
 
-  /** Whether a query that needs no confirmation must queue instead of being served on arrival. */
+  /**
+   * True if the time slice is used up. A query that needs no confirmation must then queue instead
+   * of being served on arrival.
+   */
   get #mustWaitForTurn(): boolean {
     return this.#servedMs >= MACHINE_SLICE_MS;
   }
@@ -273,7 +299,10 @@ export class Reads {
     else this.#serveStale(query, maxAgeMs);
   }
 
-  /** Serves a few queries. If they are slow or their answers are large, the rest waits. */
+  /**
+   * Serves a small batch immediately. If the time slice or its byte budget runs out, the rest is
+   * queued.
+   */
   #serveAtOnce(queries: Query[]): void {
     for (let at = 0; at < queries.length; at += 1) {
       if (this.#isSliceOver) return this.#ready.addAll(queries.slice(at));
@@ -281,7 +310,10 @@ export class Reads {
     }
   }
 
-  /** Serves some, by turns, and the rest behind the events that are ready now. */
+  /**
+   * Serves ready queries round-robin across clients for one time slice. Defers the rest until after
+   * the pending I/O events.
+   */
   #serveReady(): void {
     if (this.#isServing || this.#driver.readableIndex < 0) return;
     for (let served = 0; served < READS_SERVED_MAX && this.#ready.size > 0; served += 1) {
@@ -301,8 +333,8 @@ export class Reads {
   }
 
   /**
-   * Gives up what takes too long. A confirmation that takes longer than an election timeout is
-   * asked for again; twice as long, and the query fails.
+   * Handles timeouts. A confirmation is retried after one election timeout. A query that is still
+   * unconfirmed after two election timeouts fails.
    */
   expire(): void {
     const { clock, electionTimeoutMs } = this.#options;
@@ -319,7 +351,7 @@ export class Reads {
     fail(old, `no quorum confirmed the leader within ${2 * electionTimeoutMs} ms`);
   }
 
-  /** Answers everything with an error. */
+  /** Fails all waiting queries. */
   failAll(error: () => RaftError): void {
     const queries = [
       ...this.#ready.takeAll(),
@@ -345,7 +377,10 @@ export class Reads {
     this.#confirmedCount += queries.length;
   }
 
-  /** What is confirmed waits for entries, which may never come where the leader is gone. */
+  /**
+   * Fails confirmed queries that have waited too long. Their entries may never arrive if the leader
+   * has failed.
+   */
   #expireConfirmed(nowMs: number): void {
     const waitMs = CONFIRMED_ELECTION_TIMEOUTS * this.#options.electionTimeoutMs;
     while (this.#confirmed.length > 0 && nowMs - this.#confirmed[0]!.atMs >= waitMs) {
@@ -359,7 +394,10 @@ export class Reads {
     }
   }
 
-  /** Answers a query that is confirmed, or whose state is `ageMs` old. */
+  /**
+   * Runs a query and sends the result. `ageMs` is the age of the state for a stale read, otherwise
+   * 0.
+   */
   #serve(query: Query, ageMs = 0): void {
     if (this.#refusal !== null) {
       query.sink.queryFailed(query.requestId, this.#refusal);
@@ -382,7 +420,8 @@ export class Reads {
         if (!(answer instanceof Uint8Array)) return this.#beginLong(query, ageMs, answer);
         result = answer;
       } catch (error) {
-        // An answer to its caller alone: asked again, other nodes would say the same.
+        // An invalid query fails only its caller, not the node. Every other node would reject it
+        // too.
         if (!(error instanceof InvalidRequestError)) throw error;
         query.sink.queryFailed(query.requestId, error);
         return;
@@ -391,7 +430,10 @@ export class Reads {
     this.#answer({ query, ageMs, index: this.#driver.appliedIndex }, result);
   }
 
-  /** Runs a query, and charges the time slice once in `stride` queries. */
+  /**
+   * Runs a query. Only one in `stride` queries is timed, and its duration counts `stride` times
+   * against the time slice.
+   */
   #run(query: Uint8Array, stride: number): Uint8Array | LongWork<Uint8Array> {
     const { clock, gate } = this.#options;
     const context = { logTimeMs: this.#driver.logTimeMs };
@@ -412,7 +454,9 @@ export class Reads {
     query.sink.queryAnswered(query.requestId, { servedBy, index, ageMs, result });
   }
 
-  /** Goes on with an answer between other events; the state stands still until it is there. */
+  /**
+   * Continues a multi-step query between other events. No entries are applied until it completes.
+   */
   #beginLong(query: Query, ageMs: number, work: LongWork<Uint8Array>): void {
     if (this.#long !== null) {
       work.return(READ_POINT);
@@ -436,7 +480,8 @@ export class Reads {
     if (step.done !== true) return this.#options.clock.defer(() => this.#goOn());
     this.#long = null;
     this.#answer(long, step.value);
-    // Whoever waits for this answer may ask on at once, and finds the same state.
+    // Resume applying later, so that an immediate follow-up query from this client sees the same
+    // state.
     this.#options.clock.defer(() => {
       this.#parts.hold(false);
       this.applied();
@@ -444,7 +489,10 @@ export class Reads {
     });
   }
 
-  /** Answers a query from the state as it is where that is fresh enough: `maxAgeMs`, 0 for any. */
+  /**
+   * Serves a stale read if the state is at most `maxAgeMs` old, and fails it otherwise. 0 allows
+   * any known age.
+   */
   #serveStale(query: Query, maxAgeMs: number): void {
     const ageMs = Math.ceil(this.#driver.stateAgeMs);
     const isFresh = ageMs !== Infinity && (maxAgeMs === 0 || ageMs <= maxAgeMs);
@@ -463,7 +511,10 @@ function fail(queries: readonly Query[], why: string): void {
   }
 }
 
-/** Why a stale read is refused whose state is so old, where `maxAgeMs` (0 for any) is wanted. */
+/**
+ * Returns the error for a stale read that is rejected because the state is too old or its age is
+ * unknown.
+ */
 export function staleReadError(ageMs: number, maxAgeMs: number): StaleReadError {
   if (ageMs === Infinity) {
     return new StaleReadError(

@@ -1,10 +1,10 @@
 /**
- * The requests that a running node takes, whoever asks: an application in its process, the service
- * that answers clients, or a gateway. `Raft` implements {@linkcode Requests}.
+ * The request interface of a running node. It is used by applications in the same process, by the
+ * client service and by the gateways. `Raft` implements {@linkcode Requests}.
  *
- * Commands and queries come several hundred thousand times a second. So their answers are paired
- * with them by a number, and neither side allocates a closure or a promise for one; that is also
- * why `proposeTo` and `queryTo` have four positional parameters.
+ * Commands and queries can arrive several hundred thousand times per second. To avoid allocating a
+ * closure or a promise for each one, results go to a callback object (a _sink_) and are matched by
+ * request id. For the same reason, `proposeTo` and `queryTo` take four positional parameters.
  *
  * @module
  */
@@ -33,153 +33,193 @@ import type {
 import type { NodeActivity } from "../../wire/messages/node_activity.ts";
 import type { WatchLine } from "./unread_news.ts";
 
-/** The leader that a node knows. */
+/** The current leader, as far as a node knows. */
 export interface LeaderHint {
   readonly id: NodeId;
-  /** Empty where only the id is known. */
+  /** Empty if only the leader's id is known. */
   readonly address: Address | "";
 }
 
 /**
- * Says why a client may not ask for something, by what the node has applied; null where it may. It
- * is asked before a command gets into the log, and when the node is about to answer.
+ * Checks a client's permissions against the node's applied state. The checks return an error, or
+ * null if the request is allowed. They run before a command is appended to the log, and just before
+ * the node responds to a query.
  */
 export interface RequestJudge {
-  /** Whether there are rules, which may have changed in entries that are not applied yet. */
+  /**
+   * True if access rules apply to this client. Entries that are not applied yet may change those
+   * rules.
+   */
   readonly isByRules: boolean;
-  /** The id of a command as it gets into the log: whoever opens a session is named there. */
+  /**
+   * Returns the command id to store in the log. For a command that opens a session, the id includes
+   * the client's identity.
+   */
   ownId(id: Uint8Array): Uint8Array;
-  /** By a command. */
+  /** Returns an error if the client may not run this command. */
   commandError(id: Uint8Array, command: Uint8Array): RaftError | null;
-  /** By a query. */
+  /** Returns an error if the client may not run this query. */
   queryError(query: Uint8Array): RaftError | null;
-  /** By a watch: asked again whenever the rules change. */
+  /**
+   * Returns an error if the client may not have this watch. Called again whenever the access rules
+   * change.
+   */
   watchError(watch: Uint8Array): RaftError | null;
 }
 
-/** What all sinks have. */
+/**
+ * The fields common to all sinks. A sink is a callback object that receives the results of
+ * requests.
+ */
 interface Sink {
-  /** Judges the client; left out or null for one that may do everything. */
+  /** Checks the client's permissions. If omitted or null, the client may do everything. */
   readonly judge?: RequestJudge | null;
 }
 
 /**
- * Takes the answers of commands: exactly one call for each `requestId`, inside the call that took
- * the command or later, in any order. No method throws or blocks.
+ * Receives the results of commands. There is exactly one call for each `requestId`. The calls may
+ * be synchronous or come later, in any order. The methods must not throw or block.
  */
 export interface ProposalSink extends Sink {
-  /** Who has a turn where many wait, if that is not the sink. */
+  /** Identifies the client for round-robin scheduling under load. Default: the sink itself. */
   readonly client?: object;
-  /** Whose share it counts for, by name or address; nobody's unless given. */
+  /** The client's name or address, for per-client limits. If omitted, no such limit applies. */
   readonly clientName?: string | undefined;
-  /** The command was applied. The outcome may be reused afterwards, and its result with it. */
+  /**
+   * Called after the command was applied. The node may reuse `outcome` and its result bytes after
+   * this call.
+   */
   proposalApplied(requestId: number, outcome: ProposalOutcome): void;
-  /** It has no normal answer; `error.applied` says what that means. */
+  /** Called if the command failed. `error.applied` indicates whether it may have been applied. */
   proposalFailed(requestId: number, error: RaftError): void;
 }
 
-/** Takes the answers of queries, under the same terms as {@linkcode ProposalSink}. */
+/** Receives the results of queries. The rules of {@linkcode ProposalSink} apply. */
 export interface QuerySink extends Sink {
-  /** Who has a turn where many wait, if that is not the sink. */
+  /** Identifies the client for round-robin scheduling under load. Default: the sink itself. */
   readonly client?: object;
   /**
-   * Called before a query that can block the process for any time. Returns false if the client has
-   * disconnected: the query then fails without being run.
+   * Called before a query that can block the process indefinitely. Returns false if the client has
+   * disconnected, in which case the query fails without being run.
    */
   beforeBlockingQuery?(): boolean;
-  /** The query was answered. The outcome may be reused afterwards, and its result with it. */
+  /**
+   * Called with the query's result. The node may reuse `outcome` and its result bytes after this
+   * call.
+   */
   queryAnswered(requestId: number, outcome: QueryOutcome<Uint8Array>): void;
-  /** It was not answered. */
+  /** Called if the query failed without a result. */
   queryFailed(requestId: number, error: RaftError): void;
 }
 
-/** Takes what watches find. No method throws, blocks, or asks the node for a watch. */
+/**
+ * Receives the events of watches. The methods must not throw, block, or open a watch on the node.
+ */
 export interface WatchSink extends Sink {
-  /** Whose share they count for, by name or address; nobody's unless given. */
+  /**
+   * The client's name or address, for the per-client watch limit. If omitted, that limit does not
+   * apply.
+   */
   readonly clientName?: string | undefined;
-  /** Whether it takes more now. What it does not take it is told later, as far as that is kept. */
+  /**
+   * True if the sink can accept more events now (backpressure). Withheld events are delivered
+   * later, provided that the history still has them.
+   */
   readonly takesMore: boolean;
-  /** Where what it is told waits to be read; left out where nothing does. */
+  /** The connection that buffers this sink's unread events. Omitted if events are not buffered. */
   readonly line?: WatchLine | undefined;
   /**
-   * Some of its watches are told the same: what the state machine says, which may be the last word.
-   * The list may be reused afterwards. The result may be kept, and is the same object for all sinks
-   * that are told the same: nobody writes to it.
+   * Delivers one result of the state machine to several watches of this sink. It may be their final
+   * result. The node may reuse `watches` after this call. The sink may keep `result` but must not
+   * modify it, because other sinks receive the same object.
    */
   watchTold(watches: readonly NamedWatch[], result: Uint8Array): void;
-  /** All of its watches that have begun are told how far they are; false where it wants names. */
+  /**
+   * Delivers a progress notification to all started watches of this sink at once. Returns false if
+   * the sink needs an explicit list of watches instead.
+   */
   watchesTold?(result: Uint8Array): boolean;
-  /** A watch has ended. */
+  /** Called when a watch ends with an error. */
   watchFailed(requestId: number, error: RaftError): void;
 }
 
-/** A change of the members that is committed. */
+/** The result of a committed membership change. */
 export interface MembershipOutcome {
-  /** The configuration that holds now. */
+  /** The log index of the resulting configuration. */
   readonly configurationIndex: Index;
-  /** The id of a data directory that has asked for any; left out elsewhere. */
+  /** The assigned node id. Set only if a joining node asked the cluster to choose its id. */
   readonly givenId?: NodeId;
 }
 
-/** A change of the members, all at once. */
+/** A set of membership changes that take effect atomically. */
 export interface MembershipRequest {
   readonly changes: readonly MemberChange[];
-  /** Also where the voters that are up would be no quorum afterwards. */
+  /** If true, makes the change even if the reachable voters would not form a quorum afterwards. */
   readonly force: boolean;
-  /** Whom this node has reached at the address that they are to get. */
+  /** The members that this node has already reached at their new addresses. */
   readonly reached?: readonly NodeId[];
-  /** The members are found by a name: who is reached may be where another one was. */
+  /**
+   * True if the members use discovery. A reachable member may then take an address that another
+   * member had.
+   */
   readonly isFound?: boolean;
-  /** With `rejoin`: the data directories that the member may be known by. */
+  /**
+   * For `rejoin`: the ids of the previous data directories with which the member may be registered.
+   */
   readonly replaces?: readonly InstanceId[];
   /**
-   * Of a node that asks to join: the configuration that took it in before. Where it is no member
-   * any more it was removed since, and is not added again. 0 unless given.
+   * For a join request: the index of the configuration that added this node earlier. If the node is
+   * not a member any more, it was removed on purpose and is not added again. Default: 0.
    */
   readonly joinIndex?: Index;
-  /** Of a node that asks to join: the newest format that it reads. */
+  /** For a join request: the newest data format that the node supports. */
   readonly formatMax?: Format;
-  /** With it: the versions of its state machine, where that says any. */
+  /**
+   * For a join request: the versions that the node's state machine supports, if it declares any.
+   */
   readonly machineVersions?: MachineVersions | undefined;
-  /** With `demote`: for a while only, so that the members are listed as drained. */
+  /** For `demote`: true if the demotion is temporary, so that the members are listed as drained. */
   readonly isDrain?: boolean;
-  /** With `rejoin`: the data directory is that of a witness. */
+  /** For `rejoin`: true if the data directory belongs to a witness. */
   readonly isWitness?: boolean;
 }
 
-/** Who leads after a transfer. */
+/** The result of a successful leadership transfer. */
 export interface TransferResult {
-  /** The node that leads now. */
+  /** The id of the new leader. */
   readonly leaderId: NodeId;
-  /** The term that it leads. */
+  /** The term of the new leader. */
   readonly term: Term;
 }
 
-/** A snapshot that a node has, and the committed entries behind it. */
+/** Reads a node's snapshot and the committed entries after it, for a rehearsal. */
 export interface RecordingReader {
-  /** Null where the entries begin with the first of all. */
+  /** Null if the entries start at the beginning of the log. */
   readonly snapshot: SnapshotReader | null;
   readonly firstIndex: Index;
   readonly lastIndex: Index;
-  /** Whole records from this one on; a NotFoundError where the log has forgotten it. */
+  /**
+   * Reads whole log records starting at `index`. Rejects with a `NotFoundError` if that entry has
+   * been compacted.
+   */
   read(index: Index): Promise<Uint8Array>;
 }
 
-/** A status without the envelope of the wire. */
+/** The status response without its wire protocol fields. */
 export type RaftStatus = Omit<StatusAnswer, "type" | "requestId">;
 
-/** A node, as whoever wants something of it sees it. No method throws or blocks. */
+/** The operations that a running node offers to its callers. No method throws or blocks. */
 export interface Requests {
-  /** The id of the node. */
+  /** The id of this node. */
   readonly nodeId: NodeId;
-  /** Who leads, as the node knows it; null where it knows of nobody. */
+  /** The current leader, or null if the node knows of none. */
   readonly leader: LeaderHint | null;
-  /** The log time of the node, for new command ids. */
+  /** The node's current log time, which is needed to create command ids. */
   readonly logTimeMs: LogTimeMs;
   /**
-   * Takes a command. `commandId` (16 bytes) and `command` may be views into a received chunk that
-   * nobody writes to any more: they are kept unchanged for as long as they are needed, and copied
-   * rather than kept beyond the append, as a view holds its whole chunk in memory.
+   * Submits a command. `commandId` (16 bytes) and `command` may be views into a receive buffer that
+   * the caller never modifies again. The node holds the views until the command is appended. It
+   * copies any bytes that it needs longer, because a view keeps its whole buffer in memory.
    */
   proposeTo(
     commandId: Uint8Array,
@@ -187,41 +227,59 @@ export interface Requests {
     sink: ProposalSink,
     requestId: number,
   ): void;
-  /** Takes a query; `query` is a view under the same terms as in {@linkcode proposeTo}. */
+  /** Submits a query. `query` may be a view into a receive buffer, as in {@linkcode proposeTo}. */
   queryTo(query: Uint8Array, freshness: QueryFreshness, sink: QuerySink, requestId: number): void;
   /**
-   * Tells `sink` what changes, until the watch ends or is cancelled; `watch` is a view under the
-   * same terms as in {@linkcode proposeTo}. One with the id of an open watch takes its place.
+   * Opens a watch that delivers changes to `sink` until it ends or is cancelled. It replaces an
+   * open watch with the same `requestId`. `watch` may be a view into a receive buffer, as in
+   * {@linkcode proposeTo}.
    */
   watchTo(watch: Uint8Array, freshness: QueryFreshness, sink: WatchSink, requestId: number): void;
-  /** Ends a watch of `sink`, with null all of them: nothing follows. */
+  /**
+   * Cancels one watch of `sink`, or all of them if `requestId` is null. The sink receives no
+   * further calls for them.
+   */
   cancelWatch(sink: WatchSink, requestId: number | null): void;
   /**
-   * Has each watch of `sink` be told how far it has heard everything, at once where it is up to
-   * date: else that comes by itself, and late where little changes.
+   * Requests a progress notification for each watch of `sink`. A watch that is up to date receives
+   * it immediately. Without this call, progress is reported automatically, but with a delay if
+   * there are few changes.
    */
   askProgress(sink: WatchSink): void;
-  /** Changes the members, all at once; resolves when the change is committed. */
+  /** Changes the membership atomically. Resolves after the change is committed. */
   changeMembership(
     request: MembershipRequest,
   ): Promise<MembershipOutcome>;
-  /** Has another voter lead, with null the one whose log is furthest. */
+  /** Transfers leadership to `target`, or to the most up-to-date voter if `target` is null. */
   transferLeadership(target: NodeId | null): Promise<TransferResult>;
-  /** Takes a snapshot of what is applied at the node. */
+  /** Takes a snapshot of the node's applied state. */
   triggerSnapshot(): Promise<StoredSnapshot>;
   /**
-   * Opens a snapshot of what the node has applied, for somebody who saves it elsewhere: with all
-   * that was acknowledged before, unless `consistency` is stale. The caller closes it.
+   * Opens a snapshot of the node's applied state for a backup. Unless `consistency` is stale, the
+   * snapshot includes every write that was acknowledged before the call. The caller must close the
+   * reader.
    */
   openSnapshot(consistency: Consistency): Promise<SnapshotReader>;
-  /** Opens what it keeps, for a rehearsal of machines that lack the versions before this one. */
+  /**
+   * Opens the node's retained snapshot and log for a rehearsal. `version` is the oldest state
+   * machine version that the rehearsed code supports.
+   */
   openRecording(version: number): Promise<RecordingReader>;
-  /** What the node knows now of itself and the cluster. */
+  /** Returns the node's current view of itself and the cluster. */
   status(): RaftStatus;
-  /** What the node is doing, which it notes while it is asked. */
+  /**
+   * Returns the node's current activity. The node records it only while this method is called
+   * regularly.
+   */
   activity(): NodeActivity;
-  /** Pages of its black box, from a stretch on, and the stretch to ask for next: 0 for none. */
+  /**
+   * Reads pages of the flight recorder, starting at the range numbered `fromStretch`. `nextStretch`
+   * is the range to request next, or 0 if there are no more.
+   */
   readBlackBox(fromStretch: number): { readonly bytes: Uint8Array; readonly nextStretch: number };
-  /** What has happened behind the event with this number; where nothing has, waits so long. */
+  /**
+   * Returns the events with a number greater than `after`. If there are none, waits up to `waitMs`
+   * for one.
+   */
   eventsSince(after: number, waitMs: number): Promise<readonly ToldEvent[]>;
 }

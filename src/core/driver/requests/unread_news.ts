@@ -1,53 +1,56 @@
 /**
- * The unread news that waits for the readers of all watches together.
+ * Limits the total memory that unread watch events use across all connections.
  *
- * Each connection has a bound of its own, and there may be thousands whose readers are slow. So
- * beyond a bound in common a connection is told more only when it has read everything: it still
- * gets all, a message at a time, and what has to wait stays in the history, where it is once.
+ * Each connection has its own limit, but there may be thousands of slow readers. After the shared
+ * limit is reached, a connection receives more events only when its buffer is empty. It still
+ * receives every event, one message at a time. The delayed events stay in the history, which stores
+ * them only once.
  *
- * What every connection holds is counted only near the bound, and not for every message: until then
- * all that was told counts as unread. A count also finds who is gone, so there is one whenever the
- * connections have doubled.
+ * The total is an upper estimate: all sent bytes count as unread until the buffers are measured.
+ * They are measured near the limit, and even then not for every message. A measurement also drops
+ * closed connections, so one runs whenever the number of tracked connections has doubled.
  *
  * @module
  */
 import { WATCHES_UNREAD_BYTES_MAX } from "../../../base/limits.ts";
 import type { Clock } from "../../../base/runtime/runtime.ts";
 
-/** How long a count is good, in milliseconds, and until how much was told since. */
+/**
+ * A measurement of the buffers stays valid for this many milliseconds, or until `COUNT_BYTES` more
+ * bytes were sent.
+ */
 const COUNT_MS = 5;
 const COUNT_BYTES: number = WATCHES_UNREAD_BYTES_MAX / 8;
 
-/** So many connections are remembered before a count looks which of them are gone. */
+/** The number of tracked connections at which closed and idle connections are first pruned. */
 const LINES_MIN = 100;
 
-/** A connection, which watches may share. */
+/** A client connection. Several watches may share one. */
 export interface WatchLine {
-  /** What waits for its reader. */
+  /** The number of buffered bytes that the client has not read yet. */
   readonly unreadBytes: number;
 }
 
 export class UnreadNews {
   readonly #clock: Pick<Clock, "nowMs">;
-  /** Those that were told something since they were last found to have read everything. */
+  /** The connections that were sent events since their buffer was last seen empty. */
   readonly #lines = new Set<WatchLine>();
   #linesMax = LINES_MIN;
-  /** What waits at most. */
+  /** An upper bound on the unread bytes of all connections. */
   #bytes = 0;
   #bytesSinceCount = 0;
   #countedAtMs = -Infinity;
 
-  /** Nothing waits. */
   constructor(clock: Pick<Clock, "nowMs">) {
     this.#clock = clock;
   }
 
-  /** How many connections it remembers. */
+  /** The number of tracked connections. */
   get lineCount(): number {
     return this.#lines.size;
   }
 
-  /** Whether watches may tell more on a connection. */
+  /** True if more watch events may be sent on this connection. */
   mayTell(line: WatchLine): boolean {
     if (this.#bytes < WATCHES_UNREAD_BYTES_MAX) return true;
     const isOld = this.#bytesSinceCount >= COUNT_BYTES ||
@@ -56,7 +59,7 @@ export class UnreadNews {
     return this.#bytes < WATCHES_UNREAD_BYTES_MAX || line.unreadBytes === 0;
   }
 
-  /** So much was told on a connection. */
+  /** Records that `bytes` bytes of events were sent on a connection. */
   told(line: WatchLine, bytes: number): void {
     if (this.#lines.size >= this.#linesMax) this.#count();
     this.#lines.add(line);

@@ -1,5 +1,6 @@
 /**
- * The text that explains why a member blocks the next data format or state machine version.
+ * Messages that explain why a member blocks an upgrade of the data format or the state machine
+ * version.
  *
  * @module
  */
@@ -11,7 +12,10 @@ export const UNREACHED = "it is not connected: start it; remove it only if it is
 const HOLDS_VERSION =
   "it was started with --hold-version (holdVersion in a program): restart it without that setting";
 
-/** Converts a wait to the form that status responses and errors use. */
+/**
+ * Converts the reason why a member blocks an upgrade into the form used in status responses and
+ * errors.
+ */
 export function describeWait(wait: UpgradeWait): FormatWait {
   const { id } = wait;
   switch (wait.cause) {

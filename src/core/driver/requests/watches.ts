@@ -1,12 +1,12 @@
 /**
- * The watches that are asked of one node. One begins like a read: once the node is known to have
- * the state that its client wants. Then the state machine says what there is to tell, whenever
- * entries were applied, and to those who are behind in slices between other events.
+ * Manages the watches on one node. A watch starts like a read: it waits until the node's state is
+ * as fresh as the client requires. After that, the state machine produces events whenever entries
+ * are applied. Watches that are behind catch up in time slices between other events.
  *
- * A watch is served wherever it is asked for, and ends with an error where this node can no longer
- * be relied upon to hear of changes: it stops, its state deviates, or it has not heard a leader
- * for two election timeouts. Its client goes on at another node, behind what it was told. One that
- * asked for a stale state stays, unless that becomes older than it wants.
+ * Any node can serve a watch. The watch ends with an error if the node might miss changes: the node
+ * stops, its state diverges, or it has had no contact with a leader for two election timeouts. The
+ * client then resumes on another node, after the last event that it received. A watch with stale
+ * consistency survives the loss of the leader until the state exceeds its maximum age.
  *
  * @module
  */
@@ -24,21 +24,21 @@ import { type Query, READ_POINT, type Reads, staleReadError } from "./reads.ts";
 import type { WatchSink } from "./requests.ts";
 import { UnreadNews } from "./unread_news.ts";
 
-/** How long those who are behind are told what they missed, before other events get their turn. */
+/** How long lagging watches may catch up before other events are processed, in milliseconds. */
 const CATCH_UP_SLICE_MS = 2;
 
-/** How soon a reader that takes no more is looked at again, in milliseconds. */
+/** The interval at which a reader that applies backpressure is checked again, in milliseconds. */
 const SLOW_READER_CHECK_MS = 5;
 
-/** A watch, and what its client relies on. */
+/** A watch and the consistency that its client requested. */
 interface OpenWatch extends QueryFreshness {
-  /** What was asked for; null where nobody judges that. */
+  /** The encoded request, kept for later permission checks. Null if the client needs no checks. */
   readonly request: Uint8Array | null;
-  /** Null before it has begun. */
+  /** Null until the watch has started. */
   handle: WatchHandle | null;
 }
 
-/** The watches of one sink. */
+/** The watches of one sink, which is usually one client connection. */
 class Reader implements WatchReader {
   readonly sink: WatchSink;
   readonly watches = new Map<number, OpenWatch>();
@@ -51,7 +51,7 @@ class Reader implements WatchReader {
     this.#unread = unread;
   }
 
-  /** Takes a watch in; says why where its client has too many. */
+  /** Registers a watch. Returns an error if the client has reached its watch limit. */
   add(requestId: number, watch: OpenWatch): RaftError | null {
     const { clientName } = this.sink;
     const refusal = clientName === undefined ? null : this.#shares.beginWatch(clientName);
@@ -90,48 +90,52 @@ type WatchesOptions = Pick<DriverOptions, "clock" | "electionTimeoutMs"> & {
   readonly gate: Pick<CommandGate, "watches" | "access">;
 };
 
-/** What watches stand on. */
 interface WatchesParts {
   readonly shares: ClientShares;
   readonly contact: LeaderContact;
   readonly reads: Reads;
-  /** Answers a query as soon as the state is fresh enough. */
+  /** Submits a query, which is served as soon as the state is fresh enough. */
   readonly ask: (query: Query, freshness: QueryFreshness) => void;
-  /** The error for what the cluster has no format for. */
+  /** Returns the error for a watch that needs a newer data format than the cluster uses. */
   readonly tooEarly: () => RaftError;
-  /** Lets the state stand still, or go on. */
+  /** Pauses or resumes applying entries. */
   readonly hold: (isHeld: boolean) => void;
 }
 
 export class Watches {
-  /** Says to the driver that somebody may watch: else no entry is of interest. */
+  /** True if any watch may be open. If false, the driver does not call `applied`. */
   hasReaders = false;
   readonly #options: WatchesOptions;
   readonly #driver: Facts;
   readonly #parts: WatchesParts;
   readonly #readers = new Map<WatchSink, Reader>();
   readonly #unread: UnreadNews;
-  /** The state stands still until those who are up to date have heard what an entry did. */
+  /**
+   * True while applying is paused so that up-to-date watches can receive the changes of an entry.
+   */
   #isFollowing = false;
   #isCatchingUp = false;
   #slowTimer: TimerHandle | null = null;
   #timer: TimerHandle | null = null;
   #progressAtMs = 0;
-  /** Whether a watch may have a bound on the age of the state: else all are judged as one. */
+  /**
+   * True if some watch may have a maximum state age. If false, one periodic check covers all
+   * watches.
+   */
   #isAgeAsked = false;
 
-  /** Creates it without a watch. */
   constructor(options: WatchesOptions, driver: Facts, parts: WatchesParts) {
     this.#options = options;
     this.#driver = driver;
     this.#parts = parts;
     this.#unread = new UnreadNews(options.clock);
-    // At once, as nothing that is written under the new rules may be told by the old ones.
+    // Recheck permissions synchronously, so that no change made under the new access rules is
+    // delivered under the old ones.
     const { access } = options.gate;
     if (access !== null) access.rulesChanged = () => this.#judgeAll();
   }
 
-  /** Takes a watch; see {@linkcode Requests.watchTo}. */
+  /** Opens a watch. See {@linkcode Requests.watchTo}. */
   open(
     request: Uint8Array,
     freshness: QueryFreshness,
@@ -188,7 +192,9 @@ export class Watches {
     this.#parts.ask({ query: READ_POINT, sink: begun, requestId, askedAtMs }, freshness);
   }
 
-  /** Ends a watch of a sink, or all of them, without a word. */
+  /**
+   * Cancels one watch of a sink, or all of them if `requestId` is null. The sink is not notified.
+   */
   cancel(sink: WatchSink, requestId: number | null): void {
     const reader = this.#readers.get(sink);
     if (reader === undefined) return;
@@ -200,13 +206,15 @@ export class Watches {
     if (watches.size === 0) this.#readers.delete(sink);
   }
 
-  /** Has the watches of a sink be told how far they are; see {@linkcode Requests.askProgress}. */
+  /**
+   * Sends a progress notification to each watch of a sink. See {@linkcode Requests.askProgress}.
+   */
   askProgress(sink: WatchSink): void {
     const watches = this.#readers.get(sink)?.watches ?? new Map<number, OpenWatch>();
     for (const { handle } of [...watches.values()]) handle?.tellProgress();
   }
 
-  /** Entries were applied, or a snapshot restored. */
+  /** Delivers new events. Called after entries were applied or a snapshot was restored. */
   applied(): void {
     this.hasReaders = this.#readers.size > 0;
     if (!this.hasReaders) return;
@@ -216,7 +224,10 @@ export class Watches {
     this.#goOn();
   }
 
-  /** Tells what was applied: much of it between other events, while nothing more is applied. */
+  /**
+   * Delivers the applied changes to up-to-date watches. A large delivery is spread over several
+   * event loop iterations, and applying is paused until it completes.
+   */
   #follow(): void {
     const { clock, gate } = this.#options;
     if (this.#isFollowing || !gate.watches?.follow()) return;
@@ -224,13 +235,13 @@ export class Watches {
     this.#parts.hold(true);
     clock.defer(() => {
       this.#isFollowing = false;
-      // Where a snapshot replaces the state, they are told of that when it has.
+      // If a snapshot is being restored, the watches are notified after the restore instead.
       if (this.#driver.readableIndex >= 0) this.applied();
       this.#parts.hold(false);
     });
   }
 
-  /** Ends all of them with an error. */
+  /** Fails every watch for which `errorOf` returns an error. */
   failAll(errorOf: (watch: QueryFreshness) => RaftError | null): void {
     for (const reader of [...this.#readers.values()]) {
       for (const [requestId, watch] of [...reader.watches]) {
@@ -240,13 +251,15 @@ export class Watches {
     }
   }
 
-  /** Nothing more is told. */
   close(): void {
     const { clock } = this.#options;
     for (const timer of [this.#timer, this.#slowTimer]) if (timer !== null) clock.clearTimer(timer);
   }
 
-  /** Ends those that may not go on. One that has not begun is judged when it does. */
+  /**
+   * Fails the watches that the access rules do not permit. A watch that has not started is checked
+   * when it starts.
+   */
   #judgeAll(): void {
     for (const reader of [...this.#readers.values()]) {
       for (const [requestId, { request, handle }] of [...reader.watches]) {
@@ -262,7 +275,7 @@ export class Watches {
     reader.sink.watchFailed(requestId, error);
   }
 
-  /** Has those who are behind be told more, as soon as other events had their turn. */
+  /** Schedules a catch-up slice for lagging watches, after the pending I/O events. */
   #goOn(): void {
     if (this.#isCatchingUp || !(this.#options.gate.watches?.isBehind ?? false)) return;
     this.#isCatchingUp = true;
@@ -282,7 +295,10 @@ export class Watches {
     }, SLOW_READER_CHECK_MS);
   }
 
-  /** From time to time looks whether this node may still be relied upon. */
+  /**
+   * Arms the periodic timer that fails watches if this node is out of date, and that sends progress
+   * notifications.
+   */
   #arm(): void {
     const { clock, electionTimeoutMs } = this.#options;
     this.#timer ??= clock.setTimer(() => {
@@ -306,7 +322,10 @@ export class Watches {
     }, electionTimeoutMs);
   }
 
-  /** Why a watch ends; null where it goes on. */
+  /**
+   * Returns an error if this node is too out of date to continue a watch, or if it rejects all
+   * reads. Otherwise returns null.
+   */
   #doubt({ consistency, maxAgeMs }: QueryFreshness): RaftError | null {
     const { contact, reads } = this.#parts;
     if (reads.refusal !== null) return reads.refusal;

@@ -1,5 +1,6 @@
 /**
- * The sender of a base to a witness: a snapshot file without a state, made here and sent whole.
+ * Sends a _base_ to a witness. A base is a snapshot file that records a log position but contains
+ * no data. It is built in memory and sent in one message.
  *
  * @module
  */
@@ -11,7 +12,7 @@ import { encodeBase } from "../../storage/snapshots/snapshot_format.ts";
 import type { DriverOptions } from "../driver_options.ts";
 import type { LogTime } from "../log_time.ts";
 
-/** Carries out the effect. */
+/** Sends a base (a snapshot without data) to a witness, unless the witness is disconnected. */
 export function sendBase(
   { to, term, session, base }: SendBase,
   { transport, random, clusterId, logTime, observer }:
@@ -20,8 +21,9 @@ export function sendBase(
 ): void {
   if (!transport.isConnected(to)) return;
   const snapshotId = randomHexId(random);
-  // A witness that leads goes on from this time, which must not be before that of the entry. That
-  // of the last one is at hand, and has really passed.
+  // If the witness becomes the leader, it continues from this log time, so the time must not
+  // precede the base's entry. The last entry's time meets that condition, is available here, and is
+  // not in the future.
   const data = encodeBase({ ...base, snapshotId, clusterId, logTimeMs: logTime.lastEntryMs });
   const request: InstallSnapshotRequest = {
     type: "installSnapshotRequest",

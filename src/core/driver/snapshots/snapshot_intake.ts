@@ -1,10 +1,11 @@
 /**
- * The intake of a snapshot from the leader: it stores its chunks, says how much is stored, and
- * tells the core when all of it is there, verified and durable.
+ * Receives a snapshot from the leader. It stores each chunk and responds with the number of stored
+ * bytes. It notifies the core after the whole snapshot is verified and durable.
  *
- * One snapshot is received at a time; a chunk of another one, from the same leader or the next,
- * ends the one before. Bytes are taken only at the end of what is stored, so it does not matter
- * what is repeated or lost, or which leader sends it: the id names the bytes.
+ * Only one snapshot is received at a time. A chunk of a different snapshot aborts the current one,
+ * whichever leader sent it. A chunk is accepted only if it starts exactly at the end of the stored
+ * bytes, and the snapshot id identifies the content. Duplicate chunks, lost chunks and leader
+ * changes are therefore harmless.
  *
  * @module
  */
@@ -26,16 +27,16 @@ type SnapshotIntakeOptions = Pick<DriverOptions, "clock" | "transport" | "logger
   readonly consensus?: { readonly isWitness: boolean };
 };
 
-/** A whole snapshot, and how it came: the source of `snapshotReceived`. */
+/** A completely received snapshot. It is the `source` of the core's `snapshotReceived` input. */
 export interface ReceivedSnapshot {
   readonly stored: StoredSnapshot;
-  /** Who sent the last chunk. */
+  /** The node that sent the last chunk. */
   readonly from: NodeId;
-  /** When this process got the first chunk. */
+  /** The monotonic time at which this process received the first chunk. */
   readonly startMs: number;
 }
 
-/** Takes the chunks that the core lets through. */
+/** Stores the snapshot chunks that the consensus core has accepted. */
 export class SnapshotIntake {
   readonly #options: SnapshotIntakeOptions;
   readonly #driver: Inbox & Facts;
@@ -47,7 +48,6 @@ export class SnapshotIntake {
   #isBusy = false;
   #stopped = false;
 
-  /** Creates an intake that receives nothing yet. */
   constructor(
     options: SnapshotIntakeOptions,
     driver: Inbox & Facts,
@@ -58,20 +58,23 @@ export class SnapshotIntake {
     this.#trouble = trouble;
   }
 
-  /** Takes a chunk: stores it, and answers what is stored then. */
+  /**
+   * Queues a chunk to be stored. The response to the leader contains the number of stored bytes.
+   */
   take(chunk: SnapshotChunk): void {
     const { data: { length: bytes }, lastIncludedIndex } = chunk.request;
-    // A leader repeats a base until it hears of one: each would cost a small disk its syncs.
+    // The leader resends a base (a witness's snapshot) until it is acknowledged. Ignore duplicates,
+    // because each would cost fsyncs on the witness's small disk.
     const storedIndex = this.#options.snapshots.latest?.meta.lastIncludedIndex ?? 0;
     if (this.#isWitness && (this.#isBusy || lastIncludedIndex <= storedIndex)) return;
-    // More than a leader sends ahead: what is dropped is asked for again.
+    // Drop chunks far beyond the leader's send window. The leader will send them again.
     if (bytes > 0 && this.#queuedBytes + bytes > 2 * SNAPSHOT_WINDOW_BYTES_MAX) return;
     this.#queue.push(chunk);
     this.#queuedBytes += bytes;
     if (!this.#isBusy) void this.#work();
   }
 
-  /** Takes nothing more; what was received stays for the next start. */
+  /** Stops receiving. The chunks that are already stored remain on disk for the next start. */
   stop(): void {
     this.#stopped = true;
     this.#queue = [];
@@ -86,7 +89,7 @@ export class SnapshotIntake {
     while (this.#queue.length > 0 && !this.#stopped) {
       const chunk = this.#queue.shift()!;
       this.#queuedBytes -= chunk.request.data.length;
-      // Its sender leads no longer; whoever leads now says what is to be received.
+      // Skip chunks from a deposed leader. The current leader decides which snapshot to send.
       if (chunk.request.term < this.#driver.term) continue;
       try {
         await this.#store(chunk);
@@ -118,7 +121,7 @@ export class SnapshotIntake {
     if (this.#stopped) return;
     const source: ReceivedSnapshot = { stored, from: chunk.from, startMs: this.#startMs };
     this.#trouble.received();
-    // The core answers.
+    // The core sends the final response to the leader.
     this.#driver.push({ type: "snapshotReceived", snapshot: stored.meta, source });
   }
 

@@ -1,17 +1,19 @@
 /**
- * The sender of the newest snapshot to a follower that needs entries which are compacted: the bytes
- * of the file, in chunks, a few of them ahead of what the follower has stored. So what waits is
- * bounded; heartbeats go on another connection (transport/bulk_lane.ts).
+ * Sends the newest snapshot to a follower that needs compacted entries. The file is sent in chunks,
+ * with a bounded window of unacknowledged bytes. Heartbeats use a separate connection
+ * (transport/bulk_lane.ts).
  *
- * An attempt starts with an empty chunk, which asks how much of this file the follower has stored,
- * and goes on from there. It ends when the follower has installed the snapshot or refuses it, when
- * the connection breaks, when nothing is answered for long, or when the file cannot be read; the
- * core asks for the next one. As long as its file serves the purpose, the next attempt goes on with
- * the same file, which stays open for a while, removed or not. After a refusal or a failed read the
- * next attempt comes when there is hope for it (snapshot_trouble.ts).
+ * An attempt starts with an empty chunk as a probe. The follower responds with the number of bytes
+ * that it already has, and sending resumes from there. The attempt ends if the follower installs or
+ * rejects the snapshot, the connection breaks, the follower stops responding, or the file cannot be
+ * read. The core requests the next attempt.
  *
- * Chunks and answers belong to an attempt by term, session and snapshot id. The follower takes
- * bytes only where its own end is, so a chunk that comes twice or late does no harm.
+ * The file stays open for a while, even if it is deleted, so that the next attempt can resume it if
+ * it is still useful. After a rejection or a read error, the next attempt is delayed until it has a
+ * chance to succeed (snapshot_trouble.ts).
+ *
+ * Chunks and responses are matched to an attempt by term, session and snapshot id. The follower
+ * accepts a chunk only at the end of its stored bytes, so duplicate or late chunks are harmless.
  *
  * @module
  */
@@ -30,48 +32,46 @@ import type { DriverOptions } from "../driver_options.ts";
 import type { Facts, Inbox } from "../inbox.ts";
 import type { SnapshotTrouble } from "./snapshot_trouble.ts";
 
-/** How many times in a row an attempt asks again where nothing is answered. */
+/** The maximum number of consecutive probes that an attempt retries without a response. */
 const ASKED_AGAIN_MAX = 5;
 
-/** How many election timeouts a file stays open for the next attempt. */
+/** The number of election timeouts for which the file stays open for the next attempt. */
 const KEPT_ELECTION_TIMEOUTS = 10;
 
 type SnapshotSenderOptions =
   & Pick<DriverOptions, "clock" | "log" | "transport" | "logger" | "electionTimeoutMs">
   & { readonly snapshots: Pick<SnapshotStore, "latest" | "openReader"> };
 
-/** The sending of one file to one follower, through one or more attempts. */
+/** The transfer of one snapshot file to one follower. It may take several attempts. */
 interface Transfer {
   readonly snapshot: StoredSnapshot;
   readonly reader: Promise<SnapshotReader>;
   readonly startMs: number;
-  /** The effect of the attempt under way, or null between two. */
+  /** The core's effect that started the current attempt, or null between attempts. */
   effect: SendSnapshot | null;
-  /** Whether the follower has said where to start. */
+  /** True after the follower has reported the offset to resume from. */
   started: boolean;
-  /** Everything before this was sent. */
+  /** The offset of the next byte to send. */
   offset: number;
-  /** Everything before this is stored at the follower. */
+  /** The number of bytes that the follower has acknowledged as stored. */
   storedBytes: number;
   reading: boolean;
   askedAgain: number;
-  /** Whether the follower has refused it, and that was told. */
+  /** True if the follower's rejection of this snapshot has already been logged. */
   isRefused: boolean;
   timer: TimerHandle | null;
 }
 
 const NO_BYTES = new Uint8Array(0);
 
-/** Sends snapshots to followers. */
 export class SnapshotSender {
   readonly #options: SnapshotSenderOptions;
   readonly #driver: Inbox & Facts;
   readonly #trouble: Pick<SnapshotTrouble, "unusable" | "refused">;
   readonly #transfers = new Map<NodeId, Transfer>();
-  /** Those who wait before the core hears that an attempt has ended. */
+  /** Backoff timers that delay reporting the end of a failed attempt to the core. */
   readonly #pauses = new Set<TimerHandle>();
 
-  /** Creates a sender. */
   constructor(
     options: SnapshotSenderOptions,
     driver: Inbox & Facts,
@@ -82,7 +82,7 @@ export class SnapshotSender {
     this.#trouble = trouble;
   }
 
-  /** Starts an attempt. */
+  /** Starts an attempt to send the snapshot to a follower. */
   send(effect: SendSnapshot): void {
     const { transport, snapshots } = this.#options;
     const { latest } = snapshots;
@@ -91,7 +91,8 @@ export class SnapshotSender {
       return;
     }
     const transfer = this.#usable(effect.to) ?? this.#open(effect.to, latest);
-    // Another session of the same member: nobody waits for the end of the attempt before.
+    // Any attempt still in progress belongs to an older session of this member, so its end need not
+    // be reported.
     this.#clearTimer(transfer);
     transfer.effect = effect;
     transfer.started = false;
@@ -99,7 +100,7 @@ export class SnapshotSender {
     this.#ask(effect.to, transfer);
   }
 
-  /** A follower answered. */
+  /** Handles a follower's response to a chunk or a probe. */
   answered(from: NodeId, response: InstallSnapshotResponse): void {
     const transfer = this.#transfers.get(from);
     const effect = transfer?.effect ?? null;
@@ -119,11 +120,12 @@ export class SnapshotSender {
       transfer.started = true;
       transfer.offset = storedBytes;
     } else if (storedBytes < transfer.storedBytes) {
-      // It has lost what it had: ask anew.
+      // The follower has lost stored bytes. End this attempt, so that the next one probes again.
       this.#end(from, transfer);
       return;
     } else if (transfer.askedAgain > 0) {
-      // Whatever was sent before the question and is not stored by now is lost.
+      // This responds to a retried probe. Chunks that were sent before the probe and are not stored
+      // were lost, so rewind.
       transfer.offset = storedBytes;
     }
     transfer.askedAgain = 0;
@@ -133,13 +135,13 @@ export class SnapshotSender {
     this.#pump(from, transfer);
   }
 
-  /** What was sent to `peer` may be lost. */
+  /** Ends the current attempt for `peer`, because chunks in flight may be lost. */
   connectionLost(peer: NodeId): void {
     const transfer = this.#transfers.get(peer);
     if (transfer !== undefined) this.#end(peer, transfer);
   }
 
-  /** Ends everything: this node leads no longer, or stops. */
+  /** Aborts all transfers. Called when this node loses leadership or stops. */
   stop(): void {
     for (const [peer, transfer] of this.#transfers) {
       this.#end(peer, transfer);
@@ -149,11 +151,14 @@ export class SnapshotSender {
     this.#pauses.clear();
   }
 
-  /** The transfer to go on with, where its file is still what the follower needs. */
+  /**
+   * Returns the existing transfer to this follower if its snapshot is still usable, otherwise null.
+   */
   #usable(to: NodeId): Transfer | null {
     const transfer = this.#transfers.get(to);
     if (transfer === undefined) return null;
-    // A follower that installs it must find the entries behind it.
+    // The log must still contain all entries after the snapshot, or the follower cannot continue
+    // from it.
     const isUsable = transfer.snapshot.meta.lastIncludedIndex >= this.#options.log.firstIndex - 1;
     if (!isUsable) this.#forget(to, transfer);
     return isUsable ? transfer : null;
@@ -191,13 +196,16 @@ export class SnapshotSender {
     return transfer;
   }
 
-  /** Asks how much the follower has. */
+  /**
+   * Sends an empty chunk, to which the follower responds with the number of bytes that it has
+   * stored.
+   */
   #ask(to: NodeId, transfer: Transfer): void {
     this.#sendChunk(to, transfer, { offset: 0, data: NO_BYTES });
     this.#armTimer(to, transfer);
   }
 
-  /** Reads and sends the next chunk, as far as the window allows. */
+  /** Reads and sends further chunks until the send window is full. */
   #pump(to: NodeId, transfer: Transfer): void {
     const { snapshot: { totalBytes }, offset, storedBytes, effect } = transfer;
     const isFull = offset - storedBytes >= SNAPSHOT_WINDOW_BYTES_MAX;
@@ -208,7 +216,7 @@ export class SnapshotSender {
       .then((data) => {
         transfer.reading = false;
         if (transfer.effect === null) return;
-        // Something else was asked for while the disk was busy.
+        // Discard the chunk if the attempt or the offset changed during the disk read.
         if (transfer.effect === effect && transfer.offset === offset) {
           if (!this.#sendChunk(to, transfer, { offset, data })) return;
           transfer.offset = offset + data.length;
@@ -217,7 +225,7 @@ export class SnapshotSender {
       }, (error) => this.#broken(to, transfer, error));
   }
 
-  /** False where the attempt is over. */
+  /** Sends a chunk. Returns false if the attempt has ended. */
   #sendChunk(
     to: NodeId,
     transfer: Transfer,
@@ -245,7 +253,9 @@ export class SnapshotSender {
     return true;
   }
 
-  /** An attempt is over; the file stays open for the next one. */
+  /**
+   * Ends the current attempt. The file stays open for a while, so that the next attempt can resume.
+   */
   #end(peer: NodeId, transfer: Transfer): void {
     this.#clearTimer(transfer);
     const { effect } = transfer;
@@ -264,11 +274,11 @@ export class SnapshotSender {
     transfer.effect = null;
     if (this.#transfers.get(peer) === transfer) this.#transfers.delete(peer);
     transfer.reader.then((reader) => reader.close()).catch(() => {
-      // Nothing was to be written: there is nothing to lose.
+      // Ignore the error. The file was only read, so no data can be lost.
     });
   }
 
-  /** The file cannot be read: the next attempt opens whichever is the newest then. */
+  /** Handles a read error. The next attempt opens whichever snapshot is the newest at that time. */
   #broken(peer: NodeId, transfer: Transfer, error: unknown): void {
     const isCurrent = this.#transfers.get(peer) === transfer;
     const { effect, snapshot } = transfer;
@@ -277,7 +287,10 @@ export class SnapshotSender {
     this.#reportAfter(effect, this.#trouble.unusable(snapshot, error));
   }
 
-  /** The follower cannot store it, or it is not whole: nothing changes within a moment. */
+  /**
+   * Handles a rejection: the follower cannot store the snapshot, or the snapshot is corrupt. An
+   * immediate retry would fail too, so the next attempt is delayed.
+   */
   #refused(peer: NodeId, transfer: Transfer): void {
     const { snapshots, logger } = this.#options;
     const { effect, snapshot: { meta } } = transfer;
@@ -296,7 +309,7 @@ export class SnapshotSender {
     this.#reportAfter(effect, Promise.all(settled));
   }
 
-  /** Resolves after an election timeout, unless everything ends before. */
+  /** Resolves after one election timeout. Never resolves if `stop` is called first. */
   #pause(): Promise<void> {
     const { clock, electionTimeoutMs } = this.#options;
     return new Promise((resolve) => {

@@ -1,21 +1,22 @@
 /**
- * The taking of snapshots of the state machine, by each node on its own, and the compaction of the
- * log that they cover.
+ * Takes snapshots of the state machine and compacts the log that they cover. Each node does this
+ * independently.
  *
- * A snapshot begins between two stretches of entries that are applied, so that it is the state at
- * exactly one index. Taking the view costs next to nothing (copy on write); the store draws it in
- * short slices while commands go on being applied.
+ * A snapshot starts between two batches of applied entries, so it captures the state at exactly one
+ * index. Capturing the state is nearly free because it is copy-on-write. The snapshot store then
+ * serializes it in short slices while commands continue to be applied.
  *
  * A snapshot is due after a number of entries, a number of bytes, or an amount of time spent in the
- * state machine. The last rule bounds the replay after a restart. Virtual time does not advance
- * while entries are applied, so that rule never affects a simulation.
+ * state machine. The last rule bounds the replay time after a restart. It never affects a
+ * simulation, because virtual time does not advance while entries are applied.
  *
- * Where the disk runs short, older snapshots go, and the log forgets all that the newest durable
- * one covers, for that needs no room; and the next snapshot is taken while it still fits. However
- * fast the log grows, it leaves the room for that: rather it takes nothing for a moment.
+ * If disk space is low, the node first takes the steps that need no space. It deletes older
+ * snapshots, and compacts the log up to the newest durable snapshot. It then takes the next
+ * snapshot early, while that still fits. The log always leaves enough space for the next snapshot,
+ * even if it must briefly reject writes to do so.
  *
- * A failure (a full disk, a state machine that throws) harms nothing: the log stays as it is, a
- * line says so, and the next try comes a while later.
+ * A failed snapshot, for example because of a full disk or an exception in the state machine, is
+ * harmless. The log stays unchanged, the error is logged, and the node retries later.
  *
  * @module
  */
@@ -47,15 +48,15 @@ import type { DriverOptions } from "../driver_options.ts";
 import type { AppliedPosition, Facts, Inbox } from "../inbox.ts";
 import { lastUnsentIndex } from "../log_contents.ts";
 
-/** The most that the log is expected to grow by while a snapshot is written. */
+/** The maximum expected growth of the log while a snapshot is being written. */
 const LOG_GROWTH_BYTES_MAX = 128 * 1024 * 1024;
 
-/** How long after a failure the next snapshot is tried by itself, in milliseconds. */
+/** The delay before a failed snapshot is retried automatically, in milliseconds. */
 const RETRY_AFTER_MS = 60_000;
 
 /**
- * How many times as much as there is between two snapshots the log keeps for the sake of a follower
- * that is slow, in entries and in bytes; one that is slower gets a snapshot.
+ * The number of snapshot intervals, measured in entries and in bytes, for which the log is retained
+ * for a slow follower. A follower that is further behind receives a snapshot.
  */
 const SLOW_FOLLOWER_SNAPSHOTS = 10;
 
@@ -67,29 +68,32 @@ type SnapshotTakerOptions = Pick<
 >;
 
 /**
- * The log may grow to that much more than the size of a large snapshot before the next one, each
- * time by another share of it: nodes that all write a large state at once are all slow at once.
+ * The maximum random jitter of the interval after a large snapshot, as a fraction of that interval.
+ * Without jitter, all nodes would write a large snapshot at once and be slow at the same time.
  */
 const SPREAD_SHARE = 0.25;
 
-/** Replay time triggers a snapshot only if it is this many times the cost of the last one. */
+/**
+ * Replay time triggers a snapshot only if it is at least this many times the duration of the last
+ * snapshot.
+ */
 const REPLAY_PER_SNAPSHOT_COST = 10;
 
-/** The assumed speed of a snapshot that this process has not timed: about 100 MB/s. */
+/** The assumed write speed of a snapshot if this process has not timed one: about 100 MB/s. */
 const SNAPSHOT_BYTES_PER_MS = 100_000;
 
-/** Somebody who asked for a snapshot. */
+/** A caller that is waiting for a snapshot. */
 interface Waiter {
   readonly resolve: (snapshot: StoredSnapshot) => void;
   readonly reject: (error: Error) => void;
 }
 
-/** What had been applied when the last snapshot was begun that did not fail. */
+/** The applied position at the start of the last snapshot that did not fail. */
 interface Since {
   readonly index: Index;
   readonly appliedBytes: number;
   readonly applyMs: number;
-  /** How large the state was in it, or at most. */
+  /** The size of that snapshot in bytes, or an upper bound while it is being written. */
   stateBytes: number;
 }
 
@@ -98,36 +102,44 @@ export class SnapshotTaker {
   readonly #driver: Inbox & Facts;
   readonly #everyEntries: number;
   readonly #everyBytes: number;
-  /** The least replay time that triggers a snapshot, in milliseconds. */
+  /** The minimum replay time that triggers a snapshot, in milliseconds. */
   readonly #everyReplayMs: number;
-  /** How many of the entries that a snapshot covers stay in the log, for followers that lag. */
+  /**
+   * The number of entries that stay in the log for lagging followers although a snapshot covers
+   * them.
+   */
   readonly #trailingEntries: number;
-  /** How many bytes of log files stay for their sake. */
+  /** The maximum size of the log files that are retained for the trailing entries, in bytes. */
   readonly #trailingBytes: number;
   #position: AppliedPosition;
   #since: Since;
-  /** The random share by which the next snapshot is delayed, after a large one or a slow replay. */
+  /**
+   * The random fraction by which the next snapshot is delayed, after a large snapshot or a slow
+   * replay.
+   */
   #spread = 0;
-  /** How long the last snapshot took, without the entries that were applied meanwhile. */
+  /**
+   * The duration of the last snapshot in milliseconds, excluding the time spent applying entries
+   * meanwhile.
+   */
   #costMs = 0;
   #isTaking = false;
   #isStopped = false;
-  /** Why there is no state to take one of any more; null while there is. */
+  /** The error for snapshot requests after the node has become stuck. Otherwise null. */
   #refusal: Error | null = null;
-  /** The last snapshot that was found to be of no use. */
+  /** The last snapshot that was found to be corrupt or unreadable. */
   #unusable: StoredSnapshot | null = null;
-  /** What had been applied when the room on the disk was looked at last. */
+  /** The value of `appliedBytes` at the last check of free disk space. */
   #lookedAtBytes = 0;
   #isMakingRoom = false;
   #notBeforeMs = -Infinity;
   #retry: TimerHandle | null = null;
-  /** When a snapshot was last begun, or not, on a disk without room for the log. */
+  /** The last time that a snapshot was considered while the disk was too full for the log. */
   #desperateMs = -Infinity;
-  /** Those who want a snapshot that begins from now on. */
+  /** The callers that need a snapshot that starts after their request. */
   #waiters: Waiter[] = [];
   readonly #counts = { taken: 0, takenSeconds: 0, failed: 0, lastFailed: false };
 
-  /** Starts where the state machine stands. */
   constructor(options: SnapshotTakerOptions, driver: Inbox & Facts) {
     this.#options = options;
     this.#driver = driver;
@@ -145,14 +157,14 @@ export class SnapshotTaker {
     this.#lookedAtBytes = this.#position.appliedBytes;
   }
 
-  /** What became of the snapshots so far. */
+  /** The snapshot counters, for metrics. */
   get readings(): Pick<SnapshotReadings, "taken" | "takenSeconds" | "failed" | "lastFailed"> {
     return { ...this.#counts };
   }
 
   /**
-   * Notes how far the state machine is, between two stretches of entries; begins a snapshot where
-   * one is due.
+   * Records the applied position, and starts a snapshot if one is due. Called between two batches
+   * of applied entries.
    */
   applied(position: AppliedPosition): void {
     this.#position = position;
@@ -162,7 +174,10 @@ export class SnapshotTaker {
     else if (position.appliedBytes - this.#lookedAtBytes >= ROOM_CHECK_BYTES) this.makeRoom();
   }
 
-  /** Looks whether the disk runs short, and gives back what can be given back. */
+  /**
+   * Checks the free disk space. If it is low, frees space by deleting old snapshots, compacting the
+   * log or taking a snapshot.
+   */
   makeRoom(): void {
     if (this.#isMakingRoom || this.#isStopped || this.#driver.isRestoring) return;
     this.#isMakingRoom = true;
@@ -170,7 +185,10 @@ export class SnapshotTaker {
     void this.#makeRoom().finally(() => this.#isMakingRoom = false);
   }
 
-  /** A snapshot of the leader's replaced the state: the next one is due so much later. */
+  /**
+   * Called after a snapshot from the leader has replaced the state. The next snapshot interval
+   * starts from this position.
+   */
   restored(position: AppliedPosition): void {
     this.#position = position;
     this.#since = this.#from(position);
@@ -178,10 +196,11 @@ export class SnapshotTaker {
   }
 
   /**
-   * Takes a snapshot of what is applied now, or tells the newest one if it is that.
+   * Takes a snapshot of the applied state. Returns the newest snapshot instead if it is already up
+   * to date.
    *
-   * @throws {InvalidRequestError} If nothing is applied yet.
-   * @throws {StorageError} If it could not be written.
+   * @throws {InvalidRequestError} If no entry has been applied yet.
+   * @throws {StorageError} If the snapshot could not be written.
    */
   trigger(): Promise<StoredSnapshot> {
     if (this.#isStopped) return Promise.reject(stopping());
@@ -197,9 +216,10 @@ export class SnapshotTaker {
   }
 
   /**
-   * Takes a snapshot in the place of one that is of no use, also where nothing was applied since.
+   * Takes a snapshot to replace a corrupt or unreadable one, even if nothing has been applied
+   * since.
    *
-   * @throws {StorageError} If it could not be written.
+   * @throws {StorageError} If the snapshot could not be written.
    */
   replace(unusable: StoredSnapshot): Promise<StoredSnapshot> {
     if (this.#isStopped) return Promise.reject(stopping());
@@ -210,9 +230,10 @@ export class SnapshotTaker {
   }
 
   /**
-   * Opens a snapshot of what is applied now, without the disk, for somebody who saves it elsewhere.
+   * Opens a snapshot of the applied state for a backup. It is streamed from memory and never
+   * written to disk.
    *
-   * @throws {StorageError} If something is applied meanwhile.
+   * @throws {StorageError} If an entry is applied before the state is captured.
    */
   openPassing(): Promise<SnapshotReader> {
     const { clock, gate } = this.#options;
@@ -231,20 +252,29 @@ export class SnapshotTaker {
     });
   }
 
-  /** Begins nothing more; whoever waits is told. What is written ends with its store. */
+  /**
+   * Stops taking snapshots and rejects all waiting callers. A write in progress ends when the
+   * snapshot store closes.
+   */
   stop(): void {
     this.#isStopped = true;
     if (this.#retry !== null) this.#options.clock.clearTimer(this.#retry);
     for (const { reject } of this.#waiters.splice(0)) reject(stopping());
   }
 
-  /** The state will never be whole again: whoever wants a new snapshot of it is told why. */
+  /**
+   * Rejects current and future requests for a new snapshot with this error, because the state is
+   * permanently inconsistent.
+   */
   refuse(error: Error): void {
     this.#refusal = error;
     for (const { reject } of this.#waiters.splice(0)) reject(error);
   }
 
-  /** The snapshot that there is, if any, is of this position. */
+  /**
+   * Returns the baseline for the next snapshot interval. The newest snapshot, if any, must be at
+   * this position.
+   */
   #from({ index, appliedBytes, applyMs }: AppliedPosition): Since {
     const stateBytes = this.#options.snapshots.latest?.totalBytes ?? 0;
     return { index, appliedBytes, applyMs, stateBytes };
@@ -257,7 +287,10 @@ export class SnapshotTaker {
     return isDue && this.#options.clock.nowMs() >= this.#notBeforeMs;
   }
 
-  /** Whether a replay of the entries since the last snapshot would justify the cost of a new one. */
+  /**
+   * True if replaying the entries since the last snapshot would take long enough to justify a new
+   * snapshot.
+   */
   #isReplaySlow(applyMs: number): boolean {
     const replayMs = applyMs - this.#since.applyMs;
     if (replayMs < this.#everyReplayMs) return false;
@@ -268,9 +301,9 @@ export class SnapshotTaker {
   }
 
   /**
-   * A large state is not written anew for a few entries: the log may grow as large as the last
-   * snapshot before the next one, so that snapshots at most double what is written, and to a size
-   * that costs nobody anything.
+   * True if the log has grown enough to justify another snapshot. After a large snapshot, the log
+   * must grow by at least the snapshot's size, so that snapshots at most double the bytes written.
+   * It must also grow by `SNAPSHOT_BYTES_APART_MIN`, because a log of that size is cheap to keep.
    */
   #pays(appliedBytes: number): boolean {
     const bytes = this.#options.snapshots.latest?.totalBytes ?? 0;
@@ -281,13 +314,15 @@ export class SnapshotTaker {
 
   async #makeRoom(): Promise<void> {
     const { log, snapshots: store } = this.#options;
-    // Whatever comes, the next one is to fit.
+    // Always reserve enough disk space for the next snapshot.
     if (!this.#isTaking) log.keepFree?.(this.#laterBytes);
     const latestIndex = store.latest?.meta.lastIncludedIndex ?? 0;
-    // One that was just received may cover more than is applied here, which is still to be read.
+    // A snapshot that was just received may be ahead of the applied index. Keep the unapplied
+    // entries, because they must still be read.
     const covered = Math.min(latestIndex, this.#position.index, log.lastIndex);
     if (store.older?.length && this.#isShort(await store.freeBytes())) await store.removeOlder?.();
-    // What followers that keep up still need goes last: they would get a snapshot in its place.
+    // Remove the entries that healthy followers still need only as a last resort, because those
+    // followers would then need a snapshot.
     for (const index of [Math.min(covered, this.#driver.compactableIndex), covered]) {
       if (!this.#isShort(await store.freeBytes())) return;
       await this.#forget(index);
@@ -295,7 +330,7 @@ export class SnapshotTaker {
     const freeBytes = await store.freeBytes();
     if (this.#isTaking || this.#isStopped || this.#driver.isRestoring) return;
     if (this.#driver.readableIndex < 0) {
-      // An entry is applied in part: behind it this is looked at again.
+      // An entry is only partly applied. Check the disk space again after it completes.
       this.#lookedAtBytes = -Infinity;
       return;
     }
@@ -304,7 +339,10 @@ export class SnapshotTaker {
     else if (log.shortage?.isDisk === true) this.#lookAgain();
   }
 
-  /** On a full disk nothing is applied any more that would bring the next try. */
+  /**
+   * Schedules another disk space check. On a full disk no entries are applied, so nothing else
+   * would trigger one.
+   */
   #lookAgain(): void {
     this.#retry ??= this.#options.clock.setTimer(() => {
       this.#retry = null;
@@ -312,23 +350,27 @@ export class SnapshotTaker {
     }, RETRY_AFTER_MS);
   }
 
-  /** Whether the log may soon have taken the room that the next snapshot needs. */
+  /** True if the log may soon use up the disk space that the next snapshot needs. */
   #isShort(freeBytes: number | null): boolean {
     if (this.#options.log.shortage?.isDisk === true) return true;
     const growthBytes = ROOM_RESERVE_BYTES + Math.min(this.#nextBytes, LOG_GROWTH_BYTES_MAX);
     return freeBytes !== null && freeBytes < this.#keptBytes(this.#nextBytes) + growthBytes;
   }
 
-  /** Whether a snapshot that is taken now fits, and lets the log forget enough to be worth it. */
+  /**
+   * True if a snapshot taken now would fit on the disk, and would allow enough log compaction to be
+   * worthwhile.
+   */
   #helps(freeBytes: number | null): boolean {
     const { clock, log, snapshots: store } = this.#options;
     const latestBytes = store.latest?.totalBytes ?? 0;
     const { index, appliedBytes } = this.#position;
     if (index <= this.#since.index || clock.nowMs() < this.#notBeforeMs) return false;
     if (log.shortage?.isDisk === true) {
-      // Nothing is taken any more that it could be in the way of, so it may be tried; but what it
-      // has not mended the next one will not mend either, unless it covers much more: a node that
-      // starts on a full disk is told so before it has applied its log.
+      // The log already rejects writes, so a snapshot attempt cannot make things worse. If the
+      // previous attempt did not help, retry early only if much more has been applied since. That
+      // happens when a node starts on a full disk, because it detects the shortage before it has
+      // replayed its log.
       const isSoon = clock.nowMs() < this.#desperateMs + RETRY_AFTER_MS;
       if (isSoon && appliedBytes - this.#since.appliedBytes < ROOM_CHECK_BYTES) return false;
       this.#desperateMs = clock.nowMs();
@@ -339,12 +381,18 @@ export class SnapshotTaker {
     return freeBytes === null || freeBytes >= this.#nextBytes;
   }
 
-  /** The most that the next snapshot takes: all that was applied since the last may be new. */
+  /**
+   * An upper bound on the size of the next snapshot. It assumes that every byte applied since the
+   * last snapshot added to the state.
+   */
   get #nextBytes(): number {
     return this.#stateBytesWith(0);
   }
 
-  /** The most that a snapshot takes when the log has got what it may have room for already. */
+  /**
+   * An upper bound on the size of a snapshot after the log has also used the space that it may
+   * already have reserved.
+   */
   get #laterBytes(): number {
     return this.#stateBytesWith(ROOM_RESERVE_BYTES);
   }
@@ -356,16 +404,20 @@ export class SnapshotTaker {
   }
 
   /**
-   * What the log has to leave while so much of a snapshot is still to be written: room for that,
-   * and for the next one, which gets that of the one before. Else the log might grow by so much
-   * meanwhile that it could never forget again.
+   * Returns the disk space that the log must leave free while `leftBytes` of a snapshot remain to
+   * be written. This includes space for the following snapshot, minus the space that deleting the
+   * previous snapshot frees. Otherwise the log could grow so much that no snapshot fits and
+   * compaction becomes impossible.
    */
   #keptBytes(leftBytes: number): number {
     const latestBytes = this.#options.snapshots.latest?.totalBytes ?? 0;
     return leftBytes + Math.max(0, this.#laterBytes - latestBytes);
   }
 
-  /** Has the log leave room while these chunks are written, which take so many bytes at most. */
+  /**
+   * Wraps `chunks` so that the log leaves enough disk space for the unwritten chunks. `bytesMax` is
+   * an upper bound on their total size.
+   */
   #inKeptRoom(chunks: StateChunks, bytesMax: number): StateChunks {
     const { log } = this.#options;
     let leftBytes = bytesMax;
@@ -405,7 +457,7 @@ export class SnapshotTaker {
     });
   }
 
-  /** Resolves to a snapshot that begins from now on. */
+  /** Resolves to a snapshot that starts after this call. */
   #wait(): Promise<StoredSnapshot> {
     if (this.#refusal !== null) return Promise.reject(this.#refusal);
     return new Promise((resolve, reject) => {
@@ -416,7 +468,8 @@ export class SnapshotTaker {
 
   #beginForWaiters(): void {
     if (this.#waiters.length === 0 || this.#isTaking || this.#isStopped) return;
-    // They are served once the state is whole again.
+    // If the state is not readable now, a later call to `applied` or `restored` starts the
+    // snapshot.
     if (this.#driver.readableIndex >= 0) this.#begin();
   }
 
@@ -434,10 +487,10 @@ export class SnapshotTaker {
       const chunks = this.#inKeptRoom(gate.takeSnapshot(), stateBytes);
       snapshot = await store.write(meta, chunks, past?.snapshots);
     } catch (error) {
-      // One of the leader's that came meanwhile covers more.
+      // The failure does not matter if a newer snapshot has arrived from the leader meanwhile.
       const { latest } = store;
       if (latest !== null && latest.meta.lastIncludedIndex > index) return latest;
-      // The log has all that it had: the next try is as worthwhile as this one was.
+      // The log was not compacted, so restore the baseline. The snapshot then remains due.
       if (this.#since === begun) this.#since = since;
       throw error;
     }
@@ -459,14 +512,17 @@ export class SnapshotTaker {
     return snapshot;
   }
 
-  /** What stays for rehearsals with a snapshot of this index. */
+  /**
+   * Returns the older snapshots and the log range to retain for rehearsals after a snapshot at
+   * `index`.
+   */
   #pastAt(index: Index): KeptPast | null {
     const { log, snapshots: { older = [], latest }, rehearsalBytes: bytesMax = 0 } = this.#options;
     const snapshots = [...older, ...latest === null ? [] : [latest]];
     return pastWithin(snapshots.filter((one) => one !== this.#unusable), { log, index, bytesMax });
   }
 
-  /** What a new snapshot of this position says of itself. */
+  /** Returns the metadata for a new snapshot at this position. */
   #metaOf({ index, term, logTimeMs, configuration }: AppliedPosition): SnapshotMeta {
     const { random, clusterId } = this.#options;
     assert(configuration !== null, () => `no configuration was applied up to ${index}`);
@@ -482,10 +538,15 @@ export class SnapshotTaker {
     };
   }
 
-  /** Lets the log forget what is covered up to `index`, but for trailing entries and `past`. */
+  /**
+   * Compacts the log up to the snapshot at `index`. Retains the trailing entries, and the entries
+   * in `past` that rehearsals need.
+   */
   async #compact(index: Index, past: KeptPast | null): Promise<void> {
     const { log } = this.#options;
-    /** The last index that is forgotten where so much is kept. */
+    /**
+     * Returns the last index to remove so that at most this many entries and bytes are retained.
+     */
     const behind = (entries: number, bytes: number): Index =>
       Math.max(index - entries, (log.firstIndexWithin?.(index, bytes) ?? 1) - 1);
     const patience = behind(
@@ -496,12 +557,13 @@ export class SnapshotTaker {
     const needless = Math.min(behind(this.#trailingEntries, this.#trailingBytes), allowed);
     await this.#forget(Math.min(needless, past?.index ?? needless));
     if (past === null || past.index >= needless || this.#isStopped) return;
-    // Who lacks what stays for rehearsals alone gets the snapshot, as it would without them.
+    // Entries that are retained only for rehearsals are not sent to followers. A follower that
+    // lacks them receives the snapshot as usual.
     const unsent = (log.firstIndexWithin?.(needless + 1, 0) ?? 1) - 1;
     if (unsent > 0) this.#driver.push({ type: "compacted", index: Math.min(unsent, needless) });
   }
 
-  /** Lets the log forget the entries up to `index`, which a durable snapshot covers. */
+  /** Removes the log entries up to `index`. A durable snapshot must cover them. */
   async #forget(index: Index): Promise<void> {
     const { log } = this.#options;
     const before = log.firstIndex;

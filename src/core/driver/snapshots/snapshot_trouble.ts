@@ -1,17 +1,18 @@
 /**
- * The handling of a node's snapshot failures. The state is in memory, so none of this is a loss
- * yet, and what can be made anew is:
+ * Handles snapshot failures. The state is still in memory, so these failures lose no data, and the
+ * node can usually create a new snapshot.
  *
- * - The newest snapshot cannot be read, or has rotted, and a follower or a backup needs it: another
- *   one is taken in its place. A follower verifies what it gets, so rot shows when it refuses; then
- *   the file is read once to its end. So it is before it is saved elsewhere, if it lay there for a
- *   while. It shows in the status for an hour, and in the log.
- * - That one cannot be written either, for a reason that room does not mend: the disk is of no use.
- *   The node ends, and a leader hands over before: another one has a snapshot of its own.
- * - The disk takes none, or the data directory is gone, and a backup needs one: it is made while it
- *   is read.
- * - A snapshot of the leader's cannot be stored, for want of room, say: the leader asks again in a
- *   while. It shows in the status, and once in the log.
+ * - The newest snapshot is unreadable or corrupt when a follower or a backup needs it. The node
+ *   takes a replacement, logs the fault, and shows it in its status for an hour. To detect
+ *   corruption, the node reads the whole file once after a follower has rejected it. It also
+ *   verifies an existing snapshot before a backup.
+ * - The replacement cannot be written either, and the cause is not a lack of space. The disk is
+ *   then considered broken and the node stops. A leader first transfers leadership, because the
+ *   other nodes have their own snapshots.
+ * - A backup needs a snapshot, but the disk cannot store one or the data directory is missing. The
+ *   snapshot is streamed from memory instead.
+ * - A snapshot from the leader cannot be stored, for example because the disk is full. The leader
+ *   retries later. The node shows the fault in its status and logs it once.
  *
  * @module
  */
@@ -31,23 +32,29 @@ import type { DriverOptions } from "../driver_options.ts";
 import type { Inbox } from "../inbox.ts";
 import type { SnapshotTaker } from "./snapshot_taker.ts";
 
-/** How long a fault is worth a word after it was met the last time, in milliseconds. */
+/**
+ * How long a failure to receive a snapshot stays in the status after it last occurred, in
+ * milliseconds.
+ */
 const RECENT_MS = 60_000;
 
 /**
- * How long a snapshot that was of no use is worth a word after another one took its place, in
- * milliseconds: somebody should look at the disk.
+ * How long a corrupt or unreadable snapshot is reported in the status, in milliseconds. The period
+ * is long because an operator should check the disk.
  */
 const UNUSABLE_MS = 60 * 60_000;
 
-/** How often a snapshot may be replaced between its taking and its opening. */
+/**
+ * The maximum number of attempts to open a snapshot. An attempt fails if a newer snapshot replaces
+ * the file before it is opened.
+ */
 const OPEN_ATTEMPTS_MAX = 5;
 
 type SnapshotTroubleOptions = Pick<DriverOptions, "clock" | "logger"> & {
   readonly snapshots: Pick<SnapshotStore, "latest" | "state" | "openReader">;
 };
 
-/** Something that went wrong, and when it did the last time. */
+/** The reason for a failure and the time of its latest occurrence. */
 interface Fault {
   readonly reason: string;
   readonly atMs: number;
@@ -57,19 +64,18 @@ export class SnapshotTrouble {
   readonly #options: SnapshotTroubleOptions;
   readonly #driver: Pick<Inbox, "fail">;
   readonly #taker: Pick<SnapshotTaker, "replace" | "trigger" | "openPassing">;
-  /** Why the leader's snapshot was not stored, and when that was the case the last time. */
+  /** The latest failure to store a snapshot from the leader. Null after a success. */
   #receptionFault: Fault | null = null;
-  /** The snapshot that was read to its end last. */
+  /** The id of the last snapshot that was verified after a follower rejected it. */
   #readId = "";
-  /** Another one is being taken in the place of the newest. */
+  /** Set while a replacement for the newest snapshot is being taken. */
   #replacing: Promise<void> | null = null;
   #timer: TimerHandle | null = null;
-  /** The last snapshot that was of no use, and when that was found. */
+  /** The latest fault in which a local snapshot was corrupt or unreadable. */
   #unusable: Fault | null = null;
   #unusableCount = 0;
   #receivedCount = 0;
 
-  /** Knows of no trouble. */
   constructor(
     options: SnapshotTroubleOptions,
     driver: Pick<Inbox, "fail">,
@@ -80,7 +86,7 @@ export class SnapshotTrouble {
     this.#taker = taker;
   }
 
-  /** What people should know of it, a sentence each. */
+  /** Status notes for operators about recent snapshot faults. */
   get notes(): Note[] {
     const fault = this.#recentFault;
     const unusable = this.#recentlyUnusable;
@@ -93,7 +99,7 @@ export class SnapshotTrouble {
     ].map((message) => ({ code: "snapshot_failed", message }));
   }
 
-  /** What became of the snapshots so far. */
+  /** The counters for received and unusable snapshots, for metrics. */
   get readings(): Omit<SnapshotReadings, "taken" | "takenSeconds" | "failed" | "lastFailed"> {
     return {
       received: this.#receivedCount,
@@ -103,13 +109,16 @@ export class SnapshotTrouble {
     };
   }
 
-  /** A snapshot of the leader's was stored. */
+  /** Records that a snapshot from the leader was stored. */
   received(): void {
     this.#receptionFault = null;
     this.#receivedCount += 1;
   }
 
-  /** A snapshot of the leader's could not be stored. */
+  /**
+   * Records that a snapshot from the leader could not be stored. An assertion failure stops the
+   * node.
+   */
   notReceived(error: unknown): void {
     if (error instanceof AssertionError || !(error instanceof Error)) {
       this.#driver.fail(asError(error));
@@ -117,7 +126,7 @@ export class SnapshotTrouble {
     }
     const { clock, logger } = this.#options;
     const reason = error.message;
-    // It is sent again and again, and there is nothing new to say but other numbers.
+    // The leader keeps retrying, so do not log an error again if only its numbers differ.
     const isNew = withoutNumbers(this.#recentFault ?? "") !== withoutNumbers(reason);
     this.#receptionFault = { reason, atMs: clock.nowMs() };
     if (isNew) {
@@ -125,18 +134,22 @@ export class SnapshotTrouble {
     }
   }
 
-  /** A follower refused this snapshot; resolves when it may be sent again, if it is still good. */
+  /**
+   * Verifies a snapshot that a follower has rejected, and replaces it if it is corrupt. Resolves
+   * when sending may be retried.
+   */
   async refused(snapshot: StoredSnapshot): Promise<void> {
     const { snapshotId } = snapshot.meta;
     if (!this.#isLatest(snapshot) || this.#readId === snapshotId) return;
     this.#readId = snapshotId;
-    // What is wrong with it was told, and another one takes its place if it can.
+    // Ignore the error. The fault has already been logged, and the snapshot is replaced if
+    // possible.
     await this.#verified(snapshot).catch(() => {});
   }
 
   /**
-   * Reads a snapshot to its end; resolves to it where it is good, else to the one that takes its
-   * place. Rejects with what is wrong with it where none can.
+   * Verifies a snapshot by reading all of it. Resolves to the same snapshot if it is intact, and to
+   * its replacement otherwise. Rejects with the read error if it cannot be replaced.
    */
   async #verified(snapshot: StoredSnapshot): Promise<StoredSnapshot> {
     try {
@@ -153,11 +166,12 @@ export class SnapshotTrouble {
   }
 
   /**
-   * Takes a snapshot, unless the newest one is of everything that is applied and is good, and opens
-   * it for somebody who saves it elsewhere. The caller closes the reader.
+   * Opens an up-to-date snapshot for a backup. Takes a new snapshot unless the newest one is intact
+   * and covers all applied entries. The caller must close the reader.
    *
-   * @throws {InvalidRequestError} If nothing was applied yet.
-   * @throws {StorageError} If it cannot be written or read, nor be made while it is read.
+   * @throws {InvalidRequestError} If no entry has been applied yet.
+   * @throws {StorageError} If the snapshot cannot be written or read, and streaming it from memory
+   *   also fails.
    */
   async openNewest(): Promise<SnapshotReader> {
     try {
@@ -176,11 +190,12 @@ export class SnapshotTrouble {
       const before = snapshots.latest;
       let snapshot = await this.#taker.trigger();
       try {
-        // What lies on the disk may have rotted, and a backup is no good if it has.
+        // An existing file may have become corrupt on disk, so verify it before it is used for a
+        // backup.
         if (snapshot === before) snapshot = await this.#verified(snapshot);
         return this.#replacingUnusable(await snapshots.openReader(snapshot));
       } catch (error) {
-        // A newer one has replaced it meanwhile.
+        // Retry if the file is missing, because a newer snapshot has replaced it meanwhile.
         const isGone = error instanceof StorageError && error.cause instanceof FileError &&
           error.cause.code === "ENOENT";
         if (!isGone || attempt >= OPEN_ATTEMPTS_MAX) throw error;
@@ -188,7 +203,7 @@ export class SnapshotTrouble {
     }
   }
 
-  /** A reader whose failures have another snapshot take the place of what cannot be read. */
+  /** Wraps a reader so that a read error triggers the replacement of the snapshot. */
   #replacingUnusable(reader: SnapshotReader): SnapshotReader {
     const { snapshot } = reader;
     return {
@@ -197,7 +212,8 @@ export class SnapshotTrouble {
         try {
           return await reader.read(offset, bytesMax);
         } catch (error) {
-          // Who saves it learns of this failure now, and may try again.
+          // Do not wait for the replacement. The caller receives the error immediately and may
+          // retry.
           void this.unusable(snapshot, error);
           throw error;
         }
@@ -206,11 +222,14 @@ export class SnapshotTrouble {
     };
   }
 
-  /** This snapshot is of no use; resolves when it makes sense to send the newest one. */
+  /**
+   * Replaces a corrupt or unreadable snapshot. Resolves when it is worth retrying to send the
+   * newest snapshot.
+   */
   unusable(snapshot: StoredSnapshot, error: unknown): Promise<void> {
     if (error instanceof AssertionError) this.#driver.fail(error);
     if (error instanceof AssertionError || !this.#isLatest(snapshot)) return Promise.resolve();
-    // Several followers may need it.
+    // Share one replacement, because transfers to several followers may fail on the same file.
     this.#replacing ??= this.#replace(snapshot, asError(error)).finally(() => {
       this.#replacing = null;
     });
@@ -243,18 +262,17 @@ export class SnapshotTrouble {
     });
   }
 
-  /** Waits for nothing any more. */
   close(): void {
     if (this.#timer !== null) this.#options.clock.clearTimer(this.#timer);
     this.#timer = null;
   }
 
-  /** The fault that a leader's last tries met; null where it tries no more. */
+  /** The reason why a snapshot from the leader recently could not be stored, or null. */
   get #recentFault(): string | null {
     return this.#reasonWithin(RECENT_MS, this.#receptionFault);
   }
 
-  /** Why a snapshot was of no use of late, or null. */
+  /** The reason why a local snapshot was recently unusable, or null. */
   get #recentlyUnusable(): string | null {
     return this.#reasonWithin(UNUSABLE_MS, this.#unusable);
   }
@@ -269,7 +287,7 @@ export class SnapshotTrouble {
   }
 }
 
-/** Whether the snapshot may be good, and only the data directory is not where it was. */
+/** True if the error is caused by a missing data directory. The snapshot itself may be intact. */
 function isLost(error: unknown): boolean {
   return error instanceof Error && error.cause instanceof LostDirectoryError;
 }
