@@ -1,19 +1,20 @@
 /**
- * A small message in a file, with a header that tells whether it is whole. Little endian.
+ * The on-disk format for a small message with checksums that detect corruption. All fields are
+ * little-endian.
  *
  * ```
  *  offset  size  field
- *       0     8  magic       what the message is, in ASCII
+ *       0     8  magic       type of the message, in ASCII
  *       8     4  formatVersion
- *      12     4  length      of the message in bytes
- *      16     8  generation  grows with each message written to the same place
+ *      12     4  length      size of the message in bytes
+ *      16     8  generation  increases each time the message is overwritten
  *      24     4  messageChecksum  CRC-32 of the message
  *      28     4  headerChecksum   CRC-32 of the bytes from 0 to 28
  *      32     n  message     a Cap'n Proto message of schema/storage.capnp in stream framing
  * ```
  *
- * The header is the same in all versions, so an older program can tell a newer file from a broken
- * one.
+ * The header is the same in all format versions, so an older build can distinguish a newer file
+ * from a corrupt file.
  *
  * @module
  */
@@ -23,13 +24,10 @@ import { counted } from "../../base/counted.ts";
 import { crc32 } from "../../base/runtime/checksum.ts";
 import { type Bytes, INTEGER_MAX } from "../../base/types.ts";
 
-/** The bytes in front of the message. */
 export const CHECKED_HEADER_BYTES = 32;
 
-/** The length of a magic. */
 const MAGIC_BYTES = 8;
 
-/** What lies in front of a message. */
 interface CheckedHeader {
   /** Eight ASCII characters. */
   readonly magic: string;
@@ -37,14 +35,14 @@ interface CheckedHeader {
   readonly generation: number;
 }
 
-/** A message that is whole. */
+/** A message whose checksums have been verified. */
 interface CheckedMessage {
   readonly formatVersion: number;
   readonly generation: number;
   readonly message: Uint8Array;
 }
 
-/** Puts the header in front of `message`. */
+/** Returns `message` prefixed with its header. */
 export function encodeChecked(header: CheckedHeader, message: Uint8Array): Bytes {
   const magic = new TextEncoder().encode(header.magic);
   assert(magic.length === MAGIC_BYTES, () => `the magic is "${header.magic}"`);
@@ -61,8 +59,8 @@ export function encodeChecked(header: CheckedHeader, message: Uint8Array): Bytes
 }
 
 /**
- * The length of the checked message at the start of `bytes`, of which its header is enough; or in
- * words why there is none.
+ * Returns the total size of the checked message at the start of `bytes`, or an error message if its
+ * header is invalid. `bytes` only needs to contain the header.
  */
 export function checkedBytes(magic: string, bytes: Uint8Array): number | string {
   const expected = new TextEncoder().encode(magic);
@@ -76,7 +74,10 @@ export function checkedBytes(magic: string, bytes: Uint8Array): number | string 
   return CHECKED_HEADER_BYTES + getUint32(bytes, 12);
 }
 
-/** The message at the start of `bytes`, or in words why there is none. */
+/**
+ * Decodes and verifies the message at the start of `bytes`. Returns an error message if it is
+ * invalid.
+ */
 export function decodeChecked(magic: string, bytes: Uint8Array): CheckedMessage | string {
   const end = checkedBytes(magic, bytes);
   if (typeof end === "string") return end;

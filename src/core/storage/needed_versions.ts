@@ -1,5 +1,6 @@
 /**
- * The versions of a state machine (types.ts) that it takes to apply what a node keeps.
+ * Computes which state machine versions (types.ts) are needed to load a node's snapshot and replay
+ * its log.
  *
  * @module
  */
@@ -17,16 +18,17 @@ import type { Log } from "./log/log.ts";
 import { recordEnd, recordKind } from "./log/record.ts";
 import type { SnapshotMeta } from "./snapshots/snapshot_format.ts";
 
-/** What decides it of a log. */
+/** The facts about a log that determine which state machine versions it needs. */
 interface LogOutline {
   readonly configurations: readonly { index: Index; configuration: Configuration }[];
-  /** The index of the first command or tick; null where there is none. */
+  /** The index of the first command or tick entry, or null if there is none. */
   readonly firstForMachine: Index | null;
 }
 
 /**
- * From the version of the snapshot, or without one from that which the machines began with, to the
- * last one in the log; null where any machine will do.
+ * Returns the range of state machine versions needed to replay the log, or null if any version
+ * works. The range starts at the snapshot's version or, without a snapshot, at the version with
+ * which the cluster started. It ends at the latest version in the log.
  */
 export function versionsNeededBy(
   { configurations, firstForMachine: first }: LogOutline,
@@ -39,15 +41,17 @@ export function versionsNeededBy(
     const oldest = machineVersionOf(snapshot.configuration);
     return { oldest, newest: Math.max(oldest, last) };
   }
-  // A cluster that has formed from a list has the first version until its leader raises it.
+  // A cluster that was bootstrapped from a member list has the minimum version until its leader
+  // upgrades it. Until that upgrade or the first command or tick, any version works.
   if (first === null && raised.length === 0) return null;
   return { oldest: raised[0]?.firstMachineVersion ?? MACHINE_VERSION_MIN, newest: last };
 }
 
 /**
- * The same of a log that a node has opened.
+ * Like {@linkcode versionsNeededBy}, for a log that a node has just opened. If `isExact` is false,
+ * no entries are read, and the log is assumed to contain a command.
  *
- * @param log As it was opened; unless `isExact` no entry is read, and the first may be any.
+ * @param log The log, unchanged since it was opened.
  */
 export async function neededVersions(
   log: Log,
@@ -61,12 +65,14 @@ export async function neededVersions(
   return versionsNeededBy({ configurations, firstForMachine: first }, snapshot);
 }
 
-/** Whether an entry of this kind is given to the state machine. */
+/** True if entries of this kind are applied to the state machine. */
 export function isForMachine(kind: EntryKind): boolean {
   return kind === EntryKind.command || kind === EntryKind.tick;
 }
 
-/** The index of the first command or tick in a stretch of the log; null where there is none. */
+/**
+ * Returns the index of the first command or tick in a range of the log, or null if there is none.
+ */
 export async function firstForMachine(
   log: Log,
   { firstIndex, lastIndex }: Pick<Log, "firstIndex" | "lastIndex">,

@@ -1,15 +1,15 @@
-/** Advice for errors of a data directory: damage, recovery, and file ownership. */
+/** Advice texts for data directory errors: damage, recovery and file ownership. */
 import { byCommand, shellText, START_ONCE, type Words } from "../../base/advice.ts";
 import type { ClusterId, NodeId } from "../../base/types.ts";
 
 const PUT_RIGHT = "if the data directory was moved, is not mounted or is not readable, fix that " +
   "and start the node again";
 
-/** The repair of a damaged data directory, for the command line. */
+/** Advice for CLI users on repairing a damaged data directory. */
 export const REPAIR_FIX = "if the other members are a majority, the cluster stays available and " +
   "loses no acknowledged write: repair this node from them (raft recover rejoin --data DIR)";
 
-/** The repair of a damaged data directory, or the replacement of its node. */
+/** Advice on repairing a damaged data directory or replacing its node. */
 export const REPAIR_OR_REPLACE_FIX: Words = {
   program: "if the other members are a majority, the cluster stays available and loses no " +
     "acknowledged write: replace this node, or repair it from them, with the command line: " +
@@ -17,7 +17,7 @@ export const REPAIR_OR_REPLACE_FIX: Words = {
   command: `${REPAIR_FIX}, or replace it (raft member replace OLD NEW HOST:PORT)`,
 };
 
-/** For a data directory that cannot be trusted, one step an element. */
+/** Advice for a damaged data directory. Each element is one step. */
 export const DAMAGED_DIRECTORY_FIX: readonly Words[] = [
   PUT_RIGHT,
   {
@@ -29,7 +29,10 @@ export const DAMAGED_DIRECTORY_FIX: readonly Words[] = [
   REPAIR_OR_REPLACE_FIX,
 ];
 
-/** The same where the identity itself is bad or missing: nothing else says who the node is. */
+/**
+ * Advice for a damaged or missing identity file. A rejoin is impossible then, because no other file
+ * records which member the node is.
+ */
 export const DAMAGED_IDENTITY_FIX: readonly Words[] = [
   PUT_RIGHT,
   {
@@ -54,20 +57,20 @@ export const DAMAGED_IDENTITY_FIX: readonly Words[] = [
   ),
 ];
 
-/** For a path without a data directory. */
+/** Advice for a path that is not a data directory. */
 export const NO_DIRECTORY_FIX = "use the directory that was passed to raft start with --data";
 
-/** For a data directory whose node has no id yet. */
+/** Advice for a data directory whose node has no id yet. */
 export const NEWCOMER_FIX = "the log of raft start --find shows what the node is waiting for";
 
-/** For a data directory that a node of the same process uses. */
+/** Advice for a data directory that another node in the same process is using. */
 export const SECOND_START_FIX: readonly string[] = [
   "another node in this process uses the directory: await its stop(), or use another data " +
   "directory",
   START_ONCE,
 ];
 
-/** Message and fix for a directory that a command has not finished. */
+/** The error message and advice for a directory in which a command was interrupted. */
 type CutShort = [message: string, fix: Words[]];
 
 function cutShort(path: string, command: string, args: string): CutShort {
@@ -80,32 +83,38 @@ function cutShort(path: string, command: string, args: string): CutShort {
   ];
 }
 
-/** For a directory that is neither of its old cluster any more nor of the new one yet. */
+/** Returns the message and advice for a directory with an interrupted `raft recover apply`. */
 export function recoveryCutShort(path: string, id: NodeId, clusterId: ClusterId): CutShort {
   return cutShort(path, "recover apply", `--data ${path} --id ${id} --confirm ${clusterId}`);
 }
 
-/** For a directory that was being prepared to rejoin. */
+/** Returns the message and advice for a directory with an interrupted `raft recover rejoin`. */
 export function rejoinCutShort(path: string): CutShort {
   return cutShort(path, "recover rejoin", `--data ${path}`);
 }
 
-/** For a directory that was being filled from a backup. */
+/** Returns the message and advice for a directory with an interrupted restore. */
 export function restoreCutShort(path: string): CutShort {
   const [message, fix] = cutShort(path, "snapshot restore", `FILE --data ${path} --id N`);
   const fromBackups = `raft backup restore DIR|URL [--file NAME] --data ${path} --id N`;
   return [message, [...fix, byCommand("or, for a backup destination", fromBackups)]];
 }
 
-/** For a directory that no cluster can be recovered from. */
+/** Advice for a directory that cannot be used to recover a cluster. */
 export const OTHER_SOURCE_FIX = "recover from another member: raft recover plan DIR…";
 
-/** For a recovery that would make a second cluster of a node that can go on by itself. */
+/**
+ * Returns advice for a node that is a quorum by itself. Recovering it would only create a second
+ * cluster.
+ */
 export function startAsItIsFix(path: string, id: NodeId): string {
   return `start it: raft start --id ${id} --data ${path}`;
 }
 
-/** For a recovery that was not confirmed with `wanted`, the id of the cluster or its name. */
+/**
+ * Returns the error message for a missing or wrong `--confirm`. `wanted` describes the expected
+ * value: the cluster's id or its name.
+ */
 export function confirmRecovery(
   { path, confirm, wanted }: Readonly<Record<"path" | "confirm" | "wanted", string>>,
 ): string {
@@ -114,7 +123,7 @@ export function confirmRecovery(
     : `--confirm ${confirm} does not match the cluster in "${path}": expected its ${wanted}`;
 }
 
-/** What to do before a recovery is confirmed, and how that is done. */
+/** Returns advice on what to check before a recovery, and how to confirm it. */
 export function confirmRecoveryFix(path: string, id: NodeId, clusterId: ClusterId): string[] {
   return [
     "do not recover if the other voters are running, or can be restarted with their data",
@@ -124,25 +133,25 @@ export function confirmRecoveryFix(path: string, id: NodeId, clusterId: ClusterI
   ];
 }
 
-/** For a cluster whose revisions are used up. */
+/** Advice for a cluster that has run out of revision numbers. */
 export const NO_REVISIONS_FIX =
   "copy the keys to a new cluster, without their history: raft export, then raft import";
 
-/** For a directory that rejoins its cluster while it becomes the start of a new one. */
+/** Advice for an attempt to rejoin with a directory whose recovery is unfinished. */
 export const RECOVERING_FIX = "run raft recover apply again";
 
-/** For a sound directory that is to forget what its node has promised. */
+/** Advice for an attempt to rejoin with a directory that is not damaged. */
 export const REJOIN_UNNEEDED_FIX = "start the node without a repair, or add --force to rejoin " +
   "anyway; if the node is stuck at an entry that other nodes have applied, add --force " +
   "--keep-nothing to fetch all data from them again";
 
-/** For a directory that has no room beside it for a copy of what is good. */
+/** Advice for a rejoin that lacks the disk space to copy the intact data. */
 export const REJOIN_ROOM_FIX: readonly string[] = [
   "free some disk space",
   "or fetch all data from the other members again: --keep-nothing",
 ];
 
-/** For a data directory that belongs to the node `owner`. */
+/** Returns advice for a data directory that belongs to another node, `owner`. */
 export function otherNodeFix(owner: NodeId): Words[] {
   return [
     {
@@ -156,7 +165,7 @@ export function otherNodeFix(owner: NodeId): Words[] {
   ];
 }
 
-/** For a data directory that belongs to the cluster `owner`. */
+/** Returns advice for a data directory that belongs to another cluster, `owner`. */
 export function otherClusterFix(owner: string): Words[] {
   return [
     {
@@ -171,16 +180,19 @@ export function otherClusterFix(owner: string): Words[] {
   ];
 }
 
-/** For a data directory with files that the user of its node cannot use. */
+/** Returns advice for a data directory with files that the node's OS user cannot access. */
 export function foreignFilesFix(
   { path, user, owner, closedAbove, linked, hasHardLinks }: {
     readonly path: string;
     readonly user: { readonly userId: number; readonly groupId: number };
-    /** Whose the directory is; null where it is that user's. */
+    /** The owner of the directory, or null if `user` owns it. */
     readonly owner: string | null;
-    /** The folders above it that the user may not enter. */
+    /** The parent directories that `user` may not enter. */
     readonly closedAbove: readonly string[];
-    /** Where symbolic links lead to such files: chown -R follows none. */
+    /**
+     * Symlink targets with inaccessible files. Listed separately because `chown -R` does not follow
+     * symlinks.
+     */
     readonly linked: readonly string[];
     readonly hasHardLinks: boolean;
   },
@@ -197,7 +209,8 @@ export function foreignFilesFix(
         "that do not belong to the node",
       ]
       : []),
-    // Its node may be running, and would lose its files.
+    // If another user owns the directory, suggest running as that user first. That user's node may
+    // be running, and a chown would take away its access.
     ...(owner === null ? [`restore their ownership, as root: ${give([path])}`] : [
       `if the node runs as ${owner}, run this command as that user`,
       `if the node should run as user ${user.userId}, change the owner (as root): ` +
@@ -210,7 +223,10 @@ export function foreignFilesFix(
   ];
 }
 
-/** For root, in a user's data directory with links to what is not that user's. */
+/**
+ * Returns advice for root, if a user's data directory has links to files that the user does not
+ * own.
+ */
 export function foreignLinksFix(userId: number): string[] {
   return [
     `run this as that user: sudo -u '#${userId}' raft …`,

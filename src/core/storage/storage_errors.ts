@@ -1,6 +1,6 @@
 /**
- * The errors of storage that are no damage: what a node lacks and may get back (room on the disk,
- * open files, the data directory itself), and what a newer program wrote.
+ * Storage errors that do not indicate corruption. They cover temporary shortages (disk space, file
+ * descriptors, a data directory that has disappeared) and files written by a newer release.
  *
  * @module
  */
@@ -8,32 +8,34 @@ import { assert } from "../../base/assert.ts";
 import { BadDataError, StorageError } from "../../base/errors.ts";
 import { FileError, NoInodesError } from "../../base/runtime/runtime.ts";
 
-/** A full disk, or a quota. */
+/** Error codes for a full disk and an exceeded disk quota. */
 const DISK_CODES: readonly string[] = ["ENOSPC", "EDQUOT"];
-/** The two limits of open files. */
+/** Error codes for the per-process and the system-wide limit on open files. */
 const OPEN_FILES_CODES: readonly string[] = ["EMFILE", "ENFILE"];
 
-/** The data directory is not where it was opened: nothing was done by its path. */
+/**
+ * Thrown if the data directory is no longer at the path where it was opened. The operation was not
+ * performed.
+ */
 export class LostDirectoryError extends FileError {
-  /** Creates the error for a file or directory in it; `loss` says what became of it. */
+  /** `path` is the file that was accessed. `loss` describes what happened to the data directory. */
   constructor(path: string, loss: string) {
     super("ESTALE", path, `Cannot use "${path}": ${loss}`);
   }
 }
 
 /**
- * There is no room for a step, and nothing of it happened: what it had begun was undone, and the
- * same step may be tried again.
+ * Thrown if an operation lacks a resource, such as disk space or file descriptors. Any partial work
+ * was undone, so the operation can be retried.
  */
 export class NoRoomError extends StorageError {
-  /** The bytes that the step needs. */
+  /** The disk space that the operation needs. */
   readonly neededBytes: number;
-  /** Whether they are lacking on the disk. */
+  /** True if the cause is a full disk or an exceeded disk quota. */
   readonly isDisk: boolean;
-  /** Whether the disk has them, and takes no more files. */
+  /** True if the disk has free space but no free inodes. */
   readonly lacksInodes: boolean;
 
-  /** Creates the error around what the system said. */
   constructor(neededBytes: number, cause: FileError) {
     super(cause.message, { cause });
     this.neededBytes = neededBytes;
@@ -42,37 +44,40 @@ export class NoRoomError extends StorageError {
   }
 }
 
-/** A StorageError that says what could not be done around `error`, or `error` where it is one. */
+/** Wraps `error` in a StorageError, prefixed with `what`. Returns a StorageError unchanged. */
 export function storageError(what: string, error: unknown): StorageError {
   if (error instanceof StorageError) return error;
   const reason = error instanceof Error ? error.message : String(error);
   return new StorageError(`${what}: ${reason}`, { cause: error });
 }
 
-/** Whether the disk is full, or a quota. */
+/** True if the error reports a full disk or an exceeded disk quota. */
 export function isDiskFull(error: unknown): error is FileError {
   return error instanceof FileError && DISK_CODES.includes(error.code);
 }
 
-/** Whether something is lacking that may come back. */
+/**
+ * True if the error may be temporary: a full disk, too many open files, or a data directory that
+ * has disappeared.
+ */
 export function isShortage(error: unknown): error is FileError {
   if (isDiskFull(error) || error instanceof LostDirectoryError) return true;
   return error instanceof FileError && OPEN_FILES_CODES.includes(error.code);
 }
 
-/** Files that a newer program wrote: no damage. */
+/** Thrown for files that a newer release wrote. The files are not damaged. */
 export class NewerFormatError extends BadDataError {}
 
 /**
- * Refuses the file or directory at `path` where its format came later than those that are known.
+ * Checks the format version of the file or directory at `path`.
  *
- * @throws {NewerFormatError} If it did.
+ * @throws {NewerFormatError} If `found` is higher than `known`, the newest supported version.
  */
 export function checkFormatVersion(path: string, found: number, known: number): void {
   if (found > known) throw newerFormatError(path, { found, known });
 }
 
-/** Says that the file or directory at `path` is no damage, but of a format that came later. */
+/** Creates the error for a file or directory whose format is too new for this build. */
 export function newerFormatError(
   path: string,
   { found, known }: { readonly found: number; readonly known: number },
@@ -86,7 +91,7 @@ export function newerFormatError(
   );
 }
 
-/** Whether a call to a file failed because its path leads nowhere. */
+/** True if a file operation failed because the path does not exist. */
 export function isMissing(error: unknown): error is FileError {
   return error instanceof FileError && (error.code === "ENOENT" || error.code === "ENOTDIR");
 }

@@ -1,17 +1,18 @@
 /**
- * The stores of a node, which must fit together: its log, its hard state and its newest snapshot.
+ * Consistency checks between the stores of a node: its log, its hard state and its newest snapshot.
  *
- * # What a crash leaves
+ * # Crash safety
  *
- * A node makes a snapshot durable, by itself or from its leader, before it changes its log: the
- * snapshot is the commit point. So at a start the log may still be that of before:
+ * After taking or receiving a snapshot, a node makes the snapshot durable before it changes the
+ * log. The snapshot is the commit point. So at startup the log may not reflect the snapshot yet:
  *
- * - It holds what the snapshot covers, or the end of it: nothing was removed yet, or only a part.
- *   It stays as it is.
- * - It ends before the snapshot, or has an entry of another term where the snapshot ends: the
- *   snapshot came from a leader. Nothing in this log is needed; it is emptied, and starts behind
- *   the snapshot.
- * - It starts behind the snapshot with a gap: no crash leaves that. It is refused.
+ * - The log still contains some or all of the entries that the snapshot covers. Compaction had not
+ *   finished, and the log is left unchanged.
+ * - The log ends before the snapshot's last entry, or has a different term at that index. The
+ *   snapshot came from a leader, and the log is obsolete. It is emptied, and restarts after the
+ *   snapshot.
+ * - There is a gap between the snapshot and the log. A crash cannot cause this, so it is rejected
+ *   as corruption.
  *
  * @module
  */
@@ -25,7 +26,6 @@ import type { Log } from "./log/log.ts";
 import type { SnapshotMeta } from "./snapshots/snapshot_format.ts";
 import type { SnapshotStore } from "./snapshots/snapshot_store.ts";
 
-/** The stores of a node. */
 export interface RaftStorage {
   readonly directory: DataDirectory;
   readonly log: Log;
@@ -34,8 +34,8 @@ export interface RaftStorage {
 }
 
 /**
- * Says of a log that does not reach back to the snapshot, or to its first entry without one, where
- * it starts; null where no entries are missing.
+ * Describes the gap between the snapshot and the first entry of the log, for an error message.
+ * Without a snapshot, the log must start at index 1. Returns null if there is no gap.
  */
 export function gapOf(
   { firstIndex }: Pick<Log, "firstIndex">,
@@ -49,7 +49,7 @@ export function gapOf(
 }
 
 /**
- * Refuses a log with a gap before it.
+ * Checks that no entries are missing between the snapshot and the start of the log.
  *
  * @throws {BadDataError} If entries are missing.
  */
@@ -64,10 +64,10 @@ export function checkNoGap(log: Log, snapshot: SnapshotMeta | null): void {
 }
 
 /**
- * Empties a log that does not go on from the snapshot, durably. The state of the snapshot must have
- * been verified before.
+ * Durably empties the log if it does not continue from the snapshot. The caller must have verified
+ * the snapshot's contents first.
  *
- * @returns Whether it was emptied.
+ * @returns True if the log was emptied.
  */
 export async function discardStaleLog(log: Log, snapshot: SnapshotMeta): Promise<boolean> {
   const { lastIncludedIndex, lastIncludedTerm } = snapshot;
@@ -80,12 +80,12 @@ export async function discardStaleLog(log: Log, snapshot: SnapshotMeta): Promise
 }
 
 /**
- * Empties a log, durably; its next entry is the one behind `lastIncludedIndex`. The log is empty
- * when this returns, and entries may be appended before it resolves.
+ * Durably empties the log, so that its next entry follows `lastIncludedIndex`. The log is empty as
+ * soon as this function returns, and entries may be appended before the promise resolves.
  */
 export async function restartLog(log: Log, lastIncludedIndex: Index): Promise<void> {
-  // In two steps, for a prefix that is cut leaves what is behind it. A crash between them leaves
-  // an empty log, which is restarted at the next start.
+  // Two steps are needed, because `truncatePrefix` keeps the entries after the prefix. A crash
+  // between the steps leaves an empty log, which the next startup resets again.
   const steps = [log.truncateSuffix(log.firstIndex - 1)];
   if (log.firstIndex <= lastIncludedIndex) steps.push(log.truncatePrefix(lastIncludedIndex + 1));
   assert(log.firstIndex === lastIncludedIndex + 1, () => `the log starts at ${log.firstIndex}`);
@@ -93,8 +93,8 @@ export async function restartLog(log: Log, lastIncludedIndex: Index): Promise<vo
 }
 
 /**
- * Empties a log for a snapshot from the leader, as {@linkcode restartLog} does. The log of a
- * witness ends before its base as a rule: then one step does it, with fewer syncs.
+ * Empties the log after a snapshot from the leader, like {@linkcode restartLog}. A witness's log
+ * usually ends before its snapshot. In that case one truncation is enough, which saves syncs.
  */
 export function restartLogBehind(log: Log, snapshot: SnapshotMeta): Promise<void> {
   const { lastIncludedIndex, isBase = false } = snapshot;
@@ -102,7 +102,7 @@ export function restartLogBehind(log: Log, snapshot: SnapshotMeta): Promise<void
   return restartLog(log, lastIncludedIndex);
 }
 
-/** The term of an entry that was held when the log was opened. */
+/** Returns the term of an entry that was already in the log when the log was opened. */
 export function termAt(log: Log, index: Index): Term {
   assert(index >= log.firstIndex, () => `index ${index} is before ${log.firstIndex}`);
   assert(index <= log.lastIndex, () => `index ${index} is after ${log.lastIndex}`);
@@ -112,16 +112,18 @@ export function termAt(log: Log, index: Index): Term {
 }
 
 /**
- * Says which term of the log or the snapshot is above that of the hard state; null where none is.
- * The term was durable before any entry of it, so the hard state was lost or replaced, and with it
- * perhaps a vote: this node could vote twice.
+ * Returns a description of the problem if the log or the snapshot has a higher term than the hard
+ * state, or else null.
+ *
+ * A term is saved before any entry of that term. So a lower term means that the hard state was lost
+ * or replaced. A vote may have been lost with it, and the node could vote twice.
  */
 export function staleTermOf(
   { currentTerm }: HardState,
   log: { readonly lastIndex: Index; readonly lastTerm: Term },
   snapshot: SnapshotMeta | null,
 ): string | null {
-  // The first entry is written before the first hard state; no vote was cast then.
+  // A new node writes its first entry before its first hard state, and has not voted yet.
   if (currentTerm === 0 && log.lastIndex <= 1 && snapshot === null) return null;
   const isInLog = snapshot === null || log.lastTerm >= snapshot.lastIncludedTerm;
   const term = isInLog ? log.lastTerm : snapshot.lastIncludedTerm;
@@ -131,9 +133,9 @@ export function staleTermOf(
 }
 
 /**
- * Refuses a hard state that is older than the log or the snapshot.
+ * Checks that the hard state is not older than the log or the snapshot.
  *
- * @throws {BadDataError} If a vote may be forgotten.
+ * @throws {BadDataError} If it is older, because the node may have forgotten a vote.
  */
 export function checkTerm(state: HardState, log: Log, snapshot: SnapshotMeta | null): void {
   const lastTerm = log.recovery.termRuns.at(-1)?.term ?? 0;

@@ -1,12 +1,12 @@
 /**
- * Small operations on a file: opening one that may be gone, waiting for its sync, writing zeros.
+ * File helpers: syncing, rewriting or zeroing a range, and opening a file that may not exist.
  *
  * @module
  */
 import { assert } from "../../base/assert.ts";
 import { type File, FileError, type Runtime } from "../../base/runtime/runtime.ts";
 
-/** The most zeros that one call writes, so that no call blocks the loop for long. */
+/** The maximum number of zeros per write call, so that no write blocks the event loop for long. */
 export const ZERO_SLICE_BYTES = 1024 * 1024;
 
 /** Resolves when everything written to `file` is durable. */
@@ -19,7 +19,10 @@ export function syncFile(file: File): Promise<void> {
   });
 }
 
-/** Writes what a file holds from `start` to `end` once more, and syncs it. */
+/**
+ * Reads a range of the file, writes the same bytes back, and syncs. This makes data durable that
+ * may exist only in the page cache.
+ */
 export async function rewriteFile(
   file: File,
   range: { readonly start: number; readonly end: number },
@@ -50,7 +53,7 @@ export async function zeroFile(
   }
 }
 
-/** Opens a file for reading; null where there is none. */
+/** Opens a file for reading. Returns null if it does not exist. */
 export async function openIfThere(runtime: Runtime, path: string): Promise<File | null> {
   try {
     return await runtime.files.open(path, "read");

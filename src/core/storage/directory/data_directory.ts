@@ -1,33 +1,39 @@
 /**
- * The data directory of a node.
+ * Opens or creates the data directory of a node.
  *
  * ```
  * DATA/
- *   identity       who this node is, and the version of the format (identity_file.ts)
- *   hard_state     term and vote, twice (hard_state_file.ts)
- *   log/           segments, and nothing else (segmented_log.ts)
- *   spare/         segments in preparation, and the probe file of a witness; emptied at each start
+ *   identity       node id, cluster id and format version (identity_file.ts)
+ *   hard_state     two copies of the term and vote (hard_state_file.ts)
+ *   log/           log segments only (segmented_log.ts)
+ *   spare/         preallocated segments and a witness's probe file; emptied at startup
  *   snapshots/     snapshots (snapshot_directory.ts)
- *   black_box      what the core was told of late; nothing needs it (black_box/pages.ts)
- *   lock.*         who uses the directory right now
- *   newcomer       only while it has no id, where the cluster gives that (newcomer_file.ts)
- *   creating       only while the directory is being made
- *   restoring      only while it is being made from a snapshot (restore_directory.ts)
+ *   black_box      the flight recorder; not needed to run (black_box/pages.ts)
+ *   lock.*         identifies the process that is using the directory
+ *   newcomer       only until the cluster has assigned a node id (newcomer_file.ts)
+ *   creating       only while the directory is being created
+ *   restoring      only while it is being restored from a snapshot (restore_directory.ts)
  * ```
  *
  * # Creation
  *
- * Under the lock: `creating` is made and synced, then directories, hard state and the first segment
- * of the log, then the identity, and last `creating` is removed. The identity is the commit point.
+ * All steps run under the directory lock:
  *
- * Crash cases: with `creating` and without identity the directory is unfinished; nobody has learned
- * its instance id. What there is of log and hard state is removed, and creation starts again. With
- * both the directory is complete, and `creating` is removed. A directory that has a log or a hard
- * state and neither `identity` nor `creating` has lost its identity, and is refused, as is one that
- * holds other things: it belongs to somebody else.
+ * 1. Create and sync the `creating` marker.
+ * 2. Create the subdirectories, the hard state and the first log segment.
+ * 3. Write the identity file. This is the commit point.
+ * 4. Remove `creating`.
  *
- * From then on log and hard state must be there: one that is missing is not made again, for it has
- * held what was acknowledged.
+ * After a crash, startup handles these cases:
+ *
+ * - `creating` without `identity`: creation did not finish, and no other node has seen the instance
+ *   id. Any log and hard state are removed, and creation starts again.
+ * - Both files: the directory is complete, and `creating` is removed.
+ * - Neither file, but a log or a hard state: the identity was lost, and the directory is rejected.
+ * - Neither file, but unrelated files: the directory is used for something else, and is rejected.
+ *
+ * After creation, the log and the hard state must exist. They are never recreated if missing,
+ * because they held acknowledged data.
  *
  * @module
  */
@@ -74,36 +80,39 @@ import { NEWCOMER_FILE } from "./newcomer_file.ts";
 import { OwnDirectory } from "./own_directory.ts";
 import { type ProbeDepth, probeWrites } from "./write_probe.ts";
 
-/** The options of {@linkcode openDataDirectory}. */
 interface OpenDataDirectoryOptions {
-  /** The directory; it and those above it are created where they do not exist. */
+  /** The path of the directory. The directory and its parents are created if necessary. */
   readonly path: string;
-  /** The id that the node has or gets; another one in the directory is refused. */
+  /** The id of this node. A directory with a different node id is rejected. */
   readonly nodeId: NodeId;
-  /** The name of the cluster; another one in the directory is refused. */
+  /** The cluster name. A directory with a different cluster name is rejected. */
   readonly clusterName?: string;
-  /** The size that the segments of a new log grow to. */
+  /** The segment size of a new log, in bytes. */
   readonly segmentBytes?: number;
-  /** Whether to open one that is being made the start of a new cluster, to go on with that. */
+  /** True to allow a directory with an unfinished recovery, so that the recovery can continue. */
   readonly isRecovering?: boolean;
-  /** Whether a new one is that of a witness; that of a server unless given. */
+  /** True to create a new directory for a witness. Default: false. */
   readonly isWitness?: boolean;
-  /** What a new one knows from the start, as it was a newcomer. */
+  /**
+   * Initial identity fields for a new directory, carried over from the time when the node had no
+   * id.
+   */
   readonly first?: Partial<Identity>;
 }
 
-/** The name of the file that a node's black box is kept in. */
+/** The file name of the flight recorder. */
 export const BLACK_BOX_FILE = "black_box";
 
-/** Names that show that a directory was ours. */
+/** File names that identify a data directory even if its identity file is missing. */
 const OWN_NAMES: ReadonlySet<string> = new Set(["hard_state", "log", "spare", "snapshots", "cut"]);
 
 /**
- * Opens a data directory under its lock, or creates it.
+ * Locks and opens a data directory. Creates it if necessary.
  *
- * @throws {BadDataError} If it is damaged, not ours, of a newer version, or in use.
- * @throws {DeniedError} If it belongs to another node or cluster than the options say.
- * @throws {FileError} If something in it is another user's.
+ * @throws {BadDataError} If the directory is corrupt, is not a data directory, has a newer format,
+ *   or is in use.
+ * @throws {DeniedError} If it belongs to a different node or cluster than `options` specifies.
+ * @throws {FileError} If it contains files of another user.
  */
 export async function openDataDirectory(
   runtime: Runtime,
@@ -114,12 +123,13 @@ export async function openDataDirectory(
   assert(path !== "", "the path is empty");
   await checkUsable(runtime.files, path);
   await runtime.files.makeDirectory(path);
-  // Looked at before the lock leaves its traces in somebody else's directory, and again under it.
+  // Inspect before locking, so that no lock file is left in an unrelated directory. Inspect again
+  // under the lock.
   await inspectDirectory(runtime.files, path);
   const lock = await takeLock(runtime.files, path);
   try {
     const { hasIdentity, mark, wasNewcomer } = await inspectDirectory(runtime.files, path);
-    // What a killed process left may be seen and yet not be durable.
+    // Files left by a killed process may be visible but not yet durable.
     if (!hasIdentity || mark !== null) await syncAncestors(runtime.files, path);
     await runtime.files.syncDirectory(path);
     if (!hasIdentity) await create(runtime, options);
@@ -140,20 +150,25 @@ export async function openDataDirectory(
 
 /** An open data directory. */
 export class DataDirectory {
-  /** Where it is. */
+  /** The path of the directory. */
   readonly path: string;
-  /** Whether it was created just now. */
+  /** True if the directory was created while opening it. */
   readonly isNew: boolean;
   readonly #own: OwnDirectory;
-  /** Writes nothing into another directory that has taken the place of this one. */
+  /**
+   * A runtime that refuses to write if another directory has replaced this one at the same path.
+   */
   readonly #runtime: Runtime;
   readonly #lock: FileLock;
   #identity: Identity;
-  /** Whether its log was created just now, and not opened since. */
+  /** True if the log was just created and has not been opened yet. */
   #isLogNew: boolean;
   #isClosed = false;
 
-  /** Takes over a held lock; {@linkcode openDataDirectory} does it. */
+  /**
+   * Takes ownership of a lock that is already held. Use {@linkcode openDataDirectory} instead of
+   * calling this directly.
+   */
   constructor(
     own: OwnDirectory,
     parts: { path: string; lock: FileLock; identity: Identity; isNew: boolean },
@@ -168,7 +183,7 @@ export class DataDirectory {
   }
 
   /**
-   * Who this node is, as it was last saved.
+   * The identity of this node, as last saved.
    *
    * @ignore
    */
@@ -177,8 +192,9 @@ export class DataDirectory {
   }
 
   /**
-   * Has somebody told what became of the directory where it is gone from its path, and null when it
-   * is back. That is noticed when something is to be written there, and by `look`.
+   * Registers a callback for a directory that disappears from its path. `changed` receives a
+   * description of what happened, and null after the directory is back. The check runs before
+   * writes to the directory and on each call to `look`.
    *
    * @ignore
    */
@@ -198,7 +214,7 @@ export class DataDirectory {
   }
 
   /**
-   * Makes `identity` durable, in one step; node and instance never change.
+   * Saves `identity` atomically and durably. The node id and the instance id must not change.
    *
    * @ignore
    */
@@ -210,8 +226,8 @@ export class DataDirectory {
   }
 
   /**
-   * Makes this directory that of another cluster, or notes that it is becoming that. Whoever calls
-   * it answers for what the log and the snapshots then say.
+   * Saves an identity that may belong to a different cluster, or that records such a change in
+   * progress. The caller must ensure that the log and the snapshots match the new identity.
    *
    * @ignore
    */
@@ -223,7 +239,7 @@ export class DataDirectory {
     this.#identity = identity;
   }
 
-  /** Opens the log, which must be there. */
+  /** Opens the log, which must exist. */
   openLog(options: { readonly segmentBytes?: number } = {}): Promise<SegmentedLog> {
     assert(!this.#isClosed, () => `"${this.path}" is closed`);
     const isNew = this.#isLogNew;
@@ -233,21 +249,22 @@ export class DataDirectory {
   }
 
   /**
-   * Opens the hard state, which must be there.
+   * Opens the hard state file, which must exist.
    *
    * @ignore
    */
   async openHardState(): Promise<HardStateFile> {
     assert(!this.#isClosed, () => `"${this.path}" is closed`);
     const hardState = await HardStateFile.open(this.#runtime, `${this.path}/hard_state`);
-    // Some systems number files in one way for paths, and in another for open ones.
+    // Some systems report different inode numbers for a path and for the open file. Use the file to
+    // detect a replaced directory only if the numbers match.
     const isKnown = await hardState.isInPlace() === true;
     this.#own.hold(isKnown ? hardState : null);
     return hardState;
   }
 
   /**
-   * Opens the snapshots.
+   * Opens the `snapshots/` subdirectory.
    *
    * @ignore
    */
@@ -257,7 +274,7 @@ export class DataDirectory {
   }
 
   /**
-   * Opens the file of the black box, or makes it.
+   * Opens or creates the flight recorder file.
    *
    * @ignore
    */
@@ -267,7 +284,7 @@ export class DataDirectory {
   }
 
   /**
-   * Gives the lock back; log, hard state and snapshots are closed before.
+   * Releases the lock. Close the log, the hard state and the snapshots first.
    *
    * @ignore
    */
@@ -278,7 +295,10 @@ export class DataDirectory {
   }
 }
 
-/** What a directory is, by the names in it; refuses one that is not ours. */
+/**
+ * Determines the state of a directory from its file names. Throws if the directory cannot be used
+ * as a data directory.
+ */
 export async function inspectDirectory(
   files: FileSystem,
   path: string,
@@ -305,7 +325,7 @@ export async function inspectDirectory(
   );
 }
 
-/** Makes everything, with the identity as the commit point. */
+/** Creates the contents of a new data directory. Writing the identity file is the commit point. */
 async function create(runtime: Runtime, options: OpenDataDirectoryOptions): Promise<void> {
   const { path, nodeId, clusterName = "", segmentBytes = SEGMENT_BYTES_DEFAULT } = options;
   const { files } = runtime;
@@ -326,7 +346,7 @@ async function create(runtime: Runtime, options: OpenDataDirectoryOptions): Prom
   await removeMark(files, path, CREATING_MARK);
 }
 
-/** Refuses the directory of another node or cluster. */
+/** Throws if the directory belongs to a different node or cluster. */
 function checkOwner(identity: Identity, options: OpenDataDirectoryOptions): void {
   const { path, nodeId, clusterName } = options;
   if (identity.nodeId !== nodeId) {

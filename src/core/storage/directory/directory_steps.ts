@@ -1,5 +1,5 @@
 /**
- * Steps in which a data directory is taken and made, for whoever makes one.
+ * Shared steps for locking and creating a data directory.
  *
  * @module
  */
@@ -22,19 +22,21 @@ import { checkLinks } from "./foreign_files.ts";
 import type { HardState } from "./hard_state_store.ts";
 import { HardStateFile } from "./hard_state_file.ts";
 
-/** The directories in a data directory. */
 export const SUBDIRECTORIES = ["log", "spare", "snapshots"] as const;
 
-/** Marks a directory that is being made for a new node. */
+/** Marker file: the directory is being created for a new node. */
 export const CREATING_MARK = "creating";
-/** Marks one that is being made from a snapshot. */
+/** Marker file: the directory is being restored from a snapshot. */
 export const RESTORING_MARK = "restoring";
-/** Marks one that is being set up for its node to rejoin. */
+/** Marker file: the directory is being prepared for its node to rejoin. */
 export const REJOINING_MARK = "rejoining";
 
-/** Takes the lock of the data directory at `path`, or says who has it. */
+/**
+ * Locks the data directory at `path`. If it is already locked, throws an error that names the
+ * holder.
+ */
 export async function takeLock(files: FileSystem, path: string): Promise<FileLock> {
-  // Whoever changes a directory comes by here first.
+  // Links are checked here because all code that modifies a data directory takes the lock first.
   await checkLinks(files, path);
   try {
     return await files.lock(`${path}/lock`);
@@ -50,26 +52,28 @@ export async function takeLock(files: FileSystem, path: string): Promise<FileLoc
   }
 }
 
-/** The names in a directory but for those that one may have that is taken for empty. */
+/** Returns `names` without the files that are allowed in a directory that counts as empty. */
 export function strangeNames(names: readonly string[]): string[] {
   return names.filter((name) =>
     !/^(?:lost\+found$|lock|newcomer(?:\.new)?$|black_box$)/.test(name)
   );
 }
 
-/** Marks a data directory, durably, as one in which something is not complete. */
+/**
+ * Durably creates a marker file, which records that an operation on the directory is unfinished.
+ */
 export async function setMark(files: FileSystem, path: string, mark: string): Promise<void> {
   await (await files.open(`${path}/${mark}`, "write")).close();
   await files.syncDirectory(path);
 }
 
-/** Takes the mark away from a directory that is complete. */
+/** Durably removes a marker file after the operation has finished. */
 export async function removeMark(files: FileSystem, path: string, mark: string): Promise<void> {
   await files.remove(`${path}/${mark}`);
   await files.syncDirectory(path);
 }
 
-/** Makes the directories in a data directory, empty and durable. */
+/** Creates the subdirectories of a data directory, deletes any files in them, and syncs them. */
 export async function makeSubdirectories(files: FileSystem, path: string): Promise<void> {
   for (const name of SUBDIRECTORIES) await files.makeDirectory(`${path}/${name}`);
   for (const name of SUBDIRECTORIES) {
@@ -82,12 +86,16 @@ export async function makeSubdirectories(files: FileSystem, path: string): Promi
 }
 
 /**
- * What is said of a directory above the data that this process cannot have changed: one that it may
- * not open, or on a file system that is read-only or has no such sync.
+ * Error codes to ignore when syncing an ancestor directory. They mean that this process may not
+ * open the directory, or that the file system is read-only or cannot sync directories. This process
+ * cannot have changed such a directory.
  */
 const NOT_OURS_TO_SYNC: readonly string[] = ["EACCES", "EPERM", "EROFS", "EINVAL", "ENOTSUP"];
 
-/** Makes the names on the way to a directory durable, as far as this user may. */
+/**
+ * Syncs all ancestors of `path`, so that the path survives a crash. Skips the ancestors that this
+ * user cannot sync.
+ */
 export async function syncAncestors(files: FileSystem, path: string): Promise<void> {
   assert(path !== "", "the path is empty");
   let directory = path;
@@ -102,7 +110,7 @@ export async function syncAncestors(files: FileSystem, path: string): Promise<vo
   }
 }
 
-/** Makes the hard state of a data directory, durably; replaces what was there. */
+/** Durably writes a new hard state file with `state`, replacing any existing file. */
 export async function makeHardState(
   runtime: Runtime,
   path: string,
@@ -117,7 +125,7 @@ export async function makeHardState(
   }
 }
 
-/** What an identity says of a node that has taken part in nothing yet. */
+/** The identity fields of a node that has not yet participated in a cluster. */
 export const NEW_IDENTITY = {
   born: false,
   removed: false,
@@ -132,30 +140,29 @@ export const NEW_IDENTITY = {
   renumberTo: 0,
 } satisfies Partial<Identity>;
 
-/** What is kept of a cluster for one that takes its place, verified. */
+/** The verified data of an old cluster from which its replacement is created. */
 export interface KeptState {
   readonly snapshotFile: string | null;
   readonly log: Log | null;
 }
 
 /**
- * The index that the last entry of a cluster gets in one that takes its place: 10^12 higher, so
- * that 1524 becomes 1000000001524.
+ * Returns the index that the last entry of an old cluster gets in the restored or recovered
+ * cluster. It is 10^12 higher, so 1524 becomes 1000000001524.
  *
- * An index is a revision to clients, and the number of a lease or a session. The old cluster may
- * have given out any number of them that a backup, or the one member that is left, does not know.
- * Given out again they would stand for something else: a put on condition of a revision that its
- * client saw before would replace what somebody else has written.
+ * Clients see indexes as revisions, lease ids and session ids. The old cluster may have used many
+ * more indexes than the backup or the surviving member contains. Reusing them would be unsafe. For
+ * example, a put that is conditional on an old revision could overwrite another client's write.
  *
- * @param lastIndex The last entry that is kept of the old cluster.
- * @param above A revision that must not be given out again either: of another cluster that began
- * with the same state.
- * @throws {RefusedError} If there are too few numbers left.
+ * @param lastIndex The index of the last entry that is kept from the old cluster.
+ * @param above A revision that must not be reused either, from another cluster that started with
+ *   the same state.
+ * @throws {RefusedError} If too few indexes would remain.
  */
 export function leapFrom(lastIndex: Index, above: Index = 0): Index {
   const leaps = Math.max(1, Math.floor((above - lastIndex) / INDEX_LEAP) + 1);
   const index = lastIndex + leaps * INDEX_LEAP;
-  // What is written next needs numbers as well.
+  // Leave enough indexes for future writes.
   if (index <= INTEGER_MAX - INDEX_LEAP) return index;
   throw new RefusedError(
     `Cannot start a new cluster above revision ${Math.max(lastIndex, above)}: the revision ` +

@@ -1,5 +1,6 @@
 /**
- * The data directory of an etcd, which people who move in take for one of raft, or for a backup.
+ * Detects etcd data directories. Users who migrate from etcd may pass one as a data directory or as
+ * a backup by mistake.
  *
  * @module
  */
@@ -7,13 +8,16 @@ import { ETCD_DIRECTORY_FIX } from "./etcd_directory_advice.ts";
 import { BadDataError } from "../../../base/errors.ts";
 import type { FileSystem } from "../../../base/runtime/runtime.ts";
 
-/** Where its database is, from the directory and from the one of the member in it. */
+/** The path of etcd's database, relative to its data directory and to its `member` subdirectory. */
 const DATABASES = ["member/snap/db", "snap/db"];
 
-/** @throws {BadDataError} If `path` is such a directory; it says how the keys get here. */
+/**
+ * @throws {BadDataError} If `path` is an etcd data directory. The error explains how to import the
+ *   keys.
+ */
 export async function refuseEtcdDirectory(files: FileSystem, path: string): Promise<void> {
   for (const database of DATABASES) {
-    // Whatever else is wrong with the path is for the caller to tell.
+    // Ignore other problems with the path, because the caller reports them.
     if (await files.size(`${path}/${database}`).catch(() => null) === null) continue;
     throw new BadDataError(
       `Cannot use "${path}": it is an etcd data directory, which only etcd can read`,

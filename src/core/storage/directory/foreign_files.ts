@@ -1,6 +1,8 @@
 /**
- * Files of another user in a data directory: those that its node cannot use, as a start by root
- * used to leave them, and links by which root would be led to what is none of the node's.
+ * Detects files of other users in a data directory. There are two problems:
+ *
+ * - Files that the node cannot access, such as those left after an earlier release was run as root.
+ * - Links that would lead a process running as root to files that do not belong to the node.
  *
  * @module
  */
@@ -14,21 +16,24 @@ import {
   ROOT_ID,
 } from "../../../base/runtime/runtime.ts";
 
-/** What this program makes in a data directory. */
+/** Matches the names that a node creates in its data directory. */
 const OWN_NAME = new RegExp(
   "^(?:(?:identity|hard_state|newcomer)(?:\\.new)?|log|spare|snapshots|cut|replaced-\\w+|" +
     "lock\\..+|creating|restoring|rejoining|state-machine|black_box)$",
 );
-/** What a node writes to. */
+/** Matches the paths to which a node needs write access. */
 const WRITTEN = /^(?:\.|hard_state|\w+\.new|log|log\/.+|spare|snapshots)$/;
-/** What it only reads, replaces or removes, besides the newest generation of the lock. */
+/**
+ * Matches the paths that a node only reads, replaces or removes. The newest lock file also needs
+ * only this access.
+ */
 const READ = /^(?:identity|state-machine|snapshots\/.+)$/;
 
 /**
- * Refuses a directory in which this process cannot use something that a node needs, as it is
- * another user's.
+ * Checks that this process can access all files that a node needs in the directory.
  *
- * @throws {FileError} That names all of it.
+ * @throws {FileError} If a needed file belongs to another user and is inaccessible. The error lists
+ *   the inaccessible files.
  */
 export async function checkUsable(files: FileSystem, path: string): Promise<void> {
   const owners = await ownersOf(files, path);
@@ -36,22 +41,27 @@ export async function checkUsable(files: FileSystem, path: string): Promise<void
   if (error !== null) throw error;
 }
 
-/** What {@linkcode checkUsable} throws, or null; root is told what the directory's owner is. */
+/**
+ * Returns the error that {@linkcode checkUsable} would throw, or null. If this process runs as
+ * root, returns the error that the directory's owner would get.
+ */
 export async function findUnusable(files: FileSystem, path: string): Promise<FileError | null> {
   const owners = await ownersOf(files, path);
   return owners === null ? null : unusableError(owners, path);
 }
 
 /**
- * Keeps root out of a user's directory in which a link leads to what is not that user's: root would
- * overwrite it, remove it, or copy it into a file of that user.
+ * Prevents root from using a user's directory that contains links to files of other users. Root
+ * would otherwise overwrite or remove those files, or copy them into a file of the directory's
+ * owner.
  *
- * @throws {FileError} That names the links.
+ * @throws {FileError} If there are such links. The error lists them.
  */
 export async function checkLinks(files: FileSystem, path: string): Promise<void> {
   const owners = await ownersOf(files, path);
   if (owners === null || !owners.isRoot || owners.user.userId === ROOT_ID) return;
-  // A node of root's own, as in a container with a folder of the host: it has always run so.
+  // Allow a node whose identity file belongs to root, such as a container with a directory mounted
+  // from the host. That node has always run as root.
   const identity = owners.entries.find(({ name }) => name === "identity");
   if (identity?.userId === ROOT_ID && identity.leadsTo === null) return;
   const { userId } = owners.user;
@@ -65,7 +75,7 @@ export async function checkLinks(files: FileSystem, path: string): Promise<void>
   throw new FileError("EACCES", path, message, { fix: foreignLinksFix(userId) });
 }
 
-/** Whether the directory belongs to root. */
+/** Returns true if the directory is owned by root. */
 export async function isRoots(files: FileSystem, path: string): Promise<boolean> {
   return (await files.owners?.(path, () => false))?.owner?.userId === ROOT_ID;
 }
@@ -76,7 +86,7 @@ async function ownersOf(files: FileSystem, path: string): Promise<DirectoryOwner
 
 function unusableError(owners: DirectoryOwners, path: string): FileError | null {
   const { user, entries, names, closedAbove } = owners;
-  // Nobody is told to give away a directory that is seen to be something else.
+  // Do not advise changing the owner of a directory that is clearly not a data directory.
   const isData = names === null || names.some((name) => /^(?:identity|hard_state)$/.test(name)) ||
     names.every((name) => OWN_NAME.test(name) || name === "lost+found");
   if (!isData) return null;
@@ -112,7 +122,10 @@ function userName(userId: number | null): string {
   return userId === null ? "another user" : userId === ROOT_ID ? "root" : `user ${userId}`;
 }
 
-/** The names, the outer ones first; their owner has chosen them, and they reach a terminal. */
+/**
+ * Formats file names for an error message, top-level names first. Replaces control characters,
+ * because another user chose the names and they are printed to a terminal.
+ */
 function listed(entries: readonly OwnedEntry[]): string {
   const depthOf = ({ name }: OwnedEntry): number => name.split("/").length;
   const shown = [...entries]

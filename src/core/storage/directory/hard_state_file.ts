@@ -1,26 +1,32 @@
 /**
- * The hard state (term and vote) in a file of two copies.
+ * Stores the hard state (term and vote) as two copies in one file.
  *
  * ```
  *  offset  size  content
  *       0   512  copy A: a checked message (checked_message.ts, magic "hardstat"), then zeros
  *     512  3584  zero
- *    4096   512  copy B: the same
+ *    4096   512  copy B: same format as copy A
  *    4608  3584  zero
  * ```
  *
- * Each copy lies in one sector, which a disk writes whole or not at all, and the two are a block
- * apart, so that no write touches both. `save` writes A, syncs, writes B, syncs, and only then
- * resolves. So at any moment at least one copy is whole, and after `save` both are.
+ * Each copy fits into one sector, which a disk writes atomically. The copies are in different
+ * blocks, so no write touches both. `save` writes A, syncs, writes B, syncs, and then resolves. At
+ * least one copy is therefore intact at all times, and both are intact after `save`.
  *
- * Crash cases: before the first sync A is old or new, and B is old: nobody was told of the new
- * state, either may be used. Before the second sync A is new. A newer copy has the larger
- * generation; it is used, and the other one is written again. A copy that has rotted is replaced
- * by the other, which is as new unless a save was interrupted. With both gone the node must not
- * run: it could vote twice in one term. (Two copies written in turns would not do: when the newer
- * one rots, the older one has forgotten a vote.)
+ * Recovery uses the valid copy with the highest generation, and rewrites the other copy:
  *
- * The file is made beside, synced, renamed, and its directory synced.
+ * - After a crash before the first sync, A is old or new and B is old. Either is safe to use,
+ *   because the node has not yet sent anything based on the new state.
+ * - After a crash before the second sync, A is new.
+ * - If one copy is corrupt, it is restored from the other copy. Both had the same contents unless a
+ *   save was interrupted.
+ * - If both copies are corrupt, the node must not start, because it could vote twice in one term.
+ *
+ * Alternating between the two copies would be unsafe: if the newer copy became corrupt, the older
+ * copy would lack a vote.
+ *
+ * To create the file, a temporary file is written, synced and renamed, and then the directory is
+ * synced.
  *
  * @module
  */
@@ -36,39 +42,45 @@ import { SECTOR_BYTES } from "../log/unit.ts";
 import { checkFormatVersion, storageError } from "../storage_errors.ts";
 import { syncFile } from "../sync_file.ts";
 
-/** The version of the format that this build writes, and the newest that it reads. */
+/**
+ * The format version that this build writes. It is also the newest version that this build can
+ * read.
+ */
 const HARD_STATE_FORMAT_VERSION = 1;
 
 const MAGIC = "hardstat";
 const FILE_BYTES = 8192;
-/** A copy, and the zeros up to the next one. */
+/** The size of one copy, including the zero padding up to the next copy. */
 const BLOCK_BYTES = 4096;
 const COPIES = [{ name: "A", position: 0 }, { name: "B", position: 4096 }] as const;
 
-/** One copy as it was found; `found` is a text where it is bad, and says why. */
+/** One copy as read from disk. If the copy is invalid, `found` is an error message. */
 interface HardStateCopy {
   readonly name: "A" | "B";
-  /** Where it lies in the file. */
+  /** The byte offset of the copy in the file. */
   readonly position: number;
   readonly found: { readonly state: HardState; readonly generation: number } | string;
-  /** Where the first byte behind the copy is that is not zero as it must be, or null. */
+  /**
+   * The file offset of the first non-zero byte in the padding after the copy, or null if there is
+   * none.
+   */
   readonly strayAt: number | null;
 }
 
-/** Both copies, and the one that counts; null where both are bad. */
+/** Both copies, and the contents of the newest valid copy. `newest` is null if both are invalid. */
 export interface HardStateReading {
   readonly copies: readonly HardStateCopy[];
   readonly newest: { readonly state: HardState; readonly generation: number } | null;
 }
 
-/** Two copies of the hard state in a file; see the contract in log.ts. */
+/** Stores two copies of the hard state in a file. See the contract in hard_state_store.ts. */
 export class HardStateFile implements HardStateStore {
-  /** What was repaired at opening, a sentence for the log; null where nothing was. */
+  /** A log message that describes the repairs made while opening, or null if there were none. */
   readonly note: string | null;
   readonly #file: File;
   #state: HardState;
   #generation: number;
-  /** The save that is under way; resolves in either case. */
+  /** Resolves when the save in progress ends, even if it fails. Null if no save is in progress. */
   #saving: Promise<void> | null = null;
   #failure: StorageError | null = null;
   #isClosed = false;
@@ -83,7 +95,7 @@ export class HardStateFile implements HardStateStore {
     this.note = found.note;
   }
 
-  /** Makes the file with term 0 and no vote, durably; replaces what was there. */
+  /** Durably creates the file with term 0 and no vote, replacing any existing file. */
   static async create(runtime: Runtime, path: string): Promise<void> {
     const { files } = runtime;
     const temporary = `${path}.new`;
@@ -100,10 +112,10 @@ export class HardStateFile implements HardStateStore {
   }
 
   /**
-   * Opens the file and repairs one bad copy.
+   * Opens the file. If one copy is corrupt, repairs it.
    *
-   * @throws {BadDataError} If there is none, or no copy is good.
-   * @throws {StorageError} If it cannot be read or written.
+   * @throws {BadDataError} If the file is missing or both copies are invalid.
+   * @throws {StorageError} If the file cannot be read or written.
    */
   static async open(runtime: Runtime, path: string): Promise<HardStateFile> {
     if (await runtime.files.size(path) === null) {
@@ -122,12 +134,12 @@ export class HardStateFile implements HardStateStore {
     }
   }
 
-  /** The state as it was last saved. */
+  /** The last saved term and vote. */
   get state(): HardState {
     return this.#state;
   }
 
-  /** Makes `state` durable in both copies. */
+  /** Writes `state` to both copies and syncs them. */
   async save(state: HardState): Promise<void> {
     if (this.#failure !== null) throw this.#failure;
     const { currentTerm, votedFor } = this.#state;
@@ -152,12 +164,17 @@ export class HardStateFile implements HardStateStore {
     }
   }
 
-  /** Whether this file is still that of its path; null where nobody can say. */
+  /**
+   * Returns true if the path still refers to this open file, or null if that cannot be determined.
+   */
   async isInPlace(): Promise<boolean | null> {
     return this.#isClosed ? null : await this.#file.isInPlace?.() ?? null;
   }
 
-  /** Closes the file, behind a save that is under way: a node may be stopped at any moment. */
+  /**
+   * Closes the file. First waits for a save in progress, because a node may be stopped at any
+   * moment.
+   */
   async close(): Promise<void> {
     if (this.#saving !== null) await this.#saving;
     this.#isClosed = true;
@@ -166,9 +183,9 @@ export class HardStateFile implements HardStateStore {
 }
 
 /**
- * Reads both copies and chooses; changes nothing.
+ * Reads both copies and selects the newest valid copy. Does not modify the file.
  *
- * @throws {BadDataError} If a copy is of a newer version.
+ * @throws {BadDataError} If a copy has a newer format version.
  */
 export async function readHardState(file: File): Promise<HardStateReading> {
   const copies: HardStateCopy[] = [];
@@ -177,7 +194,7 @@ export async function readHardState(file: File): Promise<HardStateReading> {
     const count = await file.read(block, position);
     const bytes = block.subarray(0, Math.min(count, SECTOR_BYTES));
     const found = decodeCopy(file.path, bytes);
-    // Of a bad copy it is not known where its message ends.
+    // The length of an invalid copy is unknown, so check the padding only after its sector.
     const end = typeof found === "string" ? SECTOR_BYTES : Number(checkedBytes(MAGIC, bytes));
     let stray = end;
     while (stray < BLOCK_BYTES && block[stray] === 0) stray += 1;
@@ -196,7 +213,7 @@ export async function readHardState(file: File): Promise<HardStateReading> {
   return { copies, newest };
 }
 
-/** Reads both copies, chooses, and repairs. */
+/** Reads both copies, then rewrites both from the newest valid copy. */
 async function recover(
   file: File,
 ): Promise<{ state: HardState; generation: number; note: string | null }> {
@@ -214,12 +231,13 @@ async function recover(
   block.set(copy);
   const notes: string[] = [];
   for (const { name, position, found, strayAt } of copies) {
-    // A good copy is written again too: what can be read need not be durable after a kill or a
-    // failed sync, and this node is about to act on it. Its own sector is whole or not at all, with
-    // or without the zeros behind it.
+    // Rewrite valid copies too. After a kill or a failed sync, readable data may not be durable,
+    // and this node is about to act on it. The copy's sector is written atomically, even if the
+    // write includes the padding.
     file.write([strayAt === null ? copy : block], position);
     await syncFile(file);
-    // An older copy is the trace of a crash during a save; a bad one deserves a word.
+    // Report a corrupt copy. An outdated copy is not reported, because it is normal after a crash
+    // during a save.
     if (typeof found === "string") {
       notes.push(
         `Copy ${name} of the hard state was damaged (${found}): restored it from the other copy`,
@@ -248,7 +266,7 @@ function encodeCopy(state: HardState, generation: number): Uint8Array {
   return copy;
 }
 
-/** A copy, or in words what is wrong with it. */
+/** Decodes one copy. Returns an error message if it is invalid. */
 function decodeCopy(path: string, bytes: Uint8Array): HardStateCopy["found"] {
   const checked = decodeChecked(MAGIC, bytes);
   if (typeof checked === "string") return checked;

@@ -1,47 +1,54 @@
 /**
- * The hard state as storage: term and vote, which a node must never forget.
+ * The storage interface for the hard state: the term and vote, which a node must never lose.
  *
  * # Contract
  *
- * A node that has voted and forgets it can vote twice in one term, and two leaders may follow. So
- * `save` resolves only when term and vote are durable, both together: a crash leaves the pair of
- * before or the new one, never a mixture, and from the moment when it resolves the new one. The
- * node says nothing in a term, and gives no vote, before that.
+ * A node that loses its vote can vote twice in one term, which can produce two leaders. `save`
+ * therefore resolves only after the term and vote are durable. It writes both atomically: a crash
+ * leaves either the old pair or the new pair, and always the new pair after `save` has resolved.
+ * Until then, the node sends no message in the new term and grants no vote.
  *
- * The caller is one node. It saves a few times in an election and never otherwise; it waits for one
- * `save` before the next, and its terms never fall. A store that cannot save rejects with a
- * StorageError and is not used any more but to be closed: the node ends, and starts again with what
- * the store has then, which may be the pair of before or the new one.
+ * The only caller is one node. It saves a few times per election and at no other time. It waits for
+ * each `save` before it starts the next, and its term never decreases.
  *
- * `raft/testing/hard_state_contract` has each of these sentences as a test.
+ * A store that cannot save rejects with a StorageError. The node then only closes the store, and
+ * stops. After a restart, the node uses the stored pair, which may be the old or the new one.
+ *
+ * `raft/testing/hard_state_contract` tests each of these rules.
  *
  * @module
  */
 import type { NodeId, Term } from "../../../base/types.ts";
 
-/** What must survive a crash besides the log (Figure 2 of the paper: persistent state). */
+/**
+ * The state besides the log that must survive a crash ("persistent state" in Figure 2 of the Raft
+ * paper).
+ */
 export interface HardState {
   /** The latest term seen: an integer from 0 to 2^53 − 1. */
   readonly currentTerm: Term;
-  /** The node that got this node's vote in `currentTerm`, up to 2^53 − 1; 0 where none did. */
+  /**
+   * The id of the node that this node voted for in `currentTerm`, at most 2^53 − 1. 0 if it has not
+   * voted.
+   */
   readonly votedFor: NodeId;
 }
 
-/** The storage of the hard state. */
+/** Durable storage for the term and vote. */
 export interface HardStateStore {
   /**
-   * The state as it was last saved; term 0 and vote 0 where none ever was. It changes when a `save`
-   * resolves, and not where one rejects.
+   * The last saved state, or term 0 and vote 0 if nothing was ever saved. It changes when `save`
+   * resolves, and stays unchanged if `save` rejects.
    */
   readonly state: HardState;
 
   /**
-   * Makes `state` durable.
+   * Saves `state` atomically and durably.
    *
-   * @throws {StorageError} If it cannot; every later call rejects as well.
+   * @throws {StorageError} If the state cannot be saved. All later calls reject too.
    */
   save(state: HardState): Promise<void>;
 
-  /** Waits for a `save` under way, and frees what is held. Called once. */
+  /** Waits for a `save` in progress, then releases all resources. Called once. */
   close(): Promise<void>;
 }

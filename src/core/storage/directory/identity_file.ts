@@ -1,12 +1,14 @@
 /**
- * The identity of a node, in the file `identity` of its data directory: one checked message
- * (checked_message.ts, magic "identity") with the Identity of schema/storage.capnp.
+ * Reads and writes the file `identity` in a data directory. The file contains one checked message
+ * (checked_message.ts, magic "identity") with the Identity struct of schema/storage.capnp.
  *
- * It is written beside as `identity.new`, synced, renamed, and the directory synced: a crash leaves
- * the old one or the new one. A bad identity is never the trace of a crash.
+ * The file is replaced atomically: `identity.new` is written, synced and renamed, and then the
+ * directory is synced. A crash leaves the old or the new file, so an invalid identity file always
+ * means corruption.
  *
- * Its version is that of the whole directory: the largest format (types.ts) of what the log and the
- * snapshots hold. It is raised before they hold any of it, so an older program refuses them all.
+ * The format version of this file applies to the whole directory. It is the highest format
+ * (types.ts) of any data in the log and the snapshots. It is upgraded before such data is written,
+ * so that an older build rejects the whole directory.
  *
  * @module
  */
@@ -26,21 +28,23 @@ import { replaceFile } from "./replace_file.ts";
 
 const MAGIC = "identity";
 
-/** The size above which a file cannot be an identity. */
+/** The maximum size of a valid identity file. */
 const IDENTITY_BYTES_MAX = 64 * 1024;
 
-/** Hardly any identity has more: without stamps of files it is read every second. */
+/**
+ * The size of the first read, which is enough for almost every identity file. It is small because
+ * the file is read every second if the runtime cannot report file stamps.
+ */
 const IDENTITY_BYTES_USUAL = 2 * 1024;
 
-/** The path of the identity in the data directory at `path`. */
 export function identityPath(path: string): string {
   return `${path}/identity`;
 }
 
 /**
- * Writes the identity of the data directory at `path`, durably and in one step.
+ * Writes the identity file of the data directory at `path`, atomically and durably.
  *
- * @throws {NoRoomError} If there is no room for it: the old one stays.
+ * @throws {NoRoomError} If the disk is full. The old file is then unchanged.
  */
 export async function writeIdentity(
   runtime: Runtime,
@@ -56,9 +60,9 @@ export async function writeIdentity(
 }
 
 /**
- * Reads the identity of the data directory at `path`, which must have one.
+ * Reads the identity file of the data directory at `path`. The file must exist.
  *
- * @throws {BadDataError} If it is damaged or of a newer version.
+ * @throws {BadDataError} If the file is corrupt or has a newer format version.
  */
 export async function readIdentity(runtime: Runtime, path: string): Promise<Identity> {
   const checked = decodeChecked(MAGIC, await readIdentityBytes(runtime, path));
@@ -75,7 +79,7 @@ export async function readIdentity(runtime: Runtime, path: string): Promise<Iden
   }
 }
 
-/** What that file holds, as far as it can be an identity. */
+/** Returns the raw contents of the identity file, up to the maximum valid size. */
 export async function readIdentityBytes(runtime: Runtime, path: string): Promise<Uint8Array> {
   const file = await runtime.files.open(identityPath(path), "read");
   let bytes = new Uint8Array(IDENTITY_BYTES_USUAL);
@@ -88,21 +92,25 @@ export async function readIdentityBytes(runtime: Runtime, path: string): Promise
   return bytes.subarray(0, count);
 }
 
-/** How a cluster knows a node. */
+/** The cluster that a node belongs to, and the node's address and role in it. */
 export interface KnownAs {
   readonly clusterId: string;
   readonly clusterName: string;
-  /** Where the others reach the node; null for one that was restored and never started. */
+  /**
+   * The address at which peers connect to the node. Null if the node was restored and has never
+   * been started.
+   */
   readonly address: Address | null;
-  /** Left out for a server. */
+  /** Omitted if the node is not a witness. */
   readonly isWitness?: true;
 }
 
 /**
- * How its cluster knows the node of the data directory at `path`; null where there is no directory,
- * or none that belongs to a cluster yet. Takes no lock and changes nothing.
+ * Reads the cluster membership of the node that owns the data directory at `path`. Returns null if
+ * the directory does not exist or does not belong to a cluster yet. Takes no lock and does not
+ * write.
  *
- * @throws {BadDataError} If the identity is damaged or of a newer version.
+ * @throws {BadDataError} If the identity file is corrupt or has a newer format version.
  */
 export async function readKnownAs(runtime: Runtime, path: string): Promise<KnownAs | null> {
   try {
@@ -114,7 +122,7 @@ export async function readKnownAs(runtime: Runtime, path: string): Promise<Known
       ? { clusterId, clusterName, address: own.address || null, ...(isWitness && { isWitness }) }
       : null;
   } catch (error) {
-    // What else the path may be, whoever opens the directory says.
+    // Other problems with the path are reported when the directory is opened.
     if (isMissing(error)) return null;
     throw error;
   }

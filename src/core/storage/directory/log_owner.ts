@@ -1,7 +1,9 @@
 /**
- * The check that a log belongs to the directory it lies in. Nothing in a segment names its cluster
- * or its node, but the configurations do: they bind the node's id to the instance of its directory,
- * and no two directories are the same instance. So files that were mixed up are found by them.
+ * Checks that a log belongs to the data directory that contains it, to detect files that were mixed
+ * up between directories.
+ *
+ * Segments record neither their cluster nor their node. Membership configurations do: they bind
+ * each node id to the instance id of a data directory, and instance ids are unique.
  *
  * @module
  */
@@ -12,17 +14,26 @@ import type { EntryHeader } from "../log/log.ts";
 import { recordPayload } from "../log/record.ts";
 import type { SnapshotMeta } from "../snapshots/snapshot_format.ts";
 
-/** What a configuration says of the node of a directory. */
+/**
+ * The instance to which a configuration binds this node's id: this directory, another directory, or
+ * no directory yet ("unbound"). "none" means that the node is not listed.
+ */
 type Binding = "own" | "another" | "unbound" | "none";
 
-/** Follows the configurations of a log that goes on from a snapshot, or from nothing. */
+/**
+ * Tracks the configurations in a snapshot (if there is one) and in the log after it, to verify
+ * which directory they belong to.
+ */
 export class LogOwner {
   readonly #identity: Identity;
-  /** Where the snapshot has its configuration; 0 where there is no snapshot. */
+  /** The index of the snapshot's configuration, or 0 if there is no snapshot. */
   readonly #snapshotAt: Index;
-  /** What the last configuration so far says, and where it is. */
+  /**
+   * The binding in the latest configuration so far, and the location of that configuration for
+   * error messages.
+   */
   #latest: { readonly binding: Binding; readonly source: string } | null = null;
-  /** What is wrong whatever follows, or null. */
+  /** An error that later records cannot resolve, or null. */
   #fault: string | null = null;
 
   constructor(identity: Identity, snapshot: SnapshotMeta | null) {
@@ -33,14 +44,16 @@ export class LogOwner {
     this.#latest = { binding, source: "the configuration in its snapshot" };
   }
 
-  /** From where on the log is to be read at least, where it holds that. */
+  /** The index from which the caller must read the log, if the log still contains it. */
   get fromIndex(): Index {
     return this.#snapshotAt;
   }
 
-  /** Takes a record of the log, which starts at `offset`; they come in ascending order. */
+  /**
+   * Processes the log record that starts at `offset`. Records must be passed in ascending order.
+   */
   take(bytes: Uint8Array, offset: number, { index, kind }: EntryHeader): void {
-    // What is older than the snapshot's configuration may be of another instance of the node.
+    // Entries before the snapshot's configuration may refer to a previous instance of the node.
     if (index < this.#snapshotAt) return;
     if (kind === EntryKind.configuration) {
       const source = `the configuration at index ${index} in its log`;
@@ -52,7 +65,10 @@ export class LogOwner {
     }
   }
 
-  /** Why nothing proves that what was taken so far is of this directory; null where it is. */
+  /**
+   * Returns null if the snapshot and the records so far prove that the log belongs to this
+   * directory. Otherwise returns the reason why they do not.
+   */
   objection(): string | null {
     if (this.#fault !== null) return this.#fault;
     if (this.#latest === null) return "its log contains no membership configuration";
@@ -66,12 +82,12 @@ export class LogOwner {
 }
 
 /**
- * The instance that the configurations bind the node of a directory to where it is another one, so
- * that log or snapshot must be of another directory; null where nothing says so.
+ * Detects a log or snapshot from another data directory. If the configurations bind this node's id
+ * only to other instances, returns the last such instance id. Otherwise returns null.
  *
- * Judged is only an instance that its cluster began with: its own configuration is in its log, or a
- * later one in its snapshot, from its first day on. One that joined or rejoined may have nothing so
- * far but what was before it.
+ * Only initial members of a cluster are checked, because their log or snapshot always contains a
+ * configuration with their own instance id. A node that joined or rejoined may so far have received
+ * only configurations from before it joined.
  */
 export function foreignInstance(
   { born, nodeId, instanceId, members, replaces, joinIndex }: Identity,
@@ -91,14 +107,17 @@ function bindingOf(
 ): Binding {
   const found = instancesOf(nodeId, configuration);
   if (found.length === 0) return "none";
-  // While it asks to rejoin its cluster knows it by one of those that it takes the place of.
+  // While a node is rejoining, the cluster still lists one of the instances that the node replaces.
   if (found.some((instance) => instance === instanceId || replaces.includes(instance))) {
     return "own";
   }
   return found.every((instance) => instance === "") ? "unbound" : "another";
 }
 
-/** What a configuration binds an id to: two instances while it is joint, where one was lost. */
+/**
+ * Returns the instance ids that a configuration binds to `nodeId`. A joint configuration can have
+ * two, if the node is replacing a lost directory.
+ */
 function instancesOf(
   nodeId: number,
   { voters, votersOld, learners }: Configuration,

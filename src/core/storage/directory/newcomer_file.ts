@@ -1,9 +1,11 @@
 /**
- * The file `newcomer` of a data directory that has no id yet: one checked message
- * (checked_message.ts, magic "newcomer") with the Newcomer of schema/storage.capnp.
+ * Reads and writes the file `newcomer`, which marks the data directory of an uninitialized node (a
+ * node without an id). The file contains one checked message (checked_message.ts, magic "newcomer")
+ * with the Newcomer struct of schema/storage.capnp.
  *
- * It is removed once there is an identity, before the node takes part. Else a directory that has
- * lost all but this file would get the id of the one that has voted.
+ * The file is removed after the identity is written and before the node participates in the
+ * cluster. Otherwise a directory that lost everything except this file would get the same node id
+ * again, although that node may already have voted.
  *
  * @module
  */
@@ -17,13 +19,13 @@ import { checkFormatVersion } from "../storage_errors.ts";
 import { openIfThere } from "../sync_file.ts";
 import { replaceFile } from "./replace_file.ts";
 
-/** The name of the file, and its magic. */
+/** The file name, which is also the magic string in the file's header. */
 export const NEWCOMER_FILE = "newcomer";
 
-/** The size above which a file cannot be one. */
+/** The maximum size of a valid file. */
 const NEWCOMER_BYTES_MAX = 8 * 1024;
 
-/** Writes it into the data directory at `path`, durably and in one step. */
+/** Writes the file to the data directory at `path`, atomically and durably. */
 export async function writeNewcomer(
   files: FileSystem,
   path: string,
@@ -35,9 +37,9 @@ export async function writeNewcomer(
 }
 
 /**
- * Reads that of the data directory at `path`; null where it has none.
+ * Reads the file from the data directory at `path`. Returns null if the file does not exist.
  *
- * @throws {BadDataError} If it is damaged or of a newer version.
+ * @throws {BadDataError} If the file is corrupt or has a newer format version.
  */
 export async function readNewcomer(runtime: Runtime, path: string): Promise<Newcomer | null> {
   const name = `${path}/${NEWCOMER_FILE}`;

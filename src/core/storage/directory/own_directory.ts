@@ -1,23 +1,25 @@
 /**
- * The check that the path of an open data directory still leads to it, and files that refuse where
- * not.
+ * Detects that the data directory of a running node was removed, renamed or replaced, and blocks
+ * path-based file operations in that case.
  *
- * Open files outlive their names: where somebody renames or removes the directory of a running
- * node, or puts another one in its place, what is open is written on as before. But whatever is
- * named by its path (a new segment, a snapshot, the identity) would get into a directory that is
- * not this node's, and ruin it for its own. So each call that names something looks first.
+ * Writes to files that are already open continue to work after such a change. But a file that is
+ * created by path (a new segment, a snapshot, the identity) would end up in another node's
+ * directory and corrupt it. Every path-based call therefore checks the directory first.
  *
- * What is looked at is the file `hard_state`: it is never replaced, and open as long as the node
- * runs, so that no other file can look like it. That tells a copy of this very directory too, as a
- * backup is one. Where the hard state is kept elsewhere, or the system does not know the file again
- * when it was just opened, the instance in the identity decides, which a copy shares.
+ * The check tests that the path of `hard_state` still refers to the open file. That file is never
+ * replaced and stays open while the node runs, so no other file can get its inode number. This also
+ * detects a replacement by a copy of the same directory, such as a backup. The test is unavailable
+ * if the hard state is stored elsewhere, or if the system does not recognize the file right after
+ * opening it. The check then relies on the instance id in the identity file, which cannot
+ * distinguish a copy.
  *
- * The identity also tells a directory that was copied over this one file by file. A node looks
- * every second and a process may have a hundred nodes, so it is read only when its stamp is new.
+ * The identity file also reveals a directory that was copied over this one file by file. Each node
+ * checks every second, and a process may run a hundred nodes. The identity file is therefore read
+ * only if its file stamp has changed.
  *
- * Between the look and the call somebody may still be faster, by microseconds. Then there is one
- * stray file at most, of a kind that the next start removes: what gives a file a name that counts
- * is a rename from beside it, and finds nothing to rename.
+ * A race of a few microseconds remains between the check and the call. It leaves at most one
+ * temporary file, which the next startup removes. Files get their final names by a rename within
+ * the data directory, and that rename fails because its source is missing.
  *
  * @module
  */
@@ -25,29 +27,41 @@ import type { FileSystem, Runtime } from "../../../base/runtime/runtime.ts";
 import { isMissing, LostDirectoryError } from "../storage_errors.ts";
 import { identityPath, readIdentity } from "./identity_file.ts";
 
-/** An open file that knows whether its path leads to it; null where nobody can say. */
+/**
+ * An open file that can test if its path still refers to it. The result is null if that cannot be
+ * determined.
+ */
 interface Mark {
   isInPlace(): Promise<boolean | null>;
 }
 
 export class OwnDirectory {
-  /** The runtime, whose files refuse with a LostDirectoryError where the directory is gone. */
+  /**
+   * A runtime whose file operations throw a LostDirectoryError if the directory is no longer at its
+   * path.
+   */
   readonly runtime: Runtime;
-  /** Called with what became of the directory, and with null when it is back in its place. */
+  /** Called with a description when the directory disappears, and with null when it is back. */
   changed: (loss: string | null) => void = () => {};
   readonly #system: Runtime;
   readonly #path: string;
   readonly #instanceId: string;
   #mark: Mark | null = null;
-  /** The stamp that the identity had before it was last read and found to be the own one. */
+  /**
+   * The stamp of the identity file, taken before the last read that found this directory's instance
+   * id.
+   */
   #ownStamp: string | null = null;
   #isHeld = false;
   #loss: string | null = null;
-  /** Looks overtake one another: one counts only where none has ended that began later. */
+  /**
+   * Checks can finish out of order. A result is ignored if a check that started later has already
+   * finished.
+   */
   #lookCount = 0;
   #latestLook = 0;
 
-  /** Takes the directory at `path` for the own one, which has this instance. */
+  /** Guards the directory at `path`, whose instance id is `instanceId`. */
   constructor(runtime: Runtime, path: string, instanceId: string) {
     const { name, version, network, clock, random } = runtime;
     this.#system = runtime;
@@ -56,13 +70,16 @@ export class OwnDirectory {
     this.runtime = { name, version, network, clock, random, files: this.#files() };
   }
 
-  /** From now on the files refuse; `mark` is one that is never replaced, and open. */
+  /** Enables the checks on file operations. `mark` must be an open file that is never replaced. */
   hold(mark: Mark | null): void {
     this.#isHeld = true;
     this.#mark ??= mark;
   }
 
-  /** Looks what became of the directory; null where it is in its place, or nothing can be said. */
+  /**
+   * Checks the directory. Returns a description of what happened to it, or null if it is still at
+   * its path or that cannot be determined.
+   */
   async look(): Promise<string | null> {
     this.#lookCount += 1;
     const number = this.#lookCount;
@@ -94,7 +111,7 @@ export class OwnDirectory {
     }
   }
 
-  /** Refuses where the directory is gone: says so before anything is done by its path. */
+  /** Throws a LostDirectoryError if the directory is no longer at its path. */
   async #check(path: string): Promise<void> {
     if (!this.#isHeld) return;
     const isInPlace = this.#loss === null ? await this.#mark?.isInPlace() ?? null : null;
@@ -103,7 +120,10 @@ export class OwnDirectory {
     if (loss !== null) throw new LostDirectoryError(path, loss);
   }
 
-  /** Does something by a path; where it finds nothing, the directory may have gone meanwhile. */
+  /**
+   * Runs a path-based call after checking the directory. Checks again if the call fails with a
+   * missing file, because the directory may have disappeared in between.
+   */
   async #within<T>(path: string, call: () => Promise<T>): Promise<T> {
     await this.#check(path);
     try {

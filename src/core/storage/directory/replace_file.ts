@@ -1,6 +1,6 @@
 /**
- * The replacement of a small file in one step: written beside, synced, renamed, and its directory
- * synced. A crash leaves the old one or the new one.
+ * Replaces a small file atomically: writes a temporary file, syncs it, renames it, and syncs the
+ * directory. A crash leaves either the old or the new file.
  *
  * @module
  */
@@ -9,9 +9,9 @@ import { isShortage, NoRoomError } from "../storage_errors.ts";
 import { syncFile } from "../sync_file.ts";
 
 /**
- * Has the file `name` in the directory at `path` hold these bytes, durably.
+ * Durably replaces the file `name` in the directory at `path` with `bytes`.
  *
- * @throws {NoRoomError} If there is no room for it: the old one stays.
+ * @throws {NoRoomError} If the disk is full. The old file is then unchanged.
  */
 export async function replaceFile(
   files: FileSystem,

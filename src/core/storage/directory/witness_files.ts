@@ -1,6 +1,6 @@
 /**
- * The files of a witness, where somebody takes them for a server's: they are whole, and hold no
- * state to begin with.
+ * Rejects the files of a witness in operations that need a server's data. Such files are valid, but
+ * they contain no application state.
  *
  * @module
  */
@@ -8,10 +8,10 @@ import { RefusedError } from "../../../base/errors.ts";
 import type { Identity } from "../../wire/messages/storage_codec.ts";
 import type { SnapshotMeta } from "../snapshots/snapshot_format.ts";
 
-/** What a base is, for people. */
+/** Describes a base snapshot (the snapshot of a witness) in messages. */
 export const BASE_TEXT = "a witness snapshot, which contains no application data";
 
-/** @throws {RefusedError} If the file at `path` is a base. */
+/** @throws {RefusedError} If the file at `path` is a witness snapshot. */
 export function refuseBase(path: string, { isBase }: SnapshotMeta): void {
   if (isBase !== true) return;
   throw new RefusedError(`Cannot use "${path}": it is ${BASE_TEXT}`, [], {
@@ -19,7 +19,7 @@ export function refuseBase(path: string, { isBase }: SnapshotMeta): void {
   });
 }
 
-/** @throws {RefusedError} If the directory at `path` is a witness's. */
+/** @throws {RefusedError} If the directory at `path` belongs to a witness. */
 export function refuseWitness(path: string, { isWitness, nodeId }: Identity): void {
   if (isWitness !== true) return;
   throw new RefusedError(

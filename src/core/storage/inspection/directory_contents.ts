@@ -1,6 +1,6 @@
 /**
- * The contents of a data directory besides the log, for a reader that takes no lock and changes
- * nothing: identity, hard state, snapshots, and who uses it.
+ * Reads the identity, hard state, snapshots and lock holder of a data directory, without taking the
+ * lock or writing anything.
  *
  * @module
  */
@@ -25,33 +25,38 @@ import { isMissing } from "../storage_errors.ts";
 import { openIfThere } from "../sync_file.ts";
 import type { LogSummary, StoredConfiguration } from "./log_summary.ts";
 
-/** How often a hard state is read that is being written just now, and the pause between. */
+/**
+ * The number of attempts to read a hard state that a node may be writing, and the pause between
+ * attempts.
+ */
 const READS_MAX = 5;
 const READ_PAUSE_MS = 10;
 
-/** A file among the snapshots. */
+/** A file in the `snapshots/` directory. */
 export interface FoundSnapshot {
-  /** The name of the file, in `snapshots/`. */
   readonly fileName: string;
-  /** What the name says; `snapshot` is a complete one. */
+  /** The parsed file name. The state `snapshot` means that the file is complete. */
   readonly name: SnapshotName;
   readonly fileBytes: number;
-  /** What header and trailer say; null for one that is not complete, or whose ends are bad. */
+  /**
+   * The contents of the header and trailer. Null if the file is incomplete, or if either of them is
+   * invalid.
+   */
   readonly snapshot: StoredSnapshot | null;
-  /** What is wrong with its ends, or null. */
+  /** The error in the header or trailer, or null. */
   readonly error: BadDataError | null;
 }
 
-/** Who uses the data directory at `path` right now, or null. */
+/** Returns the process that holds the lock of the data directory at `path`, or null. */
 export function directoryHolder(runtime: Runtime, path: string): Promise<LockHolder | null> {
   return runtime.files.lockHolder(`${path}/lock`);
 }
 
 /**
- * Who the data directory at `path` belongs to.
+ * Reads the identity of the data directory at `path`, with a helpful error if there is none.
  *
- * @throws {BadDataError} If there is no data directory at the path, or the identity is damaged or
- * of a newer version.
+ * @throws {BadDataError} If `path` is not a data directory, or the identity file is corrupt or has
+ *   a newer format version.
  */
 export async function readOwner(runtime: Runtime, path: string): Promise<Identity> {
   try {
@@ -76,11 +81,11 @@ export async function readOwner(runtime: Runtime, path: string): Promise<Identit
 }
 
 /**
- * Term and vote of the data directory at `path`, in both copies; one that a node is writing just
- * now is waited for.
+ * Reads both copies of the term and vote in the data directory at `path`. Retries briefly if a copy
+ * is invalid, because a running node may be writing it.
  *
- * @throws {BadDataError} If a copy is of a newer version.
- * @throws {FileError} If there is no such file, or it cannot be read.
+ * @throws {BadDataError} If a copy has a newer format version.
+ * @throws {FileError} If the file is missing or unreadable.
  */
 export async function readHardStateCopies(
   runtime: Runtime,
@@ -99,7 +104,7 @@ export async function readHardStateCopies(
   }
 }
 
-/** The files in `snapshots/` of the data directory at `path`, ascending by index. */
+/** Lists the files in `snapshots/` of the data directory at `path`, in ascending order of index. */
 export async function findSnapshots(runtime: Runtime, path: string): Promise<FoundSnapshot[]> {
   const directory = `${path}/snapshots`;
   const found: FoundSnapshot[] = [];
@@ -107,7 +112,7 @@ export async function findSnapshots(runtime: Runtime, path: string): Promise<Fou
     const name = parseSnapshotName(fileName);
     if (name === null) continue;
     const file = await openIfThere(runtime, `${directory}/${fileName}`);
-    // A newer one has replaced it since the names were read.
+    // A newer snapshot replaced this file after the directory was listed.
     if (file === null) continue;
     try {
       found.push({ fileName, name, ...await inspect(file, name) });
@@ -118,12 +123,12 @@ export async function findSnapshots(runtime: Runtime, path: string): Promise<Fou
   return found;
 }
 
-/** The newest complete snapshot whose ends are good, or null. */
+/** Returns the newest complete snapshot with a valid header and trailer, or null. */
 export function newestSnapshot(found: readonly FoundSnapshot[]): StoredSnapshot | null {
   return found.findLast(({ snapshot }) => snapshot !== null)?.snapshot ?? null;
 }
 
-/** The latest configuration that log and snapshots hold, or null where they hold none. */
+/** Returns the latest configuration in the log or the newest snapshot, or null if there is none. */
 export function latestConfiguration(
   log: Pick<LogSummary, "configuration">,
   found: readonly FoundSnapshot[],
@@ -139,7 +144,7 @@ async function namesIn(runtime: Runtime, directory: string): Promise<string[]> {
   try {
     return await runtime.files.readDirectory(directory);
   } catch (error) {
-    // Whoever moved the data directory may have left out an empty one.
+    // An empty subdirectory may have been omitted when the data directory was moved.
     if (error instanceof FileError && error.code === "ENOENT") return [];
     throw error;
   }

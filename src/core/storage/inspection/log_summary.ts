@@ -1,6 +1,5 @@
 /**
- * The summary of a log: everything that it says about itself but for its entries, from one reading
- * of all of it.
+ * Reads a whole log once and summarizes its segments, terms, configurations and problems.
  *
  * @module
  */
@@ -26,70 +25,72 @@ import {
 } from "./log_walk.ts";
 import type { Problem } from "./problem.ts";
 
-/** One segment. */
 interface SegmentSummary {
   readonly name: string;
   readonly firstIndex: Index;
-  /** The index of its last entry; one less than the first where it holds none. */
+  /** The index of the last entry, or `firstIndex - 1` if the segment is empty. */
   readonly lastIndex: Index;
-  /** The terms of its first and last entry; 0 where it holds none. */
+  /** The terms of the first and the last entry, or 0 if the segment is empty. */
   readonly firstTerm: Term;
   readonly lastTerm: Term;
-  /** The size of its file, and how much of it is in use. */
+  /** The size of the file, and the number of bytes in use. */
   readonly fileBytes: number;
   readonly usedBytes: number;
-  /** Whether it is closed: a later one takes the next entry. */
+  /** True if the segment is sealed, which means that the log continues in a later segment. */
   readonly isSealed: boolean;
 }
 
-/** A configuration, and the entry that carried it. */
+/** A configuration and the index of its log entry. */
 export interface StoredConfiguration {
   readonly index: Index;
   readonly configuration: Configuration;
 }
 
-/** What a log says about itself. */
 export interface LogSummary {
-  /** The index of the first entry, or of the one that an empty log gets next. */
+  /** The index of the first entry. If the log is empty, the index that the next entry will get. */
   readonly firstIndex: Index;
-  /** The index of the last good entry; `firstIndex - 1` where there is none. */
+  /** The index of the last valid entry, or `firstIndex - 1` if there is none. */
   readonly lastIndex: Index;
-  /** The last entry of the last good unit before the first problem: nothing is in doubt so far. */
+  /** The last index before the first problem. The log is intact up to this entry. */
   readonly lastSoundIndex: Index;
-  /** The term of the last entry and of the last sound one; 0 where there is none. */
+  /**
+   * The terms of the entries at `lastIndex` and `lastSoundIndex`, or 0 if there is no such entry.
+   */
   readonly lastTerm: Term;
   readonly lastSoundTerm: Term;
-  /** The log time of the last good entry. */
+  /** The log time of the last valid entry. */
   readonly lastTimestampMs: LogTimeMs;
-  /** How many entries were read. */
+  /** The number of entries read. */
   readonly entries: number;
-  /** Every stretch of one term, ascending. */
+  /** The first index of each term, in ascending order. */
   readonly termRuns: readonly TermRun[];
-  /** The latest configuration in the log, or null where it holds none. */
+  /** The latest configuration in the log, or null if there is none. */
   readonly configuration: StoredConfiguration | null;
-  /** All of them, ascending. */
+  /** All configurations in the log, in ascending order of index. */
   readonly configurations: readonly StoredConfiguration[];
-  /** The index of the first command or tick; null where there is none. */
+  /**
+   * The index of the first entry for the state machine (a command or a tick), or null if there is
+   * none.
+   */
   readonly firstForMachine: Index | null;
   readonly segments: readonly SegmentSummary[];
-  /** The names of segments that a node would remove when it starts. */
+  /** The names of the segments that a node would remove at startup. */
   readonly obsolete: readonly string[];
   readonly tail: LogTail;
-  /** What is wrong, in the order of the log; a torn tail is not. */
+  /** The problems found, in log order. A torn tail does not count as a problem. */
   readonly problems: readonly Problem[];
 }
 
-/** How a log is summed up. */
 export interface SummarizeOptions {
-  /** Verify the checksum of each record too, besides that of the unit around it. */
+  /** True to verify the checksum of each record in addition to the checksum of its write unit. */
   readonly checksRecords?: boolean;
-  /** Whether nobody writes to the log. */
+  /** True if no node is writing to the log. */
   readonly isAtRest?: boolean;
-  /** Called after each unit with the bytes of segments read so far, and all of them. */
+  /** Called after each write unit with the bytes read so far and the total size of all segments. */
   readonly onProgress?: (doneBytes: number, totalBytes: number) => void;
 }
 
-/** Reads a whole log, in the memory of one unit. */
+/** Reads and summarizes a whole log. Keeps only one write unit in memory at a time. */
 export async function summarizeLog(
   view: LogView,
   { checksRecords = false, isAtRest = false, onProgress = () => {} }: SummarizeOptions = {},
@@ -116,7 +117,6 @@ export async function summarizeLog(
   throw new Error("the walk through the log has no end");
 }
 
-/** A summary in the making. */
 class Summarizer {
   readonly #segments: SegmentSummary[] = [];
   readonly #problems: Problem[] = [];
@@ -128,7 +128,7 @@ class Summarizer {
   #lastTimestampMs: LogTimeMs = 0;
   #entries = 0;
   #sound: { readonly index: Index; readonly term: Term } | null = null;
-  /** The terms in the segment at hand; 0 as long as it holds no entry. */
+  /** The first and last term in the current segment, or 0 before its first entry. */
   #firstTerm: Term = 0;
   #lastTerm: Term = 0;
 
@@ -160,7 +160,7 @@ class Summarizer {
     this.#segments.push({ name, ...range, fileBytes, usedBytes, isSealed });
   }
 
-  /** Segments were compacted meanwhile: the log starts later. */
+  /** Resets the first index, because a running node has compacted segments during the read. */
   forgetStart(): void {
     this.#firstIndex = null;
   }

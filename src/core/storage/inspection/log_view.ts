@@ -1,21 +1,21 @@
 /**
- * The segments of a log as they lie in their directory at one moment, for a reader that takes no
- * lock and changes nothing: a node may append, roll, cut and compact meanwhile.
+ * A consistent view of the segments of a log, for a reader that takes no lock and writes nothing. A
+ * running node may append, start new segments, truncate and compact at the same time.
  *
- * # What is consistent
+ * # Consistency
  *
- * A node changes the set of segments in single steps, and never uses a sequence number twice. So
- * names and headers are looked at again and again until two looks in a row show the same: then the
- * directory held just that between them. (Of the second look the last headers are enough: whoever
- * cuts further ahead removes what is behind. Segments that went away in front, or came behind the
- * end, change nothing of what is between.)
+ * A node changes the set of segments in atomic steps, and never reuses a sequence number. The view
+ * therefore scans the file names and headers repeatedly until two consecutive scans agree. The
+ * directory then had exactly those contents between the two scans. The second scan only needs the
+ * last headers, because a truncation at an earlier segment removes all later segments. Segments
+ * that were removed at the start or added at the end do not affect the segments in between.
  *
- * The last segments are kept open from then on, so what a node cuts, removes or replaces meanwhile
- * is still read as it was. Those before are opened one at a time, for there may be thousands: they
- * hold what is committed, and can only go away by compaction. The reader is told so, and skips
- * them.
+ * The view keeps the last segments open, so they stay readable even if the node truncates, removes
+ * or replaces them. Earlier segments are opened one at a time, because there may be thousands. They
+ * contain committed entries, so only compaction can remove them. The reader is notified in that
+ * case and skips them.
  *
- * The last segment may grow while it is read; log_walk.ts says what is made of its end.
+ * The last segment may grow while it is read. See log_walk.ts for how its end is handled.
  *
  * @module
  */
@@ -27,40 +27,42 @@ import { isSameLog, selectSegments } from "../log/segment_verdict.ts";
 import { openIfThere } from "../sync_file.ts";
 import type { Problem } from "./problem.ts";
 
-/** How many of the last segments are kept open. */
+/** The number of segments at the end of the log that are kept open. */
 const OPEN_SEGMENTS = 32;
 
-/** How often the directory is looked at before it is taken as it is. */
+/**
+ * The maximum number of directory scans. After that, the view is accepted even if the directory is
+ * still changing.
+ */
 const LOOKS_MAX = 1000;
 
-/** A segment that counts. */
+/** A live segment: it has a valid header and is not obsolete. */
 export interface ViewedSegment {
   readonly name: string;
   readonly firstIndex: Index;
   readonly header: DecodedSegmentHeader;
-  /** The size of its file. */
   readonly fileBytes: number;
 }
 
-/** A file with the name of a segment whose header cannot be used. */
+/** A segment file whose header is unusable. */
 interface BadSegment {
   readonly firstIndex: Index;
   readonly problem: Problem;
 }
 
-/** What one look at the directory finds, ascending. */
+/** The result of one directory scan, in ascending order of index. */
 interface Look {
   readonly good: readonly ViewedSegment[];
   readonly bad: readonly BadSegment[];
 }
 
-/** A log in a directory, at the moment at which it was opened. */
+/** The segments of a log at the time when the view was opened. */
 export class LogView {
-  /** The segments that count, ascending. */
+  /** The live segments, in ascending order. */
   readonly segments: readonly ViewedSegment[];
-  /** Those whose headers are bad, ascending: what they hold is lost to this reader. */
+  /** The segments with unusable headers, in ascending order. Their entries cannot be read. */
   readonly bad: readonly BadSegment[];
-  /** The names of those that a node would remove when it starts. */
+  /** The names of the segments that a node would remove at startup. */
   readonly obsolete: readonly string[];
   readonly runtime: Runtime;
   readonly #directory: string;
@@ -79,9 +81,9 @@ export class LogView {
   }
 
   /**
-   * Looks at the log of the data directory at `dataPath`; takes no lock and changes nothing.
+   * Opens a view of the log in the data directory at `dataPath`. Takes no lock and does not write.
    *
-   * @throws {FileError} If there is no such directory, or it cannot be read.
+   * @throws {FileError} If the log directory is missing or unreadable.
    */
   static async open(runtime: Runtime, dataPath: string): Promise<LogView> {
     const directory = `${dataPath}/log`;
@@ -99,15 +101,16 @@ export class LogView {
     }
   }
 
-  /** A view of a log of which nothing is there. */
+  /** Returns a view without segments, for a log that is missing or unreadable. */
   static empty(runtime: Runtime, dataPath: string): LogView {
     return new LogView(runtime, `${dataPath}/log`, { segments: [], bad: [], obsolete: [] });
   }
 
   /**
-   * Opens a segment of this view; null where compaction has removed it since.
+   * Opens a segment of this view. Returns null if compaction has removed it since the view was
+   * opened.
    *
-   * @throws {StorageError} If another one has its name by now.
+   * @throws {StorageError} If a different segment now has the same file name.
    */
   async openSegment(segment: ViewedSegment): Promise<File | null> {
     const open = this.#open.get(segment.name);
@@ -122,14 +125,15 @@ export class LogView {
     );
   }
 
-  /** Closes a file that `openSegment` gave, unless the view keeps it. */
+  /** Closes a file returned by `openSegment`, unless the view keeps that file open. */
   async closeSegment(segment: ViewedSegment, file: File): Promise<void> {
     if (this.#open.get(segment.name) !== file) await file.close();
   }
 
   /**
-   * Whether `segment` has lost its place since this view was opened, or has a successor by now that
-   * starts with `nextIndex`. Then what is missing behind it in the view is no damage.
+   * Returns true if, since the view was opened, `segment` was removed or replaced, or a segment
+   * starting at `nextIndex` was created. A successor that is missing from the view is then not a
+   * sign of corruption.
    */
   async hasMovedOn(segment: ViewedSegment, nextIndex: Index): Promise<boolean> {
     const names = await this.runtime.files.readDirectory(this.#directory);
@@ -143,18 +147,17 @@ export class LogView {
     }
   }
 
-  /** Lets the files go. */
   async close(): Promise<void> {
     const files = [...this.#open.values()];
     this.#open.clear();
     for (const file of files) await file.close();
   }
 
-  /** Opens the last segments; false where one is another one by now. */
+  /** Opens the last segments. Returns false if one of them was replaced after the scan. */
   async #openLast(): Promise<boolean> {
     for (const segment of this.segments.slice(-OPEN_SEGMENTS)) {
       const file = await this.#tryOpen(segment.name);
-      // Compacted away, or cut off: the look that follows tells which.
+      // The segment was removed by compaction or by truncation. The second scan determines which.
       if (file === null) continue;
       this.#open.set(segment.name, file);
       if (!await isSegment(file, segment)) return false;
@@ -163,8 +166,8 @@ export class LogView {
   }
 
   /**
-   * Whether the directory still shows what `first` says, but for segments that were compacted away
-   * from its front, or put behind its end.
+   * Returns true if the directory still matches the scan `first`. Ignores segments that were
+   * compacted at the start or added at the end.
    */
   async #isUnchanged(first: Look): Promise<boolean> {
     const names = await this.runtime.files.readDirectory(this.#directory);
@@ -193,13 +196,13 @@ export class LogView {
   }
 }
 
-/** Whether an open file is the segment that was seen under its name. */
+/** Returns true if the open file is the same segment that the scan found under this name. */
 async function isSegment(file: File, segment: ViewedSegment): Promise<boolean> {
   const header = await readSegmentHeader(file, segment.firstIndex);
   return "checksum" in header && header.checksum === segment.header.checksum;
 }
 
-/** Names and headers of all segments; those that vanish meanwhile are left out. */
+/** Reads the names and headers of all segments. Skips files that disappear during the scan. */
 async function lookAt(runtime: Runtime, directory: string): Promise<Look> {
   const good: ViewedSegment[] = [];
   const bad: BadSegment[] = [];
@@ -230,7 +233,7 @@ async function lookAt(runtime: Runtime, directory: string): Promise<Look> {
   return { good, bad };
 }
 
-/** Tells the segments that count from those that are obsolete, or of another log. */
+/** Separates the live segments from obsolete segments and from segments of another log. */
 function select({ good, bad }: Look): Pick<LogView, "segments" | "bad" | "obsolete"> {
   const first = good[0];
   if (first === undefined) return { segments: [], bad, obsolete: [] };

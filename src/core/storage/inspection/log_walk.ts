@@ -1,18 +1,21 @@
 /**
- * A walk through a log from one end to the other beside a running node, in the memory of one unit.
- * It tells what it meets: segments, good units, problems, and last what the tail is.
+ * Reads a log from start to end, possibly while a node is writing to it. Keeps only one write unit
+ * (unit.ts) in memory at a time. Yields events for segments, valid units and problems, and finally
+ * the state of the tail.
  *
- * It reads with the same eyes as recovery does (unit_cursor.ts, segment_verdict.ts), but
- * where recovery refuses, it notes the problem and goes
- * on behind it, at the next unit or segment that is good.
+ * It uses the same checks as recovery (unit_cursor.ts, segment_verdict.ts). Recovery fails at the
+ * first problem, but this reader reports the problem and continues at the next valid unit or
+ * segment.
  *
- * # The end of a log that is written to
+ * # The end of a live log
  *
- * What looks torn or bad at the end of the last segment may be a unit that is being written just
- * now. So the end is looked at again before anything is said of it. A unit that is found behind a
- * bad one was begun when that one was whole: if that one is still bad when it is looked at
- * afterwards, it is damaged. Whether the remains of a write at the very end are a write under way
- * or the trace of a crash, the caller knows: a node runs, or none does.
+ * An invalid unit at the end of the last segment may be a write in progress, so the end is read
+ * again before anything is reported. A node starts a unit only after the previous unit is complete.
+ * If a later unit exists and the invalid unit is still invalid on the second read, it is therefore
+ * corrupt.
+ *
+ * An incomplete unit at the very end is either a write in progress or the result of a crash. The
+ * caller distinguishes the two by checking if a node is running.
  *
  * @module
  */
@@ -37,31 +40,31 @@ import {
 import type { LogView, ViewedSegment } from "./log_view.ts";
 import type { Problem, ProblemKind } from "./problem.ts";
 
-/** How often a bad end is looked at again, and how long to wait before the later looks. */
+/** The number of times that an invalid tail is read again, and the pause between these reads. */
 const LOOKS = 3;
 const LOOK_PAUSE_MS = 10;
 
-/** What is at the end of the log, behind the last good unit. */
+/** The state of the log after the last valid write unit. */
 export interface LogTail {
   /**
-   * `clean`: nothing. `torn`: the remains of a write that nobody was told of, or one under way.
-   * `damaged`: what may have been acknowledged, and nothing good behind it. `missing`: the log went
-   * on, in a segment that is not there.
+   * - `clean`: no data follows.
+   * - `torn`: an incomplete write that was never acknowledged, or a write in progress.
+   * - `damaged`: corrupt data that may have been acknowledged, with no valid unit after it.
+   * - `missing`: the log continued in a segment that is missing.
    */
   readonly state: "clean" | "torn" | "damaged" | "missing";
-  /** The segment in which the log ends; empty where there is none. */
+  /** The name of the last segment, or an empty string if the log has no segments. */
   readonly segment: string;
-  /** Where its good units end. */
+  /** The offset at which the valid units of that segment end. */
   readonly offset: number;
-  /** How many bytes behind that are not zero, or lie before one that is not. */
+  /** The number of bytes from `offset` to the end of the non-zero data. */
   readonly bytes: number;
-  /** The last entry that a damaged tail held, where that is known; else null. */
+  /** The index of the last entry in a damaged tail, or null if it is unknown. */
   readonly lastIndex: Index | null;
-  /** What is wrong there, in words; empty where the tail is clean. */
+  /** A description of the problem, or an empty string if the tail is clean. */
   readonly fault: string;
 }
 
-/** The tail of a log that has no segment. */
 const EMPTY_TAIL: LogTail = {
   state: "clean",
   segment: "",
@@ -71,30 +74,29 @@ const EMPTY_TAIL: LogTail = {
   fault: "",
 };
 
-/** What a reader meets, in order; `end` is the last. */
+/** An event of `walkLog`. Events are in log order, and `end` is always the last. */
 export type LogEvent =
   | { readonly type: "segment"; readonly segment: ViewedSegment }
-  /** The bytes of a unit are valid until the next event is asked for. */
+  /** The bytes of the unit are valid only until the next event is requested. */
   | { readonly type: "unit"; readonly segment: ViewedSegment; readonly unit: GoodUnit }
   | { readonly type: "problem"; readonly problem: Problem }
-  /** A segment was read; `usedBytes` is where its good units end. */
+  /** A segment has been read completely. `usedBytes` is the offset at which its valid units end. */
   | {
     readonly type: "segmentEnd";
     readonly segment: ViewedSegment;
     readonly usedBytes: number;
     readonly isSealed: boolean;
   }
-  /** The node compacted its log meanwhile: this segment was there, and is gone. */
+  /** The running node removed this segment by compaction after the view was opened. */
   | { readonly type: "compacted"; readonly segment: ViewedSegment }
   | { readonly type: "end"; readonly tail: LogTail };
 
 /**
- * Reads the log.
+ * Reads the log and yields its segments, write units and problems.
  *
- * @param view The log.
- * @param from Start with the segment that holds this index; earlier ones are left out.
- * @param isAtRest Whether nobody writes to it, so that its end need not be looked at again.
- * @throws {StorageError} If the node has rewritten what was to be read.
+ * @param from Start at the segment that contains this index, and skip earlier segments.
+ * @param isAtRest True if no node is writing to the log, so an invalid tail need not be read again.
+ * @throws {StorageError} If the node rewrote a segment before it was read.
  */
 export async function* walkLog(
   view: LogView,
@@ -119,7 +121,8 @@ export async function* walkLog(
       yield { type: "compacted", segment };
       continue;
     }
-    // What follows a segment whose header is bad cannot be compared with it.
+    // If a segment with an invalid header lies in between, `next` cannot be checked against this
+    // segment.
     const next = segments[at + 1] ?? null;
     const isNeighbour = next !== null &&
       !bad.some(({ firstIndex }) =>
@@ -138,21 +141,20 @@ export async function* walkLog(
   yield { type: "end", tail };
 }
 
-/** What a {@linkcode SegmentWalk} reads. */
 interface SegmentWalkOptions {
   readonly segment: ViewedSegment;
   readonly file: File;
-  /** The segment behind it, or null. */
+  /** The next live segment, or null. */
   readonly next: ViewedSegment | null;
-  /** Whether `next` must continue this one. */
+  /** True if `next` must directly continue this segment. */
   readonly isNeighbour: boolean;
-  /** Whether nobody writes to the log. */
+  /** True if no node is writing to the log. */
   readonly isAtRest: boolean;
-  /** The term of the entry before. */
+  /** The term of the last entry before this segment. */
   readonly term: Term;
 }
 
-/** One segment on its way. */
+/** Reads one segment and yields its events. */
 class SegmentWalk {
   readonly #view: LogView;
   readonly #options: SegmentWalkOptions;
@@ -160,7 +162,7 @@ class SegmentWalk {
   readonly #scanner: SegmentScanner;
   #cursor: UnitCursor;
   #entries: RecoveredEntries;
-  /** What is at the end, where it is not clean. */
+  /** The state of the tail, or null if it is clean. */
   #tail: LogTail | null = null;
 
   constructor(view: LogView, options: SegmentWalkOptions) {
@@ -174,12 +176,11 @@ class SegmentWalk {
     this.#entries = new RecoveredEntries(segment.firstIndex, term);
   }
 
-  /** The term of the last entry. */
   get term(): Term {
     return this.#entries.term;
   }
 
-  /** What is behind the last good unit, where this is the last segment. */
+  /** The state after the last valid unit. Meaningful only for the last segment. */
   get tail(): LogTail {
     return this.#tail ?? this.#tailOf("clean", { bytes: 0, fault: "" });
   }
@@ -202,7 +203,10 @@ class SegmentWalk {
     yield { type: "segmentEnd", segment, usedBytes: this.#segment.end, isSealed };
   }
 
-  /** Hands out units until one is not good. */
+  /**
+   * Yields the valid units up to the first position that has none, and returns why the scan
+   * stopped.
+   */
   async *#goodUnits(): AsyncGenerator<LogEvent, ScanEnd> {
     const { segment } = this.#options;
     for (;;) {
@@ -228,7 +232,10 @@ class SegmentWalk {
     }
   }
 
-  /** Judges the end of a segment that has a successor; true where there is more behind it. */
+  /**
+   * Checks the end of the valid units in a segment that has a successor. Returns true if reading
+   * can continue in this segment.
+   */
   async *#judgeInner(end: ScanEnd): AsyncGenerator<LogEvent, boolean> {
     const { next, isNeighbour } = this.#options;
     assert(next !== null, "the segment is the last one");
@@ -245,7 +252,10 @@ class SegmentWalk {
     return this.#goOnBehind(end.stop, laterUnit);
   }
 
-  /** Judges the end of the last segment; true where there is more behind what is bad. */
+  /**
+   * Checks the end of the valid units in the last segment. Returns true if reading can continue in
+   * this segment.
+   */
   async *#judgeLast(end: ScanEnd): AsyncGenerator<LogEvent, boolean> {
     let verdict: EndVerdict = await judgeEnd(this.#segment, end, this.#scanner);
     const looks = this.#options.isAtRest ? 0 : LOOKS;
@@ -283,7 +293,10 @@ class SegmentWalk {
     return false;
   }
 
-  /** Tells what is wrong at the end of the good units, up to `lastIndex` where that is known. */
+  /**
+   * Reports the corruption after the valid units. `lastIndex` is the last affected entry, or null
+   * if it is unknown.
+   */
   async *#damage(
     { stop }: ScanEnd,
     fault: string,
@@ -303,7 +316,10 @@ class SegmentWalk {
     }
   }
 
-  /** Goes on behind what is bad, where something good follows in this segment. */
+  /**
+   * Moves past corrupt data to the next unit in this segment. Returns false if there is no such
+   * unit.
+   */
   #goOnBehind(stop: ScanEnd["stop"], laterUnit: UnitHeader | null): boolean {
     if (typeof stop === "object" && this.#segment.end + unitBytes(stop) <= this.#scanner.end) {
       this.#passOver(stop);
@@ -316,7 +332,7 @@ class SegmentWalk {
     return true;
   }
 
-  /** Goes on behind a unit whose header is good. */
+  /** Skips a unit that has a valid header. */
   #passOver(header: UnitHeader): void {
     const lastIndex = Math.max(this.#nextIndex, header.firstIndex + header.recordCount) - 1;
     this.#segment.end += unitBytes(header);
@@ -330,7 +346,9 @@ class SegmentWalk {
     this.#cursor = new UnitCursor(this.#segment, this.#scanner, sequence);
   }
 
-  /** What is at the end now; null where it is a good unit meanwhile. */
+  /**
+   * Reads the end of the segment again from disk. Returns null if a valid unit has appeared there.
+   */
   async #lookAgain(): Promise<ScanEnd | null> {
     this.#scanner.forget();
     for (;;) {
@@ -345,7 +363,7 @@ class SegmentWalk {
     return this.#segment.lastIndex + 1;
   }
 
-  /** A problem where the good units end. */
+  /** Returns a problem event located at the end of the valid units. */
   #problem(kind: ProblemKind, message: string, more: Partial<Problem> = {}): LogEvent {
     const { name: segment, end: offset } = this.#segment;
     const problem = { segment, offset, index: this.#nextIndex, kind, message, ...more };
@@ -362,10 +380,10 @@ class SegmentWalk {
 }
 
 /**
- * The problems of a unit whose header is good and whose body is not: the records whose own
- * checksums are wrong, or the unit, where all of them are good.
+ * Returns the problems of a unit with a valid header and an invalid body. Reports the corrupt
+ * records, or the unit itself if all its records are valid.
  *
- * @param unit The unit, as far as the file has it.
+ * @param unit The bytes of the unit, which may be cut short by the end of the file.
  */
 function unitProblems(
   unit: Uint8Array,
@@ -382,7 +400,10 @@ function unitProblems(
   return problems.length > 0 ? problems : [{ ...whole, kind: "bad_unit" }];
 }
 
-/** The records of a whole unit that are bad, as far as their lengths lead from one to the next. */
+/**
+ * Yields the corrupt records of a complete unit. Stops if the length of a corrupt record does not
+ * lead to a valid next record.
+ */
 function* badRecords(
   unit: Uint8Array,
   header: UnitHeader,
@@ -416,7 +437,10 @@ function* badRecords(
   }
 }
 
-/** What is wrong with the record that should be that of `index`, or null. */
+/**
+ * Validates the record at `offset`, which must have the index `index`. Returns an error message or
+ * null.
+ */
 function faultAt(records: Uint8Array, offset: number, index: Index): string | null {
   const fault = recordFault(records, offset);
   if (fault !== null) return fault;
@@ -424,17 +448,17 @@ function faultAt(records: Uint8Array, offset: number, index: Index): string | nu
   return found === index ? null : `its index is ${found}`;
 }
 
-/** An entry, and where it lies. */
+/** A log entry and its location on disk. */
 export interface StoredEntry extends EntryHeader {
-  /** A view of what was read: valid until the next unit is read; copy what you keep. */
+  /** A view into the read buffer, valid until the next unit is read. Copy it to keep it. */
   readonly payload: Uint8Array;
-  /** The name of the segment. */
+  /** The file name of the segment. */
   readonly segment: string;
-  /** Where its record starts in the segment. */
+  /** The offset of the entry's record in the segment. */
   readonly offset: number;
 }
 
-/** The entries of one good unit, in their order. */
+/** Yields the entries of a valid unit in order. */
 export function* entriesOf(segment: string, { header, bytes }: GoodUnit): Generator<StoredEntry> {
   const end = UNIT_HEADER_BYTES + header.recordBytes;
   for (let offset = UNIT_HEADER_BYTES; offset < end; offset = recordEnd(bytes, offset)) {
@@ -447,7 +471,10 @@ export function* entriesOf(segment: string, { header, bytes }: GoodUnit): Genera
   }
 }
 
-/** The records of a good unit whose own checksums are wrong: they were written so. */
+/**
+ * Yields the invalid records of a unit whose own checksum is correct. Such records were already
+ * invalid when they were written.
+ */
 export function* wrongRecords(segment: string, { header, bytes }: GoodUnit): Generator<Problem> {
   const end = UNIT_HEADER_BYTES + header.recordBytes;
   let index = header.firstIndex;
@@ -462,11 +489,11 @@ export function* wrongRecords(segment: string, { header, bytes }: GoodUnit): Gen
 }
 
 /**
- * The entries of a log from one index to another, ascending; the memory is that of one unit,
- * however large the log is. Those that the node compacts away meanwhile are left out.
+ * Yields the entries from index `from` to index `to` in ascending order. Keeps only one write unit
+ * in memory at a time. Skips entries that the node compacts during the read.
  *
- * @throws {BadDataError} Where it comes to damage within the range: what was handed out before is
- * good. A torn tail is none.
+ * @throws {BadDataError} On reaching corrupt data. The entries yielded before that are valid. A
+ *   torn tail does not count as corruption.
  */
 export async function* readEntries(
   view: LogView,
@@ -484,7 +511,7 @@ export async function* readEntries(
   }
 }
 
-/** The error for a problem that a reader cannot pass. */
+/** Converts a problem to the error that aborts `readEntries`. */
 function problemError({ segment, offset, index, message }: Problem): BadDataError {
   const from = index === undefined ? "" : `, starting at index ${index}`;
   return new BadDataError(

@@ -1,68 +1,75 @@
 /**
- * The problems of a data directory, one finding at a time: the lines of `raft log verify`.
+ * The problems that can be found in a data directory. `raft log verify` prints one line for each.
  *
  * @module
  */
 import type { Index } from "../../../base/types.ts";
 
-/** What kinds of problems there are; scripts rely on the words. */
+/** The type of a problem. Scripts depend on these strings, so they must not change. */
 export type ProblemKind =
-  /** A file has a newer format version than this program knows: no damage. */
+  /** A file has a newer format version than this build supports. It is not corrupt. */
   | "newer_format"
-  /** The system cannot read the file. */
+  /** The operating system cannot read the file. */
   | "unreadable"
-  /** A file that must be there is not. */
+  /** A required file is missing. */
   | "missing_file"
   | "bad_identity"
-  /** One copy of the hard state, or both; a node mends one from the other. */
+  /**
+   * One or both copies of the hard state are corrupt. A node repairs a single corrupt copy at
+   * startup.
+   */
   | "bad_hard_state"
-  /** The term of the hard state is below that of the log or a snapshot: a vote was forgotten. */
+  /**
+   * The term in the hard state is lower than a term in the log or a snapshot, so a vote may have
+   * been lost.
+   */
   | "stale_hard_state"
   | "bad_segment_header"
   | "renamed_segment"
-  /** A segment of another log lies among the others. */
+  /** The directory contains a segment of another log. */
   | "foreign_segment"
   | "missing_segment"
-  /** The header of a unit, or what stands where one must be. */
+  /** The header of a write unit is corrupt or missing. */
   | "bad_unit_header"
-  /** The file ends inside a unit that was durable. */
+  /** The file ends inside a write unit that was already durable. */
   | "cut_unit"
-  /** Map, padding or trailer of a unit, while each of its records is good. */
+  /**
+   * The sector map, padding or trailer of a write unit is corrupt, but all its records are valid.
+   */
   | "bad_unit"
   | "bad_record"
-  /** The checksums are right, but the entries do not follow those before. */
+  /** The checksums are correct, but the entries do not continue the previous entries. */
   | "bad_entries"
-  /** The end of a closed segment, behind all its entries. */
+  /** The end marker after the entries of a closed segment is corrupt. */
   | "bad_seal"
-  /** Something other than zeros where the format has nothing. */
+  /** Non-zero bytes in an area that must contain zeros. */
   | "stray_bytes"
   | "bad_snapshot"
-  /** A snapshot of another cluster. */
+  /** A snapshot belongs to another cluster. */
   | "foreign_snapshot"
-  /** The log starts behind the end of the newest snapshot. */
+  /** There is a gap between the newest snapshot and the start of the log. */
   | "missing_entries"
-  /** The node has been a member, but neither log nor snapshot holds a configuration. */
+  /** The node was a member, but neither its log nor its snapshot contains a configuration. */
   | "missing_configuration"
-  /** The configurations bind the node to another directory: log or snapshot is of that one. */
+  /** The log or snapshot comes from another data directory, according to its configurations. */
   | "foreign_log"
-  /** A configuration entry whose payload is none. */
+  /** The payload of a configuration entry cannot be decoded. */
   | "bad_configuration";
 
-/** One finding. */
 export interface Problem {
-  /** The file: the name of a segment, or a path relative to the data directory. */
+  /** The affected file: the name of a segment, or a path relative to the data directory. */
   readonly segment: string;
-  /** Where in the file. */
+  /** The byte offset in the file. */
   readonly offset: number;
-  /** The first entry that is in doubt, where the file holds entries. */
+  /** The first affected entry, if the file contains entries. */
   readonly index?: Index;
-  /** The last entry that is in doubt, where it is known. */
+  /** The last affected entry, if it is known. */
   readonly lastIndex?: Index;
   readonly kind: ProblemKind;
-  /** Whether a node starts all the same, and no entry, vote or snapshot is in doubt. */
+  /** True if a node can still start, and no entry, vote or snapshot is affected. */
   readonly isHarmless?: boolean;
-  /** With `unreadable`: the system's word for why, such as `EACCES`, where it said one. */
+  /** For `unreadable`: the operating system's error code, such as `EACCES`, if there is one. */
   readonly code?: string;
-  /** What is wrong, for people. */
+  /** A human-readable description. */
   readonly message: string;
 }

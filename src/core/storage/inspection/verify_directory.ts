@@ -1,10 +1,10 @@
 /**
- * The verification of a data directory: it reads everything there and lists every problem. It takes
- * no lock and changes nothing; a node may run on the directory meanwhile.
+ * Verifies a data directory: reads all its files and lists every problem. Takes no lock and does
+ * not write, so a node may be running on the directory.
  *
- * The order of reading makes what is compared belong together although the node goes on: a term is
- * durable before an entry of it, and a snapshot before the entries that it covers are dropped. So
- * the log comes first, then the snapshots, then the hard state.
+ * It reads the log first, then the snapshots, then the hard state. This order keeps the
+ * cross-checks valid while a node is running, because a node persists a term before any entry of
+ * that term, and a snapshot before it discards the entries that the snapshot covers.
  *
  * @module
  */
@@ -47,7 +47,7 @@ import { type LogSummary, summarizeLog } from "./log_summary.ts";
 import { LogView, type ViewedSegment } from "./log_view.ts";
 import type { Problem, ProblemKind } from "./problem.ts";
 
-/** Problems of files that may hold what then seems to be missing. */
+/** Problems that make a file unusable. Entries that seem to be missing may be in such a file. */
 const HIDING_ENTRIES: ReadonlySet<ProblemKind> = new Set<ProblemKind>([
   "bad_snapshot",
   "bad_segment_header",
@@ -55,35 +55,40 @@ const HIDING_ENTRIES: ReadonlySet<ProblemKind> = new Set<ProblemKind>([
   "unreadable",
 ]);
 
-/** What a data directory holds, and what is wrong with it. */
+/** The contents of a data directory and the problems found in it. */
 export interface DirectoryReport {
-  /** Null where the identity cannot be read. */
+  /** Null if the identity file cannot be read. */
   readonly identity: Identity | null;
-  /** Null where no copy can be read. */
+  /** Null if neither copy can be read. */
   readonly hardState: HardState | null;
   readonly log: LogSummary;
   readonly snapshots: readonly FoundSnapshot[];
-  /** Who uses the directory, asked after everything was read. */
+  /**
+   * The process that holds the directory lock, checked after all files were read. Null if there is
+   * none.
+   */
   readonly holder: LockHolder | null;
   /**
-   * Whether the log ends with the remains of a write that nobody was told of, which a node cuts
-   * when it starts. What a running node is about to write is none.
+   * True if the log ends with an incomplete, unacknowledged write, which a node truncates at
+   * startup. Always false while a node is running, because the write may still be in progress.
    */
   readonly tornTail: boolean;
-  /** Everything that is wrong; empty where all is well. */
+  /** All problems found. Empty if the directory is intact. */
   readonly problems: readonly Problem[];
 }
 
-/** How much is read. */
 export interface VerifyOptions {
-  /** Read every byte: snapshots from end to end, records, seals; else ends and units. */
+  /**
+   * True to verify every byte, including snapshot contents, individual records and seals. Otherwise
+   * only the log's write units and the snapshots' headers and trailers are verified.
+   */
   readonly isThorough: boolean;
-  /** Called now and then with the bytes that were read, and all that there are to read. */
+  /** Called periodically with the bytes read so far and the total number of bytes to read. */
   readonly onProgress?: (doneBytes: number, totalBytes: number) => void;
 }
 
 /**
- * Reads the data directory at `path`.
+ * Verifies the data directory at `path`.
  *
  * @throws {FileError} If the directory itself cannot be read.
  */
@@ -123,7 +128,7 @@ class Verifier {
     );
   }
 
-  /** Reads the log; what is wrong in it comes first, but for the identity. */
+  /** Verifies the log. Its problems are listed right after those of the identity file. */
   async readLog(): Promise<LogSummary> {
     for (const { fileBytes } of await findSnapshots(this.#runtime, this.#path)) {
       this.#totalBytes += fileBytes;
@@ -161,7 +166,7 @@ class Verifier {
       if (snapshot === null) continue;
       const { clusterId } = snapshot.meta;
       const identity = this.#identity;
-      // While a directory is made the start of a new cluster, its snapshot may be of that already.
+      // During a recovery, the snapshot may already belong to the new cluster.
       const own = [identity?.clusterId, identity?.recovery?.clusterId];
       if (identity !== null && !own.includes(clusterId)) {
         const message = `it belongs to cluster ${clusterId}, but the directory belongs to ` +
@@ -193,7 +198,7 @@ class Verifier {
     return reading.newest?.state ?? null;
   }
 
-  /** Compares the parts with each other, and says what was found. */
+  /** Cross-checks the log, the snapshots and the hard state, and returns the final report. */
   async report(
     { log, snapshots, hardState }: {
       readonly log: LogSummary;
@@ -203,7 +208,8 @@ class Verifier {
   ): Promise<DirectoryReport> {
     const meta = newestSnapshot(snapshots)?.meta ?? null;
     const first = log.segments[0]?.name ?? "log";
-    // Where a snapshot or the first segments cannot be used, what is missing was told.
+    // Do not report a gap if a snapshot or segment is unusable, because that cause is already
+    // reported.
     const isComplete = this.#problems.every(({ kind }) => !HIDING_ENTRIES.has(kind));
     const gap = gapOf(log, meta);
     if (isComplete && log.segments.length > 0 && gap !== null) {
@@ -225,13 +231,16 @@ class Verifier {
     return { identity: this.#identity, hardState, log, snapshots, holder, tornTail, problems };
   }
 
-  /** What the node is told of its members: that there is something, and of this directory. */
+  /**
+   * Checks that a member has a membership configuration, and that the configurations belong to this
+   * directory.
+   */
   #checkConfigurations(
     { configurations, segments, lastIndex }: LogSummary,
     inSnapshot: Configuration | null,
   ): void {
     const identity = this.#identity;
-    // What is damaged may hold what then seems to be missing.
+    // Skip the check if any file is corrupt, because the configuration may be in that file.
     const isSound = this.#problems.every(({ isHarmless }) => isHarmless === true);
     if (identity === null || !isSound) return;
     const all = configurations.map(({ configuration }) => configuration);
@@ -254,7 +263,7 @@ class Verifier {
     try {
       return await LogView.open(this.#runtime, this.#path);
     } catch (error) {
-      // Without a directory there is no segment; that this is a problem is said above.
+      // A missing log directory is treated as having no segments, which `readLog` reports.
       if (!(error instanceof FileError)) throw error;
       if (error.code !== "ENOENT") {
         this.#addError({ segment: "log", offset: 0, kind: "unreadable" }, error);
@@ -263,7 +272,7 @@ class Verifier {
     }
   }
 
-  /** Reads all of a snapshot. */
+  /** Verifies the full contents of a snapshot. */
   async #readSnapshot(fileName: string, totalBytes: number): Promise<void> {
     const segment = `snapshots/${fileName}`;
     const at = { segment, offset: 0, kind: "bad_snapshot" } as const;
@@ -281,7 +290,10 @@ class Verifier {
     });
   }
 
-  /** What `read` resolves to; null, and a problem, where it fails for what lies on the disk. */
+  /**
+   * Returns the result of `read`. If it fails with a file error or corrupt data, records a problem
+   * and returns null.
+   */
   async #orProblem<Result>(
     at: Omit<Problem, "message">,
     read: () => Promise<Result>,
@@ -314,37 +326,41 @@ class Verifier {
   }
 }
 
-/** The failed file call behind an error, or null. */
+/** Returns the error or its cause if either is a FileError, otherwise null. */
 function fileErrorOf(error: Error): FileError | null {
   if (error instanceof FileError) return error;
   return error.cause instanceof FileError ? error.cause : null;
 }
 
-/** How much is read at once. */
+/** The size of one read. */
 const WINDOW_BYTES = 256 * 1024;
 
-/** How often a bad seal is looked at again, which a node may be writing, and the pause between. */
+/**
+ * The number of attempts to read a seal that a node may be writing, and the pause between attempts.
+ */
 const LOOKS = 3;
 const LOOK_PAUSE_MS = 10;
 
-/** A closed segment, of which everything up to its seal is good. */
+/** A closed segment whose data before the seal is valid. */
 interface ClosedSegment {
   readonly view: LogView;
   readonly segment: ViewedSegment;
   readonly file: File;
-  /** Where its units end. */
+  /** The offset at which the write units end. */
   readonly usedBytes: number;
-  /** Whether a node that starts writes its seal again: the trace of a crash. */
+  /** True if a crash may have interrupted the seal, in which case a node rewrites it at startup. */
   readonly isSealedAgain: boolean;
 }
 
 type Fault = Pick<Problem, "offset" | "kind" | "message">;
 
 /**
- * Looks at what is behind the last unit of a closed segment: its seal, and then zeros up to the
- * size that the file was made with. No entry lies there, and a node starts whatever is in it, for
- * the next segment proves that this one is whole; but a byte that nobody wrote is told. Segments in
- * which something else is wrong are left out.
+ * Checks the bytes after the last write unit of each closed segment: the seal, then zeros up to the
+ * preallocated size. Skips segments that have other problems.
+ *
+ * These problems are harmless. The area contains no entries, and a node starts regardless of its
+ * contents, because the next segment proves that this segment is complete. Unexpected bytes are
+ * still worth reporting.
  */
 async function idleByteProblems(view: LogView, log: LogSummary): Promise<Problem[]> {
   const isBad = new Set(log.problems.map(({ segment }) => segment));
@@ -356,7 +372,7 @@ async function idleByteProblems(view: LogView, log: LogSummary): Promise<Problem
     const segment = view.segments.find((one) => one.name === name);
     if (isBad.has(name) || segment === undefined) continue;
     const file = await view.openSegment(segment);
-    // Compacted meanwhile.
+    // The segment was compacted after the view was opened.
     if (file === null) continue;
     try {
       const isSealedAgain = isLastEmpty && at === closed.length - 1;
@@ -369,7 +385,7 @@ async function idleByteProblems(view: LogView, log: LogSummary): Promise<Problem
   return problems;
 }
 
-/** The first thing that is wrong behind the units of a segment, or null. */
+/** Returns the first problem after the write units of a segment, or null. */
 async function faultBehind(closed: ClosedSegment): Promise<Fault | null> {
   const { view, segment, file, usedBytes, isSealedAgain } = closed;
   for (let look = 1; !isSealedAgain; look += 1) {
@@ -393,7 +409,10 @@ async function faultBehind(closed: ClosedSegment): Promise<Fault | null> {
   return { offset: fileBytes, kind: "bad_seal", message };
 }
 
-/** What is wrong with the seal, or null; a node seals a segment after it has made the next one. */
+/**
+ * Returns an error message if the seal is invalid, otherwise null. A blank seal is allowed, because
+ * a node seals a segment only after it has created the next segment.
+ */
 async function sealFault({ segment, file, usedBytes }: ClosedSegment): Promise<string | null> {
   const { logId, firstIndex } = segment.header;
   const bytes = new Uint8Array(SEAL_BYTES);
@@ -411,7 +430,7 @@ async function sealFault({ segment, file, usedBytes }: ClosedSegment): Promise<s
   return unitBodyFault(bytes, header);
 }
 
-/** The offset of the first byte from `start` on that is not zero, or null. */
+/** Returns the offset of the first non-zero byte at or after `start`, or null. */
 async function firstNonZero(file: File, start: number): Promise<number | null> {
   const rest = Math.max(0, await file.size() - start);
   const window = new Uint8Array(Math.min(WINDOW_BYTES, rest + 1));

@@ -1,125 +1,147 @@
 /**
- * The replicated log as storage, which an application may replace by its own.
+ * The storage interface for the replicated log. An application can provide its own implementation.
  *
  * # Contract
  *
- * A log holds entries `firstIndex … lastIndex` without a gap. It stores records (record.ts): the
- * same bytes travel between nodes and lie on disk, so no method encodes or decodes an entry.
+ * A log contains the entries `firstIndex … lastIndex` without gaps. It stores them as records
+ * (record.ts). Records have the same bytes on the network and on disk, so no method encodes or
+ * decodes an entry.
  *
- * Append and make-durable are two steps. `append` takes records at once and never waits; `sync`
- * reports when everything appended before the call is durable. One sync is under way at a time;
- * what is appended meanwhile is covered by the next one (group commit), however many asked for it.
- * Nothing that was covered by a completed sync is ever lost or changed, but by `truncateSuffix`
- * and `truncatePrefix`.
+ * Appending and syncing are separate steps. `append` accepts records immediately and never waits.
+ * `sync` reports when everything appended before the call is durable. Only one fsync runs at a
+ * time. The next fsync covers all entries appended in the meantime, however many callers wait for
+ * them (group commit). After a sync has completed, its entries are never lost or changed, except by
+ * `truncateSuffix` and `truncatePrefix`.
  *
- * The caller is one node's driver loop: calls never overlap but as said here. Methods throw or
- * reject with a StorageError when the storage failed; after that the log only closes: a failed sync
- * is never tried again, for the page cache may have dropped what it could not write. Its node ends,
- * and if it leads hands over before. It does not go on as a follower: the same disk waits for its
- * next read, and nobody would know that a node which a quorum may need is ill.
+ * The only caller is one node's driver loop. Calls do not overlap, except as documented here.
+ *
+ * If the storage fails, methods throw or reject with a StorageError. After that, the log can only
+ * be closed. A failed sync is never retried, because the page cache may have dropped the pages that
+ * it could not write. The node then stops, and first transfers leadership if it is the leader. It
+ * does not continue as a follower, because its next read would use the same faulty disk, and
+ * because that would hide the failure of a node that the quorum may need.
  *
  * @module
  */
 import type { EntryKind, Index, LogTimeMs, Term, TermRun } from "../../../base/types.ts";
 
-/** Whole records, one after the other, of entries `firstIndex … lastIndex`. */
+/** The complete, consecutive records of the entries `firstIndex … lastIndex`. */
 export interface RecordBatch {
   /** The index of the first record. */
   readonly firstIndex: Index;
   /** The index of the last record. */
   readonly lastIndex: Index;
-  /** The bytes; each record starts at a multiple of 8 from the start. Never changed afterwards. */
+  /**
+   * The encoded records. Each record starts at an offset that is a multiple of 8. The bytes are
+   * never modified.
+   */
   readonly bytes: Uint8Array;
 }
 
-/** What is known of an entry without its payload. */
+/** The metadata of a log entry, without its payload. */
 export interface EntryHeader {
-  /** Where in the log it stands. */
+  /** The position of the entry in the log. */
   readonly index: Index;
-  /** The term of the leader that appended it. */
+  /** The term of the leader that appended the entry. */
   readonly term: Term;
-  /** The log time when it was appended. */
+  /** The log time at which the entry was appended. */
   readonly timestampMs: LogTimeMs;
-  /** What its payload is. */
+  /** The type of the payload. */
   readonly kind: EntryKind;
 }
 
-/** What a log found when it was opened. */
+/** The state that a log found in its storage when it was opened. */
 export interface LogRecovery {
-  /** Every stretch of one term, ascending; empty where the log is. */
+  /** The first index of each term in the log, in ascending order. Empty if the log is empty. */
   readonly termRuns: readonly TermRun[];
-  /** The log time of the last entry, or 0. */
+  /** The log time of the last entry, or 0 if the log is empty. */
   readonly lastTimestampMs: LogTimeMs;
-  /** The payloads of the configuration entries, ascending by index. */
+  /** The payloads of the configuration entries, in ascending order of index. */
   readonly configurations: readonly { readonly index: Index; readonly payload: Uint8Array }[];
-  /** The bytes of a torn tail that were cut, 0 where there was none. */
+  /**
+   * The number of bytes truncated from a torn tail (an incomplete last write), or 0 if there was
+   * none.
+   */
   readonly tornTailBytes: number;
   /**
-   * The bytes of all records, and the log time of the first. Left out where the log is empty; a log
-   * that does not know may leave it out always.
+   * The total size of all records, and the log time of the first record. Omitted if the log is
+   * empty. An implementation that does not track these values may always omit this field.
    */
   readonly held?: { readonly bytes: number; readonly firstTimestampMs: LogTimeMs };
 }
 
-/** What a log lacks to prepare for more entries: room on its disk, as a rule. */
+/**
+ * A missing resource that prevents a log from allocating space for more entries. Usually this is
+ * free disk space.
+ */
 export interface LogShortage {
-  /** What failed, with the file and the reason. */
+  /** A description of the failed operation, including the file and the cause. */
   readonly reason: string;
-  /** Whether room on the disk is lacking, and not, say, a file that may be opened. */
+  /** True if the disk is full. False for other limits, such as the number of open files. */
   readonly isDisk: boolean;
-  /** Whether that room is for files, and bytes would not help; false unless told. */
+  /** True if the disk has run out of inodes rather than bytes. Default: false. */
   readonly lacksInodes?: boolean;
-  /** The bytes that it needs. */
+  /** The number of bytes that the log needs. */
   readonly neededBytes: number;
-  /** The bytes that were free of late; null where the file system does not say. */
+  /** The free bytes at the last check, or null if the file system does not report them. */
   readonly freeBytes: number | null;
 }
 
-/** The storage of the replicated log. */
+/** Durable storage for the replicated log. */
 export interface Log {
-  /** What was found at opening. */
+  /** The state that was found when the log was opened. */
   readonly recovery: LogRecovery;
 
   /**
-   * The index of the first entry held. An empty log that was never cut says 1; one whose prefix
-   * was cut says the index that the next entry gets.
+   * The index of the first stored entry. If the log is empty, this is the index that the next entry
+   * will get, which is 1 for a new log.
    */
   readonly firstIndex: Index;
 
-  /** The index of the last entry appended, durable or not; `firstIndex - 1` where it is empty. */
+  /**
+   * The index of the last appended entry, even if it is not durable yet. `firstIndex - 1` if the
+   * log is empty.
+   */
   readonly lastIndex: Index;
 
   /**
-   * Takes records: `batch.firstIndex` must be `lastIndex + 1`. Never waits. The entries can be read
-   * at once, and are durable only after a later `sync` completes. The log keeps `batch.bytes`.
+   * Appends records without waiting. `batch.firstIndex` must be `lastIndex + 1`. The entries can be
+   * read immediately, but are durable only after a later `sync` completes. The log keeps a
+   * reference to `batch.bytes`.
    */
   append(batch: RecordBatch): void;
 
   /**
-   * Calls `done(null)` when every entry appended before this call is durable, or `done(error)`
-   * with a StorageError, after which the log is unusable. Calls complete in their order; a call
-   * with nothing new to make durable completes too (not before it returns).
+   * Calls `done(null)` after all entries appended before this call are durable. On failure, calls
+   * `done` with a StorageError, and the log is unusable from then on.
+   *
+   * Callbacks run in the order of the calls. `done` is called even if there is nothing new to sync,
+   * but never before `sync` returns.
    */
   sync(done: (error: Error | null) => void): void;
 
   /**
-   * Removes the entries after `lastIndexKept`, which may be any index from `firstIndex - 1` on;
-   * past the end it changes nothing. When it resolves the removal is durable: no crash brings them
-   * back. `lastIndex` changes before it returns, and entries may be appended before it resolves; a
-   * sync that was asked for before completes first.
+   * Removes the entries after `lastIndexKept`, which must be at least `firstIndex - 1`. Does
+   * nothing if there are no such entries. After the promise resolves, the removal is durable and
+   * survives a crash.
+   *
+   * `lastIndex` changes before the method returns, and the caller may append entries before the
+   * promise resolves. An earlier `sync` completes first.
    */
   truncateSuffix(lastIndexKept: Index): Promise<void>;
 
   /**
-   * Removes the entries before `firstIndexKept` (after a snapshot covers them). An implementation
-   * may keep some: `firstIndex` says what is left. If `firstIndexKept` is past `lastIndex + 1` the
-   * log becomes empty and starts at `firstIndexKept`.
+   * Removes the entries before `firstIndexKept`, after a snapshot has covered them. An
+   * implementation may keep some of these entries, and `firstIndex` reports the actual start. If
+   * `firstIndexKept` is greater than `lastIndex + 1`, the log becomes empty and starts at
+   * `firstIndexKept`.
    */
   truncatePrefix(firstIndexKept: Index): Promise<void>;
 
   /**
-   * Reads records from `firstIndex` on: at least one, then as many as fit into `bytesMax`, none
-   * after `lastIndex`. Both indexes must be held. The bytes belong to the caller.
+   * Reads the records from `firstIndex` up to at most `lastIndex`. Returns as many as fit into
+   * `bytesMax`, but at least one. Both indexes must be in the log. The caller owns the returned
+   * bytes.
    */
   read(range: {
     readonly firstIndex: Index;
@@ -127,44 +149,52 @@ export interface Log {
     readonly bytesMax: number;
   }): Promise<RecordBatch>;
 
-  /** Waits for a sync under way and frees what is held. Nothing that was not synced is promised. */
+  /**
+   * Waits for a sync in progress and releases all resources. Entries that were not synced may be
+   * lost.
+   */
   close(): Promise<void>;
 
   /**
-   * What it takes on disk: its segments, and their bytes, preallocated ones included. A log that is
-   * not kept in files leaves it out.
+   * The number of segments and their size on disk, including preallocated bytes. Omitted by a log
+   * that does not use files.
    */
   readonly usage?: { readonly segments: number; readonly bytes: number };
 
   /**
-   * The smallest index from which on the files up to the one with `lastIndex` take at most
-   * `bytesMax`, but for that one: how far the log may forget to keep so many bytes. A log that
-   * leaves it out is bounded by the number of its entries alone.
+   * Returns the lowest index to keep so that the retained files use at most `bytesMax`. Only the
+   * files before the one that contains `lastIndex` are counted. The node uses this to limit the
+   * size of the log during compaction. Without this method, only the number of entries limits the
+   * log.
    */
   firstIndexWithin?(lastIndex: Index, bytesMax: number): Index;
 
   /**
-   * Why the log cannot prepare for more entries, or null. What it has room for it takes; what needs
-   * more waits, syncs and removals with it, and goes on by itself. Nothing that is in files is
-   * harmed. A log that cannot run out of room leaves this out, and `watchShortage` with it.
+   * The reason why the log cannot allocate space for more entries, or null.
+   *
+   * During a shortage, the log still writes the entries that fit. Other entries wait, together with
+   * the syncs and truncations that follow them, and continue automatically when space is available.
+   * Stored data is not affected. A log that cannot run out of space omits this field and
+   * `watchShortage`.
    */
   readonly shortage?: LogShortage | null;
 
   /**
-   * Has `changed` called when `shortage` begins and when it ends. Before it is called nobody would
-   * know, and what lacks room fails instead of waiting.
+   * Registers a callback that runs when a `shortage` begins and when it ends. Until a callback is
+   * registered, an operation that lacks space fails instead of waiting, because the wait would go
+   * unnoticed.
    */
   watchShortage?(changed: () => void): void;
 
   /**
-   * Leaves so many bytes of its disk to somebody else, as far as they are there: where the rest is
-   * not enough for more of the log, that is a shortage as any other.
+   * Leaves up to `bytes` of free disk space for other uses. If the remaining space is too small for
+   * the log to grow, the log reports a normal `shortage`.
    */
   keepFree?(bytes: number): void;
 }
 
 /**
- * Resolves when everything that the log holds now is durable.
+ * Resolves after all entries currently in the log are durable.
  *
  * @throws {StorageError} If the log has failed.
  */

@@ -1,35 +1,36 @@
 /**
- * The recovery of a segmented log, which opens its files after a clean stop or a crash: it decides
- * which segments count, tells what a crash may have left from damage, repairs the one and refuses
- * the other.
+ * Opens a segmented log after a clean stop or a crash. Recovery selects the live segments, repairs
+ * the effects of a crash, and rejects a log that is corrupt.
  *
- * # Which segments count
+ * # Live and obsolete segments
  *
- * Every segment header has a sequence number that is larger than that of everything written before,
- * so along the names the numbers ascend. Two things break the order, each in one durable step:
+ * Each segment header has a sequence number that is larger than that of everything written before.
+ * In file name order, the numbers therefore ascend. Two operations break this order, each in one
+ * durable step:
  *
- * - `truncateSuffix` replaces a segment by a copy with a new, larger number. Those behind it then
- *   have smaller ones: they are obsolete, for what they held was cut.
- * - `truncatePrefix` past the end makes a segment that says "the log starts here": those before it
- *   are obsolete.
+ * - `truncateSuffix` replaces a segment with a copy that has a new, larger number. The following
+ *   segments then have smaller numbers, which marks them as obsolete. Their entries were truncated.
+ * - `truncatePrefix` past the end of the log creates a segment with the `startsLog` flag. All
+ *   earlier segments are obsolete.
  *
- * Obsolete segments are left over where a crash interrupted their removal; they are removed here.
+ * Obsolete segments remain on disk if a crash interrupted their removal. Recovery removes them.
  *
- * # Whether they are whole
+ * # Integrity
  *
- * Of the segments that count, each must start at the index behind the last entry of the one before
- * it, and name the checksum of that one's last unit. If it does not, a unit was damaged or a
- * segment is missing: the log is refused. The first one has nothing to be compared with; whoever
- * cut the prefix has a snapshot that reaches up to it.
+ * Each live segment must start right after the last entry of the previous segment, and must record
+ * the checksum of that segment's last write unit (unit.ts). Otherwise a unit is corrupt or a
+ * segment is missing, and the log is rejected. The first segment has no predecessor to check. The
+ * node that truncated the prefix has a snapshot that reaches up to that segment.
  *
- * The end of the last segment is judged by segment_verdict.ts. A torn tail is overwritten with
- * zeros, durably, before anything new is written there. If the last segment is sealed, the one
- * behind it is missing: the log is refused.
+ * segment_verdict.ts classifies the end of the last segment. A torn tail is durably overwritten
+ * with zeros before anything new is written there. If the last segment is sealed, its successor is
+ * missing, and the log is rejected.
  *
- * # What a crash leaves of a roll
+ * # A crash during a segment roll
  *
- * A roll makes the new segment durable, then seals the old one, then writes the first unit. So the
- * old one's seal may be missing or torn; it is written again where the last segment is empty.
+ * A roll makes the new segment durable, then seals the old segment, and then writes the first unit.
+ * After a crash, the old segment's seal may therefore be missing or torn. Recovery rewrites the
+ * seal in that case.
  *
  * @module
  */
@@ -53,29 +54,33 @@ import { SegmentStore } from "./segment_store.ts";
 import { isSameLog, judgeEnd, selectSegments, successorFault } from "./segment_verdict.ts";
 import { RecoveredEntries, type ScanEnd, SegmentScanner, UnitCursor } from "./unit_cursor.ts";
 
-/** A log as it was found. */
 interface RecoveredLog {
   readonly recovery: LogRecovery;
-  /** The segments that count, ascending; the last one takes the next unit. */
+  /** The live segments, in ascending order. New write units go to the last segment. */
   readonly segments: readonly Segment[];
-  /** The names of the segments that are to be removed. */
+  /** The names of the segments to remove. */
   readonly obsolete: readonly string[];
-  /** Whether the segment before the last needs its seal again. */
+  /** True if the second-to-last segment has no valid seal. */
   readonly needsSeal: boolean;
-  /** The first sequence number that was never used. */
+  /** The lowest sequence number that has never been used. */
   readonly nextSequence: number;
 }
 
-/** How a log is read. */
 interface RecoverLogOptions {
   readonly directory: string;
-  /** With `read` nothing is left that may be written to. */
+  /**
+   * The mode in which the segment files are opened. With `read`, the returned segments cannot be
+   * written.
+   */
   readonly mode: "read" | "write";
   /** See {@linkcode OpenLogFilesOptions.isNew}. */
   readonly isNew?: boolean;
 }
 
-/** Reads the segments in a directory, and changes nothing; null where there is none. */
+/**
+ * Reads and verifies the segments in a directory without modifying them. Returns null if there are
+ * no segments.
+ */
 export async function recoverLog(
   runtime: Runtime,
   { directory, mode, isNew = false }: RecoverLogOptions,
@@ -113,7 +118,7 @@ async function readHeader(file: File, firstIndex: number): Promise<DecodedSegmen
   throw corruptLogError(file, { ...header, index: firstIndex });
 }
 
-/** Refuses the segments of two logs in one directory. */
+/** Throws if the directory contains segments of different logs. */
 function checkSameLog(found: readonly Segment[], directory: string): void {
   const first = found[0]!.header;
   for (const { header, name } of found) {
@@ -125,7 +130,6 @@ function checkSameLog(found: readonly Segment[], directory: string): void {
   }
 }
 
-/** Reads all entries. */
 async function readEntries(
   segments: readonly Segment[],
   isNew: boolean,
@@ -148,7 +152,7 @@ async function readEntries(
       if (verdict.state === "torn") tornTailBytes = verdict.end - segment.end;
       else if (verdict.state !== "clean") throw damagedBehind(segment, verdict.fault);
     }
-    // A torn unit's number may have been seen by nobody but this scan; it is not used again.
+    // Do not reuse the sequence number of a torn unit, even though only this scan may have seen it.
     const torn = typeof scan.stop === "object" ? scan.stop.sequence : 0;
     nextSequence = Math.max(nextSequence, scan.sequence + 1, torn + 1);
   }
@@ -156,8 +160,8 @@ async function readEntries(
 }
 
 /**
- * Reads the units of `segment`, adds their records to `entries`, and moves the segment's end, last
- * index and last checksum behind the last good one.
+ * Reads the write units of `segment` and adds their records to `entries`. Advances the segment's
+ * end, last index and last checksum past the last valid unit.
  */
 async function scanSegment(
   segment: Segment,
@@ -186,7 +190,7 @@ async function scanSegment(
   }
 }
 
-/** The error for a segment that cannot be trusted behind what was read of it. */
+/** Returns the error for corruption that follows the last valid unit of a segment. */
 function damagedBehind({ file, end, lastIndex }: Segment, fault: string): BadDataError {
   return corruptLogError(file, { offset: end, index: lastIndex + 1, fault });
 }
@@ -212,21 +216,20 @@ interface LogFiles {
   readonly recovery: LogRecovery;
 }
 
-/** Where a log lies, and what a new one begins with. */
 interface OpenLogFilesOptions {
-  /** The data directory. */
+  /** The path of the data directory. */
   readonly path: string;
   readonly segmentBytes: number;
-  /** The index that the first entry of a new log gets; null where there must be a log already. */
+  /** The first index of the log if it has to be created. Null if the log must already exist. */
   readonly firstIndex: Index | null;
   /**
-   * Whether this process has just created it. Then no crash has left anything behind its end, and
-   * all of it is durable: a node that is born need not read and write a whole segment.
+   * True if this process has just created the log. The log is then durable and cannot have a torn
+   * tail, so a new node can skip reading and rewriting a whole segment.
    */
   readonly isNew?: boolean;
 }
 
-/** Opens or creates the log; what it resolves to is durable. */
+/** Opens or creates the log. All contents of the returned log are durable. */
 export async function openLogFiles(
   runtime: Runtime,
   { path, segmentBytes, firstIndex, isNew = false }: OpenLogFilesOptions,
@@ -234,8 +237,9 @@ export async function openLogFiles(
   const logDirectory = `${path}/log`;
   const spareDirectory = `${path}/spare`;
   const { files } = runtime;
-  // Whoever moved the data directory may have left out an empty one. Names that a killed process
-  // changed need not be durable yet: they are made so before anything is built upon them.
+  // An empty subdirectory may have been omitted when the data directory was moved, so create it.
+  // Sync the directories before relying on them, because the renames of a killed process may not be
+  // durable yet.
   await files.makeDirectory(logDirectory);
   await files.makeDirectory(spareDirectory);
   for (const directory of [path, logDirectory, spareDirectory]) {
@@ -254,7 +258,7 @@ export async function openLogFiles(
   const store = new SegmentStore(runtime, { ...directories, logId, nextSequence });
   await store.spares.clear();
   if (recovered !== null) {
-    // The files get into the state that they would have without the crash.
+    // Finish or undo the operations that a crash interrupted.
     const { segments, recovery, obsolete, needsSeal } = recovered;
     store.spares.growTo(segments.at(-1)!.header.segmentBytes);
     await store.remove(obsolete);
@@ -267,7 +271,7 @@ export async function openLogFiles(
   return { store, segments: [segment], recovery: new RecoveredEntries(firstIndex!).recovery(0) };
 }
 
-/** Creates a log whose first entry will be `firstIndex`, durably, where there is none. */
+/** Durably creates a log whose first entry will be `firstIndex`. No log may exist yet. */
 export async function createLog(
   runtime: Runtime,
   options: OpenLogFilesOptions & { readonly firstIndex: Index },
@@ -279,12 +283,12 @@ export async function createLog(
 }
 
 /**
- * Overwrites the torn tail of the last segment with zeros, and makes durable what was read of it.
+ * Overwrites the torn tail of the last segment with zeros, and makes the recovered data durable.
  *
- * What can be read need not be durable. A process that was killed between a write and its sync
- * leaves pages that only memory holds; a sync that failed leaves pages that the kernel takes for
- * clean and never writes again. So the end of the segment, where alone a unit or a cut may lack its
- * sync, is written once more, and synced.
+ * Readable data is not necessarily durable. A process that is killed between a write and its sync
+ * leaves pages that exist only in the page cache. After a failed sync, the kernel marks the pages
+ * as clean and never writes them again. Only the end of the segment can contain an unsynced unit or
+ * truncation, so that part is rewritten and synced.
  */
 async function repairTail({ file, end, header }: Segment, tornTailBytes: number): Promise<void> {
   await zeroFile(file, { start: end, end: end + tornTailBytes });

@@ -1,8 +1,9 @@
 /**
- * The log in memory, for tests and for nodes that keep nothing.
+ * An in-memory log, for tests and for nodes that need no persistence.
  *
- * Durability is simulated: a sync completes at the end of the turn, or when `completeSyncs` is
- * called. `crash` gives the log that a restart would find: what was durable, and nothing else.
+ * Durability is simulated. A sync completes at the end of the current event loop iteration, or when
+ * `completeSyncs` is called. `crash` returns the log that a restart would find, which contains only
+ * the synced entries.
  *
  * @module
  */
@@ -17,20 +18,20 @@ import { RecoveredEntries } from "./unit_cursor.ts";
 
 /** The options of {@linkcode MemoryLog}. */
 interface MemoryLogOptions {
-  /** Says when a turn ends; a sync completes as soon as its caller is done unless given. */
+  /** Schedules the completion of a sync. Default: a sync completes in a microtask. */
   readonly clock?: Pick<Clock, "defer">;
-  /** Whether syncs wait for `completeSyncs`. */
+  /** If true, a sync completes only when `completeSyncs` is called. */
   readonly holdsSyncs?: boolean;
 }
 
-/** Entries that survive a crash. */
+/** The entries that survive a simulated crash. */
 interface DurableEntries {
   firstIndex: Index;
   readonly records: Uint8Array[];
 }
 
 /**
- * A log in memory; see the contract in log.ts.
+ * A log that keeps its entries only in memory. It follows the contract in log.ts.
  *
  * @example
  * ```ts
@@ -41,21 +42,21 @@ interface DurableEntries {
  *   dataPath: "data/1",
  *   listen: "127.0.0.1:0",
  *   formation: { kind: "bootstrap" },
- *   // It keeps nothing: never start the node again on the same data directory.
+ *   // The log is not persisted. Never restart the node with the same data directory.
  *   openLog: async () => new MemoryLog(),
  * });
  * ```
  */
 export class MemoryLog implements Log {
-  /** What was found at opening. */
+  /** The state of the log when it was created. */
   readonly recovery: LogRecovery;
   readonly #options: MemoryLogOptions & { readonly clock: Pick<Clock, "defer"> };
-  /** Who waits for a sync or a removal to be durable, in their order. */
+  /** The callbacks of pending syncs and truncations, in call order. */
   readonly #waiting: ((error: Error | null) => void)[] = [];
   #firstIndex: Index;
-  /** One element an entry, from the first index on. */
+  /** One record per entry, starting at the first index. */
   readonly #records: Uint8Array[];
-  /** What a crash leaves; up to `unsyncedFrom` it equals the records above. */
+  /** The entries that survive a crash. Before `#unsyncedFrom`, they equal `#records`. */
   readonly #durable: DurableEntries;
   #unsyncedFrom: Index;
   #isSyncing = false;
@@ -74,17 +75,17 @@ export class MemoryLog implements Log {
     assert(this.#firstIndex >= 1, () => `the first index is ${this.#firstIndex}`);
   }
 
-  /** The index of the first entry held. */
+  /** The index of the first stored entry. */
   get firstIndex(): Index {
     return this.#firstIndex;
   }
 
-  /** The index of the last entry appended. */
+  /** The index of the last appended entry. */
   get lastIndex(): Index {
     return this.#firstIndex + this.#records.length - 1;
   }
 
-  /** Takes records without waiting. */
+  /** Appends records without waiting. */
   append(batch: RecordBatch): void {
     this.#checkUsable();
     const wanted = this.lastIndex + 1;
@@ -97,7 +98,7 @@ export class MemoryLog implements Log {
     assert(batch.lastIndex === this.lastIndex, () => `${batch.lastIndex} is not ${this.lastIndex}`);
   }
 
-  /** Calls `done` when everything appended so far is durable. */
+  /** Calls `done` after all entries appended so far are durable. */
   sync(done: (error: Error | null) => void): void {
     assert(!this.#isClosed, "the log is closed");
     const failure = this.#failure;
@@ -129,7 +130,7 @@ export class MemoryLog implements Log {
     return this.#remove();
   }
 
-  /** Reads records of a range. */
+  /** Reads the records in a range of indexes, limited by `bytesMax`. */
   async read(
     range: { readonly firstIndex: Index; readonly lastIndex: Index; readonly bytesMax: number },
   ): Promise<RecordBatch> {
@@ -149,7 +150,7 @@ export class MemoryLog implements Log {
     return { firstIndex, lastIndex: firstIndex + taken.length - 1, bytes: joinBytes(taken) };
   }
 
-  /** Answers everybody who waits. */
+  /** Completes all pending syncs and closes the log. */
   async close(): Promise<void> {
     assert(!this.#isClosed, "the log is closed already");
     this.#isClosed = true;
@@ -157,24 +158,30 @@ export class MemoryLog implements Log {
     assert(this.#waiting.length === 0, "somebody waits still");
   }
 
-  /** Completes the sync under way; of use where they are held. */
+  /** Completes the pending sync. Use it with the `holdsSyncs` option. */
   completeSyncs(): void {
     if (!this.#isSyncing || this.#failure !== null) return;
     this.#isSyncing = false;
     if (this.#nextFailure !== null) return this.#fail(this.#nextFailure);
     this.#makeDurable();
-    // What callers ask for while they are answered is for the next sync.
+    // Syncs that these callbacks request belong to the next round.
     for (const done of this.#waiting.splice(0)) done(null);
   }
 
-  /** Makes the sync under way fail, or the next one, and with it the log. */
+  /**
+   * Makes the pending sync fail, or the next sync if none is pending. The log is unusable after
+   * that failure.
+   */
   failNextSync(error: StorageError): void {
     assert(this.#failure === null, "the log failed before");
     assert(this.#nextFailure === null, "the next sync fails already");
     this.#nextFailure = error;
   }
 
-  /** The log as a restart after a crash at this moment would find it. */
+  /**
+   * Simulates a crash. Closes this log and returns a new log that contains only the durable
+   * entries.
+   */
   crash(): MemoryLog {
     this.#isClosed = true;
     const { firstIndex, records } = this.#durable;
@@ -186,7 +193,7 @@ export class MemoryLog implements Log {
     assert(!this.#isClosed, "the log is closed");
   }
 
-  /** Brings what a crash leaves up to date, at the cost of what changed. */
+  /** Updates the durable copy, in time proportional to the changes since the last sync. */
   #makeDurable(): void {
     const { records } = this.#durable;
     const from = Math.max(this.#unsyncedFrom, this.#firstIndex);
@@ -218,7 +225,7 @@ export class MemoryLog implements Log {
   }
 }
 
-/** What opening finds. */
+/** Computes the recovery information for the durable entries. */
 function recover({ firstIndex, records }: DurableEntries): LogRecovery {
   const entries = new RecoveredEntries(firstIndex);
   for (const record of records) {

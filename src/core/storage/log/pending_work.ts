@@ -1,6 +1,6 @@
 /**
- * The pending work of a log: records that are to be written, and who waits for a sync or for a
- * change of the files.
+ * The queues of a segmented log: records that are not written yet, and pending syncs and file
+ * operations.
  *
  * @module
  */
@@ -9,11 +9,11 @@ import type { Index } from "../../../base/types.ts";
 import type { RecordBatch } from "./log.ts";
 import { recordEnd } from "./record.ts";
 
-/** A change of the files besides their units, that somebody waits for. */
+/** A queued change to the log's files other than an append, such as a truncation. */
 export interface Operation {
   /**
-   * It needs no room and may give some back: while there is none it overtakes everything. Whether
-   * it comes before a sync or after makes no difference to either.
+   * True if the operation needs no disk space and may free some. It may overtake all other work
+   * while the disk is full. Its order relative to syncs never matters.
    */
   readonly makesRoom: boolean;
   readonly run: () => Promise<void>;
@@ -21,42 +21,43 @@ export interface Operation {
   readonly reject: (error: Error) => void;
 }
 
-/** Somebody who waits for a sync. */
+/** A pending `sync` call. */
 interface SyncWaiter {
-  /** Told when this index is durable. */
+  /** `done` is called after this index is durable. */
   target: Index;
   readonly done: (error: Error | null) => void;
 }
 
 /**
- * Syncs and operations in the order in which they were asked for, and which they keep: one at a
- * time is done, but for what makes room.
+ * Pending syncs and operations. They complete one at a time in request order, except that an
+ * operation that frees space may be reordered.
  */
 export class WorkQueue {
   #waiting: (SyncWaiter | Operation)[] = [];
 
-  /** Whether somebody waits for a sync. */
+  /** True if a sync is pending. */
   get hasSync(): boolean {
     return this.#waiting.some(isSync);
   }
 
-  /** Takes a caller, or an operation. */
   add(work: SyncWaiter | Operation): void {
     this.#waiting.push(work);
   }
 
-  /** Nobody waits for entries after `lastIndex` any more: they were removed. */
+  /**
+   * Lowers the targets of pending syncs to `lastIndex`, because the later entries were truncated.
+   */
   clip(lastIndex: Index): void {
     for (const work of this.#waiting) {
       if (isSync(work)) work.target = Math.min(work.target, lastIndex);
     }
   }
 
-  /** Answers the syncs that are next and whose entries are durable. */
+  /** Completes the syncs at the front of the queue whose entries are durable. */
   answer(durableIndex: Index): void {
     const waiting = this.#waiting;
     const first = waiting[0];
-    // Nearly always there is one sync.
+    // Fast path for the usual case of a single pending sync.
     if (waiting.length === 1 && isSync(first!)) {
       if (first.target > durableIndex) return;
       waiting.pop();
@@ -67,12 +68,15 @@ export class WorkQueue {
     );
     const end = blocked < 0 ? waiting.length : blocked;
     if (end === 0) return;
-    // What makes room stays in its place.
+    // Operations that free space keep their position in the queue.
     this.#waiting = waiting.filter((work, at) => at >= end || !isSync(work));
     for (const { done } of waiting.slice(0, end).filter(isSync)) done(null);
   }
 
-  /** Takes out the operation that is to run next; null where none is, or a sync comes first. */
+  /**
+   * Removes and returns the next operation to run. Returns null if no operation can run, or if a
+   * sync must complete first.
+   */
   takeOperation(hasRoom: boolean): Operation | null {
     const at = this.#waiting.findIndex((work) => !isSync(work) && (hasRoom || work.makesRoom));
     const next = this.#waiting[at];
@@ -82,20 +86,23 @@ export class WorkQueue {
     return next;
   }
 
-  /** Gives back an operation that was taken and changed nothing: it is the next one again. */
+  /**
+   * Returns an operation to the front of the queue. The failed attempt must not have changed
+   * anything.
+   */
   putBack(operation: Operation): void {
     assert(!operation.makesRoom, "what makes room lacks none");
     this.#waiting.unshift(operation);
   }
 
-  /** Ends the operations that wait. */
+  /** Rejects all pending operations. */
   failOperations(error: Error): void {
     const waiting = this.#waiting;
     this.#waiting = waiting.filter(isSync);
     for (const work of waiting) if (!isSync(work)) work.reject(error);
   }
 
-  /** Ends everything that waits. */
+  /** Fails all pending operations and syncs. */
   fail(error: Error): void {
     this.failOperations(error);
     for (const work of this.#waiting.splice(0)) if (isSync(work)) work.done(error);
@@ -106,23 +113,23 @@ function isSync(work: SyncWaiter | Operation): work is SyncWaiter {
   return "target" in work;
 }
 
-/** Records that are not written yet: batches in the order of their indexes, without a gap. */
+/** Records that are not written yet, as batches in index order without gaps. */
 export class PendingRecords {
   #batches: RecordBatch[] = [];
   #bytes = 0;
 
-  /** The bytes of all records. */
+  /** The total size of all records. */
   get bytes(): number {
     return this.#bytes;
   }
 
-  /** The size of the first record; 0 where there is none. */
+  /** The size of the first record, or 0 if there is none. */
   get firstRecordBytes(): number {
     const first = this.#batches[0];
     return first === undefined ? 0 : recordEnd(first.bytes, 0);
   }
 
-  /** Takes a batch that follows the last one. */
+  /** Adds a batch, which must directly follow the last batch. */
   push(batch: RecordBatch): void {
     const last = this.#batches.at(-1);
     assert(
@@ -136,7 +143,10 @@ export class PendingRecords {
     this.#bytes += batch.bytes.length;
   }
 
-  /** Removes and returns the records that fit into `bytesMax`; none if the first is larger. */
+  /**
+   * Removes and returns the first records that fit into `bytesMax`. Returns no records if the first
+   * record is larger.
+   */
   take(bytesMax: number): RecordBatch[] {
     assert(bytesMax >= 0, "the limit is {}", bytesMax);
     let bytes = 0;
@@ -177,7 +187,7 @@ export class PendingRecords {
     assert(this.#bytes === 0, () => `${this.#bytes} bytes are left of nothing`);
   }
 
-  /** The records from `firstIndex` to `lastIndex` as far as they are here; the bytes are shared. */
+  /** Returns the pending records from `firstIndex` to `lastIndex`, without copying their bytes. */
   slices(firstIndex: Index, lastIndex: Index): RecordBatch[] {
     assert(firstIndex <= lastIndex, () => `the range is ${firstIndex} to ${lastIndex}`);
     const slices: RecordBatch[] = [];
@@ -200,8 +210,8 @@ export class PendingRecords {
 }
 
 /**
- * Splits a batch between two records, after so many bytes at most, or after an index at the latest;
- * either part is null where it would be empty.
+ * Splits a batch at a record boundary. `head` has at most `bytesMax` bytes and no record after
+ * `lastIndex`. A part that would be empty is null.
  */
 export function splitBatch(
   batch: RecordBatch,

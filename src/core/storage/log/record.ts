@@ -1,9 +1,10 @@
 /**
- * A record: one entry of the log as bytes, the same on disk and on the wire. Little endian.
+ * A record is the encoding of one log entry. It is the same on disk and on the wire. All fields are
+ * little-endian.
  *
  * ```
  * offset  size  field
- *      0     4  length     bytes of header and payload, without the padding
+ *      0     4  length     size of header and payload, without the padding
  *      4     4  checksum   CRC-32 of the bytes from offset 8 to `length`
  *      8     8  index
  *     16     8  term
@@ -14,9 +15,9 @@
  *            p  zeros up to the next multiple of 8
  * ```
  *
- * A leader encodes a record once; followers verify the bytes they receive and append them as they
- * are. The length is never 0, so zero-filled space cannot be taken for a record. (A list of Cap'n
- * Proto structs would have to be read object by object.)
+ * The leader encodes a record once. Followers verify the received bytes and append them unchanged.
+ * Records are not Cap'n Proto structs, because a list of those would have to be decoded object by
+ * object. The length is never 0, so zero-filled space cannot be mistaken for a record.
  *
  * @module
  */
@@ -35,19 +36,19 @@ import {
 } from "../../../base/types.ts";
 import type { EntryHeader, RecordBatch } from "./log.ts";
 
-/** The bytes in front of the payload. */
+/** The size of a record's header, which precedes the payload. */
 export const RECORD_HEADER_BYTES = 40;
 
-/** The bytes that a record with `payloadBytes` takes, padding included. */
+/** Returns the size of a record with a payload of `payloadBytes`, including header and padding. */
 export function recordBytes(payloadBytes: number): number {
   return (RECORD_HEADER_BYTES + payloadBytes + 7) & ~7;
 }
 
 /**
- * Completes the record at `offset`, whose payload the caller has written at
- * `offset + RECORD_HEADER_BYTES`: header, padding and checksum.
+ * Writes the header, padding and checksum of the record at `offset`. The caller must already have
+ * written the payload at `offset + RECORD_HEADER_BYTES`.
  *
- * @returns The offset behind the record.
+ * @returns The offset after the record.
  */
 export function sealRecord(
   bytes: Uint8Array,
@@ -69,22 +70,22 @@ export function sealRecord(
   return end;
 }
 
-/** The payload of the record at `offset`: a view, not a copy. */
+/** Returns the payload of the record at `offset` as a view, without copying it. */
 export function recordPayload(bytes: Uint8Array, offset: number): Uint8Array {
   return bytes.subarray(offset + RECORD_HEADER_BYTES, offset + getUint32(bytes, offset));
 }
 
-/** The offset behind the record at `offset`, padding included. */
+/** Returns the offset after the record at `offset`, including its padding. */
 export function recordEnd(bytes: Uint8Array, offset: number): number {
   return offset + ((getUint32(bytes, offset) + 7) & ~7);
 }
 
-/** The kind of the record at `offset`, which must have been verified before. */
+/** Returns the kind of the record at `offset`. The record must already be verified. */
 export function recordKind(bytes: Uint8Array, offset: number): EntryKind {
   return bytes[offset + 32] as EntryKind;
 }
 
-/** Reads the header of the record at `offset`, which must have been verified before. */
+/** Reads the header of the record at `offset`. The record must already be verified. */
 export function recordHeader(bytes: Uint8Array, offset: number): EntryHeader {
   return {
     index: getUint64(bytes, offset + 8),
@@ -95,8 +96,8 @@ export function recordHeader(bytes: Uint8Array, offset: number): EntryHeader {
 }
 
 /**
- * Says what is wrong with the record at `offset`, or null where it is whole: its length fits, its
- * checksum matches, and every field is in its range.
+ * Validates the length, checksum, padding and fields of the record at `offset`. Returns an error
+ * message, or null if the record is valid.
  */
 export function recordFault(bytes: Uint8Array, offset: number): string | null {
   if (offset + RECORD_HEADER_BYTES > bytes.length) return "the header is truncated";
@@ -122,25 +123,25 @@ export function recordFault(bytes: Uint8Array, offset: number): string | null {
   return null;
 }
 
-/** What {@linkcode verifyRecords} learned on its way. */
+/** The result of {@linkcode verifyRecords}. */
 export interface VerifiedRecords {
   /** The index of the first record. */
   readonly firstIndex: Index;
-  /** The index of the last record; `firstIndex - 1` where there are none. */
+  /** The index of the last record, or `firstIndex - 1` if there are no records. */
   readonly lastIndex: Index;
-  /** The stretches of one term, ascending. */
+  /** The first index of each term, in ascending order. */
   readonly termRuns: readonly TermRun[];
-  /** The offset of each record, ascending. */
+  /** The offset of each record, in ascending order. */
   readonly offsets: readonly number[];
-  /** The offsets of the configuration records among them. */
+  /** The offsets of the configuration records. */
   readonly configurationOffsets: readonly number[];
 }
 
 /**
- * Verifies that `bytes` are whole records with consecutive indexes from `firstIndex` on and terms
- * that never fall.
+ * Verifies that `bytes` contains only valid records, with consecutive indexes starting at
+ * `firstIndex` and non-decreasing terms.
  *
- * @throws {ProtocolError} If they are not.
+ * @throws {ProtocolError} If a record is invalid or out of sequence.
  */
 export function verifyRecords(bytes: Uint8Array, firstIndex: Index): VerifiedRecords {
   const offsets: number[] = [];
@@ -173,14 +174,14 @@ export function verifyRecords(bytes: Uint8Array, firstIndex: Index): VerifiedRec
   return { firstIndex, lastIndex, termRuns, offsets, configurationOffsets };
 }
 
-/** What the records of a batch have in common. */
+/** The first index of a batch, and the term and log time that all its records share. */
 export interface BatchHeader {
   readonly firstIndex: Index;
   readonly term: Term;
   readonly timestampMs: LogTimeMs;
 }
 
-/** Encodes one entry: a batch of its own. */
+/** Encodes one entry as a batch with a single record. */
 export function encodeEntry(
   kind: EntryKind,
   payload: Uint8Array,

@@ -1,5 +1,5 @@
 /**
- * The reader of the records of a range of indexes from segments.
+ * Reads the records in a range of indexes from segment files.
  *
  * @module
  */
@@ -20,18 +20,18 @@ import {
 } from "./unit.ts";
 import { SegmentScanner } from "./unit_cursor.ts";
 
-/** How much is read at least, to get at the lengths of records. */
+/** The minimum size of a read. Record sizes are not known until their headers have been read. */
 const READ_BYTES_MIN = 4 * 1024;
 const READ_BYTES_MAX = 1024 * 1024;
 
-/** The room that a collector starts with. */
+/** The initial buffer size of a `RecordCollector`. */
 const COLLECTOR_BYTES = 1024;
 
-/** The memory that readers read into: one that is done leaves it to the next. */
+/** Caches one read buffer, so that consecutive reads can reuse it. */
 export class ReadWindow {
   #spare: Uint8Array | null = null;
 
-  /** At least so many bytes, whatever is in them. */
+  /** Returns a buffer of at least `bytes` bytes. The buffer is not zeroed. */
   take(bytes: number): Uint8Array {
     const spare = this.#spare;
     if (spare === null || spare.length < bytes) return new Uint8Array(bytes);
@@ -39,26 +39,26 @@ export class ReadWindow {
     return spare;
   }
 
-  /** Nobody reads what was taken any more. */
+  /** Returns a buffer for reuse. The caller must not access it afterwards. */
   giveBack(window: Uint8Array): void {
     if (window.length > READ_BYTES_MAX || window.length < (this.#spare?.length ?? 0)) return;
     this.#spare = window;
   }
 }
 
-/** Collects records in the order of their indexes, until a limit of bytes is reached. */
+/** Collects records in index order, up to a byte limit. */
 export class RecordCollector {
   readonly firstIndex: Index;
   readonly window: ReadWindow;
   readonly #lastIndexMax: Index;
   readonly #bytesMax: number;
-  /** Doubles when it is full; the first part holds what was collected. */
+  /** Grows as needed. The first `#bytes` bytes hold the collected records. */
   #buffer = new Uint8Array(COLLECTOR_BYTES);
   #bytes = 0;
   #lastIndex: Index;
   #isFull = false;
 
-  /** Starts with nothing; files are read through `window`. */
+  /** Creates an empty collector. `window` provides the buffer for file reads. */
   constructor(
     range: { readonly firstIndex: Index; readonly lastIndex: Index; readonly bytesMax: number },
     window: ReadWindow,
@@ -72,25 +72,25 @@ export class RecordCollector {
     this.#bytesMax = range.bytesMax;
   }
 
-  /** The index that comes next. */
+  /** The index of the next record to collect. */
   get nextIndex(): Index {
     return this.#lastIndex + 1;
   }
 
-  /** Whether nothing more is wanted. */
+  /** True if the byte limit or the end of the range has been reached. */
   get isDone(): boolean {
     return this.#isFull || this.#lastIndex === this.#lastIndexMax;
   }
 
-  /** How many bytes may still come. */
+  /** The number of bytes left until the byte limit. */
   get bytesLeft(): number {
     return Math.max(0, this.#bytesMax - this.#bytes);
   }
 
   /**
-   * Takes whole records from the start of `bytes` on, as far as wanted; copies them.
+   * Copies complete records from the start of `bytes` until the collector is done.
    *
-   * @returns How many bytes it took.
+   * @returns The number of bytes copied.
    */
   add(bytes: Uint8Array): number {
     let offset = 0;
@@ -110,7 +110,7 @@ export class RecordCollector {
     return offset;
   }
 
-  /** Takes whole records, all of which are wanted and fit; copies them. */
+  /** Copies `count` complete records. All of them must be within the range and the byte limit. */
   addAll(bytes: Uint8Array, count: number): void {
     assert(bytes.length <= this.bytesLeft, () => `${bytes.length} bytes, left ${this.bytesLeft}`);
     assert(
@@ -123,13 +123,13 @@ export class RecordCollector {
     this.#lastIndex += count;
   }
 
-  /** About so many bytes will come: makes room for them at once. */
+  /** Preallocates space for about `bytes` more bytes. */
   expect(bytes: number): void {
     const enough = Math.min(this.#bytesMax, this.#bytes + bytes);
     if (enough > this.#buffer.length) this.#resize(enough);
   }
 
-  /** What was collected, in one piece; the collector is of no use afterwards. */
+  /** Returns the collected records as one batch. The collector must not be used afterwards. */
   take(): RecordBatch {
     assert(this.#lastIndex >= this.firstIndex, () => `${this.firstIndex} was not found`);
     const bytes = this.#buffer.subarray(0, this.#bytes);
@@ -138,7 +138,8 @@ export class RecordCollector {
 
   #grow(bytes: number): void {
     if (bytes <= this.#buffer.length) return;
-    // Where much has come the rest of what is wanted follows, as a rule.
+    // A read that has reached a quarter of the limit usually reaches the limit, so allocate all of
+    // it.
     const isMuch = bytes >= this.#bytesMax / 4;
     const enough = isMuch ? this.#bytesMax : 2 * this.#buffer.length;
     this.#resize(Math.max(bytes, enough));
@@ -152,10 +153,10 @@ export class RecordCollector {
 }
 
 /**
- * Adds the records of `segment` from the collector's next index to `lastIndex` to the collector,
- * and verifies them: each by its own checksum, or all of a unit by that of the unit.
+ * Reads the records of `segment` from the collector's next index to `lastIndex` into the collector.
+ * Verifies either the checksum of each record or the checksum of a whole write unit.
  *
- * @throws {StorageError} If what was good when it was written or opened is not any more.
+ * @throws {StorageError} If the data became corrupt after it was written or the log was opened.
  */
 export async function readFromSegment(
   segment: Segment,
@@ -164,7 +165,8 @@ export async function readFromSegment(
   assert(collector.nextIndex >= segment.firstIndex, () => `${collector.nextIndex} is before it`);
   assert(lastIndex <= segment.lastIndex, () => `${lastIndex} is behind ${segment.lastIndex}`);
   const expected = segment.index.bytesBetween(collector.nextIndex, lastIndex);
-  // It may be a stretch between two points too much, where a few entries are all that is wanted.
+  // Do not preallocate for small reads, because the estimate can be too high by the distance
+  // between two points of the sparse index.
   if (expected > 2 * POINT_BYTES) collector.expect(expected);
   const wanted = Math.min(collector.bytesLeft, expected) + RECORD_HEADER_BYTES;
   const windowBytes = Math.max(READ_BYTES_MIN, Math.min(READ_BYTES_MAX, wanted));
@@ -176,20 +178,26 @@ export async function readFromSegment(
     if (needed === 0) break;
     await scanner.load(cursor.point.position, needed);
   }
-  // After an error a read may still be under way.
+  // The buffer is not returned after an error, because a read into it may still be in progress.
   collector.window.giveBack(buffer);
   segment.index.addReadEnd(cursor.point);
 }
 
-/** Walks through the records that a scanner holds, without waiting. */
+/** Iterates synchronously over the records that a scanner has loaded. */
 class RecordCursor {
   readonly #segment: Segment;
   readonly #scanner: SegmentScanner;
   readonly #collector: RecordCollector;
   readonly #lastIndex: Index;
-  /** The next record, or where the unit starts that holds it. */
+  /**
+   * The position of the next record. At a unit boundary, it leads to the unit that contains that
+   * record.
+   */
   readonly #at: { -readonly [Key in keyof Point]: Point[Key] };
-  /** The current unit where it was entered at its start, and nothing of it was taken yet. */
+  /**
+   * The header of the current unit if the cursor is still at the start of that unit, otherwise
+   * null.
+   */
   #unit: UnitHeader | null = null;
 
   constructor(
@@ -203,12 +211,15 @@ class RecordCursor {
     this.#at = { ...segment.index.find(options.collector.nextIndex) };
   }
 
-  /** Where it stands, for the read that goes on there. */
+  /** The current position, from which a later read can continue. */
   get point(): Point {
     return this.#at;
   }
 
-  /** Goes on as far as it can; returns how many bytes it needs from `position` on, 0 at the end. */
+  /**
+   * Consumes the loaded data. Returns the number of bytes to load at the current position, or 0 if
+   * the read is complete.
+   */
   run(): number {
     while (this.#at.index <= this.#lastIndex && !this.#collector.isDone) {
       const needed = this.#at.position === this.#at.recordsEnd
@@ -236,7 +247,10 @@ class RecordCursor {
     return 0;
   }
 
-  /** Takes a unit whole if it is there and wanted: one checksum instead of one a record. */
+  /**
+   * Collects a whole unit if it is loaded and within the limits. This verifies one checksum instead
+   * of one per record.
+   */
   #takeUnit(): boolean {
     const unit = this.#unit;
     this.#unit = null;
@@ -247,7 +261,7 @@ class RecordCursor {
     if (!isWanted || !this.#scanner.holds(this.#at.position, recordBytes)) return false;
     const held = this.#scanner.view(this.#at.position, recordBytes);
     if (held.length < recordBytes || firstIndex !== this.#at.index) return false;
-    // Where it does not match, a look at each record tells what is wrong.
+    // On a mismatch, fall back to checking each record, which locates the corruption.
     if (crc32(held) !== recordChecksum) return false;
     this.#collector.addAll(held, recordCount);
     this.#at.index += recordCount;
@@ -255,10 +269,13 @@ class RecordCursor {
     return true;
   }
 
-  /** Takes the records of the unit that the scanner holds, as far as they are wanted. */
+  /**
+   * Collects the requested records of the current unit that are loaded. Returns the number of bytes
+   * to load, or 0.
+   */
   #takeRecords(): number {
     if (this.#takeUnit()) return 0;
-    // Of the records before the first that is wanted only the lengths matter.
+    // Records before the requested range are skipped by their lengths, without verification.
     const isWanted = this.#at.index === this.#collector.nextIndex;
     const held = this.#scanner.view(this.#at.position, this.#at.recordsEnd - this.#at.position);
     const { bytesLeft } = this.#collector;
@@ -270,7 +287,7 @@ class RecordCursor {
       if (isWanted) this.#verify(held, offset);
       offset = recordEnd(held, offset);
       this.#at.index += 1;
-      // One more than there is room for tells the collector that it is full.
+      // Include one record beyond the byte limit, so that the collector marks itself as full.
       if (isWanted ? offset > bytesLeft : this.#at.index === this.#collector.nextIndex) break;
     }
     if (isWanted && offset > 0) {
@@ -281,7 +298,10 @@ class RecordCursor {
     return offset > 0 ? 0 : needed;
   }
 
-  /** How many bytes from the record at `offset` on are lacking for a look at it, or 0. */
+  /**
+   * Returns the number of bytes to load for the record at `offset`, or 0 if the record is fully
+   * loaded.
+   */
   #bytesNeeded(held: Uint8Array, offset: number): number {
     const position = this.#at.position + offset;
     const isHeaderHeld = offset + RECORD_HEADER_BYTES <= held.length;
@@ -302,7 +322,7 @@ class RecordCursor {
     throw this.#damaged(`the index is ${index}, expected ${this.#at.index}`, offset);
   }
 
-  /** What is there, `behind` bytes behind the position, is not what was. */
+  /** Returns the error for corrupt data at `behind` bytes after the current position. */
   #damaged(fault: string, behind = 0): StorageError {
     const { path } = this.#segment.file;
     const offset = this.#at.position + behind;

@@ -1,8 +1,8 @@
 /**
- * A segment file: its name and its header, and what is known of it in memory. Little endian.
+ * The name and header of a segment file, and its in-memory state. All fields are little-endian.
  *
- * A segment is named after the index of its first entry, 20 digits and ".segment", so that names
- * sort as entries do. Its first sector holds the header and nothing else:
+ * The file name is the index of the first entry as 20 digits, plus ".segment", so that names sort
+ * in log order. The first sector contains only the header:
  *
  * ```
  *  offset  size  field
@@ -10,17 +10,18 @@
  *       8     4  formatVersion  1
  *      12     4  checksum    CRC-32 of all other bytes of the header
  *      16    16  logId       random, the same in all segments of a log
- *      32     8  firstIndex  as in the name
- *      40     8  sequence    larger than that of everything written to this log before
- *      48     4  previousChecksum  of the last unit of the segment before, 0 where none was
- *      52     4  flags       1: the log starts here, whatever is before is obsolete
- *      56     8  segmentBytes  the size of the file
+ *      32     8  firstIndex  same as in the file name
+ *      40     8  sequence    larger than every earlier sequence number in this log
+ *      48     4  previousChecksum  of the previous segment's last unit, or 0 if none
+ *      52     4  flags       1: the log starts here, and earlier segments are obsolete
+ *      56     8  segmentBytes  size of the file
  *      64   448  zero
  * ```
  *
- * The header is durable before the file gets its name in the log's directory, and it is never
- * changed. So a bad header is never the trace of a crash. Magic, version and checksum stay where
- * they are in every version, so that a newer one is not taken for damage.
+ * The header is durable before the file is renamed into the log directory, and it never changes. An
+ * invalid header is therefore corruption, never the result of a crash. Magic, version and checksum
+ * have the same offsets in every format version, so that a newer version is not mistaken for
+ * corruption.
  *
  * @module
  */
@@ -38,49 +39,54 @@ import {
   UNIT_HEADER_BYTES,
 } from "./unit.ts";
 
-/** The size of a segment header; the first unit starts behind it. */
+/** The size of a segment header. The first write unit starts at this offset. */
 export const SEGMENT_HEADER_BYTES = SECTOR_BYTES;
 
-/** The version of the format of segments that this build writes, and the newest that it reads. */
+/**
+ * The segment format version that this build writes. It is also the newest version that this build
+ * can read.
+ */
 export const SEGMENT_FORMAT_VERSION = 1;
 
 const MAGIC = new TextEncoder().encode("raft-log");
 const NAME_PATTERN = /^([0-9]{20})\.segment$/;
 const FLAG_STARTS_LOG = 1;
 
-/** What a segment header says. */
 interface SegmentHeader {
   readonly logId: Uint8Array;
   readonly firstIndex: Index;
   readonly sequence: number;
   readonly previousChecksum: number;
-  /** Whether all segments with lower names are obsolete. */
+  /** True if all segments with a lower first index are obsolete. */
   readonly startsLog: boolean;
   readonly segmentBytes: number;
 }
 
-/** A header that was read, and its checksum, which the first unit chains to. */
+/**
+ * A header with its checksum. The first write unit of the segment records this checksum as its
+ * predecessor.
+ */
 export interface DecodedSegmentHeader extends SegmentHeader {
   readonly checksum: number;
 }
 
-/** Why a header cannot be used, and where in the file that shows. */
+/** The reason why a header is unusable, and the file offset of the problem. */
 interface SegmentHeaderFault {
   readonly kind: "bad_segment_header" | "renamed_segment" | "newer_format";
   readonly offset: number;
   readonly fault: string;
-  /** The version of a whole header that this build does not know. */
+  /** The format version, if the header is intact but too new for this build. */
   readonly newerVersion?: number;
 }
 
-/** The file name of the segment whose first entry has `firstIndex`. */
+/** Returns the file name of the segment that starts at `firstIndex`. */
 export function segmentName(firstIndex: Index): string {
   assert(firstIndex >= 1, () => `the first index is ${firstIndex}`);
   assert(firstIndex <= INTEGER_MAX, () => `the first index is ${firstIndex}`);
   return `${String(firstIndex).padStart(20, "0")}.segment`;
 }
 
-/** The first index that a file name stands for, or null where it names no segment. */
+/** Parses the first index from a segment's file name. Returns null for any other file name. */
 export function segmentFirstIndex(name: string): Index | null {
   const digits = NAME_PATTERN.exec(name)?.[1];
   if (digits === undefined) return null;
@@ -88,7 +94,6 @@ export function segmentFirstIndex(name: string): Index | null {
   return index >= 1 && index <= INTEGER_MAX ? index : null;
 }
 
-/** Encodes a header. */
 export function encodeSegmentHeader(
   header: SegmentHeader,
 ): { bytes: Uint8Array; checksum: number } {
@@ -108,7 +113,7 @@ export function encodeSegmentHeader(
   return { bytes, checksum };
 }
 
-/** Reads the header of the segment that is named after `firstIndex`. */
+/** Reads and validates a segment header. `firstIndex` is the index in the file name. */
 export async function readSegmentHeader(
   file: File,
   firstIndex: Index,
@@ -165,24 +170,25 @@ export class Segment {
   readonly header: DecodedSegmentHeader;
   /** The file, open for reading and writing. */
   file: File;
-  /** The file's name in the log's directory. */
   readonly name: string;
-  /** The seed of its unit checksums. */
+  /** The seed for the header checksums of this segment's write units. */
   readonly seed: number;
-  /** Where its records are. */
+  /** The sparse index from log indexes to file offsets. */
   readonly index = new PositionIndex();
-  /** The index of its last entry; one less than its first index where it is empty. */
+  /** The index of the last entry, or `firstIndex - 1` if the segment is empty. */
   lastIndex: Index;
-  /** Where the next unit goes. */
+  /** The offset at which the next write unit starts. */
   end = SEGMENT_HEADER_BYTES;
-  /** Up to here the system was told to forget what was written. */
+  /**
+   * The offset up to which the operating system was advised to drop the file from the page cache.
+   */
   forgottenTo = 0;
-  /** The checksum that the next unit chains to. */
+  /** The checksum that the next write unit records as its predecessor. */
   lastChecksum: number;
   #readers = 0;
   #retired = false;
 
-  /** Takes over an open file, of which the caller has read or written the header. */
+  /** Takes ownership of an open file whose header the caller has read or written. */
   constructor(file: File, header: DecodedSegmentHeader) {
     this.file = file;
     this.header = header;
@@ -192,17 +198,21 @@ export class Segment {
     this.lastChecksum = header.checksum;
   }
 
-  /** The index of its first entry, or of the one it will get. */
+  /**
+   * The index of the first entry. If the segment is empty, the index that its first entry will get.
+   */
   get firstIndex(): Index {
     return this.header.firstIndex;
   }
 
-  /** How many bytes a further unit may have; the rest is kept for a seal. */
+  /** The space left for write units, excluding the space reserved for the seal. */
   get bytesLeft(): number {
     return this.header.segmentBytes - SEAL_BYTES - this.end;
   }
 
-  /** Notes a unit that was written at `end` and holds the records of `batches`. */
+  /**
+   * Updates the in-memory state after a unit with the records of `batches` was written at `end`.
+   */
   addUnit(unit: EncodedUnit, batches: readonly RecordBatch[]): void {
     const lastIndex = batches.at(-1)?.lastIndex ?? 0;
     assert(batches[0]?.firstIndex === this.lastIndex + 1, `the unit does not follow the last`);
@@ -219,20 +229,24 @@ export class Segment {
     this.end = unitEnd;
   }
 
-  /** Keeps the file open until `release`, even if the segment is retired meanwhile. */
+  /**
+   * Keeps the file open until `release` is called, even if the segment is retired in the meantime.
+   */
   retain(): void {
     assert(!this.#retired, () => `segment "${this.name}" is retired`);
     this.#readers += 1;
   }
 
-  /** Ends a `retain`; nobody waits for a file that is closed late. */
+  /**
+   * Undoes one `retain`. The last reader of a retired segment closes the file in the background.
+   */
   release(): void {
     assert(this.#readers > 0, () => `segment "${this.name}" is not retained`);
     this.#readers -= 1;
     if (this.#retired && this.#readers === 0) this.file.close().catch(() => {});
   }
 
-  /** Closes the file, or leaves that to its last reader. */
+  /** Closes the file. If readers are still using it, the last reader closes it instead. */
   async retire(): Promise<void> {
     assert(!this.#retired, () => `segment "${this.name}" is retired already`);
     this.#retired = true;
@@ -240,41 +254,46 @@ export class Segment {
   }
 }
 
-/** How far apart points are at least, in bytes of the segment. */
+/** The minimum distance between two points of the sparse index, in bytes. */
 export const POINT_BYTES = 64 * 1024;
 
-/** How many ends of reads are kept: one for each follower of a large cluster, and some to spare. */
+/**
+ * The number of cached read end positions: one per follower of a large cluster, plus a few more.
+ */
 export const READ_ENDS_MAX = 16;
 
-/** A record, and the end of the unit that it belongs to. */
+/** An item of the sparse index: the position of a record and the end of its write unit. */
 export interface Point {
   readonly index: Index;
-  /** Where the record starts, or where the records end if it is the first of the next unit. */
+  /**
+   * The offset of the record. It may equal `recordsEnd` if the record is the first of the next
+   * unit.
+   */
   readonly position: number;
-  /** Where the records of its unit end. */
+  /** The offset at which the unit's records end. */
   readonly recordsEnd: number;
-  /** Where the unit ends and the next one starts. */
+  /** The offset at which the unit ends and the next unit starts. */
   readonly unitEnd: number;
 }
 
 /**
- * Where the records of a segment are: a sparse index in memory.
+ * A sparse in-memory index of the record positions in a segment.
  *
- * A point is kept for the first record behind every {@linkcode POINT_BYTES}. From a point a reader
- * walks on: record by record to the end of the unit, then to the next unit header. So memory grows
- * with the bytes of a segment and not with the count of its entries.
+ * It stores about one point per {@linkcode POINT_BYTES} bytes. A reader scans forward from a point:
+ * record by record to the end of the write unit, then to the next unit header. Memory use therefore
+ * depends on the size of the segment, not on the number of entries.
  *
- * Who applies entries and who sends them to a follower read on where they stopped, often a few
- * entries at a time. The ends of the last reads are points too, so that they do not walk there
+ * Applying and replicating entries both read sequentially, often a few entries at a time. The end
+ * positions of recent reads are cached as extra points, so that the next read does not have to scan
  * again.
  */
 export class PositionIndex {
   readonly #points: Point[] = [];
-  /** Where reads ended; the oldest is replaced first. */
+  /** The end positions of recent reads. The oldest is replaced first. */
   readonly #readEnds: Point[] = [];
   #oldestReadEnd = 0;
 
-  /** Takes a point, or leaves it out where the last one is near. */
+  /** Adds a point, unless it is less than `POINT_BYTES` after the previous point. */
   add(point: Point): void {
     const last = this.#points.at(-1);
     if (last !== undefined) {
@@ -285,7 +304,7 @@ export class PositionIndex {
     this.#points.push(point);
   }
 
-  /** Keeps where a read ended, for the one that goes on there. */
+  /** Caches the end position of a read, so that the next sequential read can start there. */
   addReadEnd(point: Point): void {
     assert(
       point.position <= point.recordsEnd && point.recordsEnd <= point.unitEnd,
@@ -296,14 +315,17 @@ export class PositionIndex {
     this.#oldestReadEnd = (this.#oldestReadEnd + 1) % READ_ENDS_MAX;
   }
 
-  /** About how many bytes there are from one record to behind another; rather more than less. */
+  /**
+   * Estimates the size of the records from `firstIndex` to `lastIndex`. The estimate tends to be
+   * too high.
+   */
   bytesBetween(firstIndex: Index, lastIndex: Index): number {
     const behind = this.#points[this.#placeOf(lastIndex) + 1];
     const end = behind?.position ?? this.#points.at(-1)!.unitEnd + POINT_BYTES;
     return Math.max(0, end - this.find(firstIndex).position);
   }
 
-  /** The last point at or before the record with `index`. */
+  /** Returns the last point at or before the record with `index`. */
   find(index: Index): Point {
     const point = this.#points[this.#placeOf(index)];
     assert(point !== undefined, () => `no record is known, asked for index ${index}`);

@@ -1,11 +1,11 @@
 /**
- * The files of a segmented log: makes, seals, rewrites and removes segments. Each method is one
- * step between two states of the directory that recovery understands; calls never overlap.
+ * Creates, seals, rewrites and removes the files of a segmented log. Each method moves the
+ * directory from one recoverable state to another. Calls never overlap.
  *
- * What needs new room rejects with a NoRoomError where there is none: then nothing has happened.
- * The rename that gives a file its place in the log is the boundary. Until then a new file is among
- * the spares (spare_segments.ts), and is removed; from then on a failure leaves open what is
- * durable.
+ * A method that needs disk space rejects with a NoRoomError if the disk is full, and then has no
+ * effect. The commit point is the rename of a new file into the log directory. Before the rename,
+ * the file is in the spare directory (spare_segments.ts) and is removed on failure. After the
+ * rename, a failure leaves it unknown which changes are durable.
  *
  * @module
  */
@@ -28,59 +28,59 @@ import {
 } from "./unit.ts";
 import { SegmentScanner } from "./unit_cursor.ts";
 
-/** Where a log lies and how large its segments get. */
 interface SegmentStoreOptions {
-  /** The directory of the segments. */
+  /** The directory that contains the segments. */
   readonly logDirectory: string;
-  /** The directory of what is being prepared; the same file system. */
+  /**
+   * The directory for preallocated segment files. It must be on the same file system as the log.
+   */
   readonly spareDirectory: string;
   readonly segmentBytes: number;
 }
 
 /**
- * From this mean size of units on (or a 64th of a segment) a spare is not filled with zeros: to
- * write as many bytes once more costs the disk more than the syncs get cheaper by.
+ * If the mean size of write units reaches this value (or 1/64 of a segment), spare segments are not
+ * filled with zeros. Writing the zeros would then cost more than it saves on each fsync.
  */
 const LARGE_UNIT_BYTES = 256 * 1024;
 
 /**
- * After this part of a segment the system is told that it need not keep it in its memory. Peers
- * that follow closely are sent what the tail cache has; others wait for the disk.
+ * Each time this fraction of a segment has been written, the operating system is advised to drop it
+ * from the page cache. Up-to-date followers are served from the in-memory tail cache. Other
+ * followers wait for disk reads.
  */
 const FORGOTTEN_SHARE = 1 / 16;
 
-/** Over about so many units the mean is taken. */
+/** The approximate number of write units in the moving average of their size. */
 const MEAN_UNITS = 16;
 
-/** What a new segment starts with. */
 interface NewSegmentOptions {
   readonly firstIndex: Index;
-  /** The checksum of the last unit of the segment before it. */
+  /** The checksum of the previous segment's last write unit. */
   readonly previousChecksum: number;
-  /** Whether all segments before it are obsolete. */
+  /** True if all earlier segments are obsolete. */
   readonly startsLog: boolean;
-  /** The least bytes of records that must fit. */
+  /** The minimum number of record bytes that must fit into the segment. */
   readonly recordBytes: number;
 }
 
-/** A segment that has a header, and lies among the spares still. */
+/** A segment that has a header but is still in the spare directory. */
 interface BegunSegment {
   readonly segment: Segment;
   readonly path: string;
 }
 
-/** The files of a log. */
 export class SegmentStore {
   readonly #runtime: Runtime;
   readonly #logId: Uint8Array;
   readonly #options: SegmentStoreOptions;
-  /** What is prepared. */
+  /** The preallocated files for new segments. */
   readonly spares: SpareSegments;
   #nextSequence: number;
-  /** The mean size of the last units, those that are newer with more weight. */
+  /** The exponential moving average of the size of write units. */
   #meanUnitBytes = 0;
 
-  /** Continues a log whose id and next sequence number are known. */
+  /** Creates the store for a log with a known id and next sequence number. */
   constructor(
     runtime: Runtime,
     options: SegmentStoreOptions & { readonly logId: Uint8Array; readonly nextSequence: number },
@@ -95,15 +95,18 @@ export class SegmentStore {
   }
 
   /**
-   * Makes a segment; when it resolves file, header and name are durable.
+   * Creates a segment. When the promise resolves, its file, header and name are durable.
    *
-   * @throws {NoRoomError} If there is no room for it.
+   * @throws {NoRoomError} If the disk is full.
    */
   async create(options: NewSegmentOptions): Promise<Segment> {
     return this.#publish(await this.#begin(options, bytesFor(options.recordBytes)));
   }
 
-  /** Makes a unit of `batches` and writes it; not durable before a sync of the segment's file. */
+  /**
+   * Writes `batches` as one write unit. The unit is durable only after the segment's file is
+   * synced.
+   */
   writeUnit(segment: Segment, batches: readonly RecordBatch[]): void {
     const first = batches[0];
     const last = batches.at(-1);
@@ -118,8 +121,9 @@ export class SegmentStore {
       parts: batches.map(({ bytes }) => bytes),
     });
     assert(unit.bytes <= segment.bytesLeft, "{} bytes, left {}", unit.bytes, segment.bytesLeft);
-    // The next units take the pages that these held: fresh memory costs more than the write. (To
-    // use old segments again would leave old units where a torn tail must find zeros.)
+    // Drop the written pages from the page cache so that later units can reuse them, because
+    // allocating new pages costs more than the write. Recycling old segment files is not an option:
+    // they contain old units, and torn tail detection requires zeros.
     if (segment.end - segment.forgottenTo >= this.#options.segmentBytes * FORGOTTEN_SHARE) {
       segment.file.forget(0, segment.end);
       segment.forgottenTo = segment.end;
@@ -131,7 +135,10 @@ export class SegmentStore {
     this.spares.areReserved = this.#meanUnitBytes >= largeBytes;
   }
 
-  /** Marks a segment as one with a successor, durably. The successor must be durable already. */
+  /**
+   * Durably writes the seal, which marks a segment as having a successor. The successor must
+   * already be durable.
+   */
   async seal(segment: Segment): Promise<void> {
     const unit = encodeUnit({
       seed: segment.seed,
@@ -149,11 +156,11 @@ export class SegmentStore {
   }
 
   /**
-   * Replaces a segment by a copy without the entries after `lastIndexKept`, in one step: a crash
-   * leaves the old one or the new one. The new one's sequence number tells recovery that segments
-   * behind it are obsolete.
+   * Atomically replaces a segment with a copy that omits the entries after `lastIndexKept`. A crash
+   * leaves either the old or the new segment. The copy has a higher sequence number, which marks
+   * all later segments as obsolete for recovery.
    *
-   * @throws {NoRoomError} If there is no room for the copy.
+   * @throws {NoRoomError} If there is no disk space for the copy.
    */
   async rewrite(old: Segment, lastIndexKept: Index): Promise<Segment> {
     assert(lastIndexKept < old.lastIndex, () => `nothing to cut after ${lastIndexKept}`);
@@ -165,12 +172,14 @@ export class SegmentStore {
     return this.#publish(begun);
   }
 
-  /** Copies the units of `old` up to `lastIndexKept`, verified once more, and syncs them. */
+  /**
+   * Copies the units of `old` up to `lastIndexKept` and syncs the copy. Verifies each record again.
+   */
   async #copy(old: Segment, copy: Segment, lastIndexKept: Index): Promise<void> {
     const scanner = new SegmentScanner(old.file, { end: old.end });
     for (let position = SEGMENT_HEADER_BYTES; copy.lastIndex < lastIndexKept;) {
       const place = { seed: old.seed, position };
-      // Without an await for what is in memory: there are many small units.
+      // Avoid an `await` if the data is already loaded, because there can be many small units.
       if (!scanner.holds(position, UNIT_HEADER_BYTES)) {
         await scanner.load(position, UNIT_HEADER_BYTES);
       }
@@ -195,7 +204,7 @@ export class SegmentStore {
     await syncFile(copy.file);
   }
 
-  /** Removes segments one after the other, each durably before the next. */
+  /** Removes segments in order. Each removal is durable before the next starts. */
   async remove(names: readonly string[]): Promise<void> {
     const { logDirectory } = this.#options;
     for (const name of names) {
@@ -205,7 +214,7 @@ export class SegmentStore {
     }
   }
 
-  /** The next sequence number, which is never used again. */
+  /** Returns a new sequence number. Numbers are never reused. */
   #takeSequence(): number {
     const sequence = this.#nextSequence;
     assert(sequence < Number.MAX_SAFE_INTEGER, "the sequence number is {}", sequence);
@@ -213,7 +222,10 @@ export class SegmentStore {
     return sequence;
   }
 
-  /** A spare with a header, which has no name in the log's directory yet. */
+  /**
+   * Takes a spare file and durably writes a segment header to it. The file stays in the spare
+   * directory.
+   */
   async #begin(
     { firstIndex, previousChecksum, startsLog }: Omit<NewSegmentOptions, "recordBytes">,
     bytesMin: number,
@@ -232,7 +244,10 @@ export class SegmentStore {
     return begun;
   }
 
-  /** Takes a step with a file that has no place in the log yet, and removes it for want of room. */
+  /**
+   * Runs `step` on a segment that is still in the spare directory. If the disk is full, removes the
+   * file and throws a NoRoomError.
+   */
   async #undoWithoutRoom(begun: BegunSegment, step: () => Promise<void>): Promise<void> {
     try {
       await step();
@@ -244,16 +259,16 @@ export class SegmentStore {
     }
   }
 
-  /** Gives a segment its name, durably. */
+  /** Durably renames a segment into the log directory. */
   async #publish(begun: BegunSegment): Promise<Segment> {
     const { logDirectory, spareDirectory } = this.#options;
     const { files } = this.#runtime;
     const { segment, path } = begun;
     const named = `${logDirectory}/${segment.name}`;
     await this.#undoWithoutRoom(begun, () => files.rename(path, named));
-    // A rename between two directories may need a sync of both to survive as a whole.
+    // A rename across directories may be durable only after both directories are synced.
     await Promise.all([files.syncDirectory(logDirectory), files.syncDirectory(spareDirectory)]);
-    // Opened again so that error messages name the file as it is called now.
+    // Reopen the file so that error messages show its new path.
     const spareFile = segment.file;
     segment.file = await files.open(named, "write");
     await spareFile.close();
@@ -261,7 +276,7 @@ export class SegmentStore {
   }
 }
 
-/** The least size of a segment that must take `recordBytes` in one unit. */
+/** Returns the minimum size of a segment that can hold `recordBytes` in one write unit. */
 function bytesFor(recordBytes: number): number {
   const needed = SEGMENT_HEADER_BYTES + unitBytesFor(recordBytes) + SEAL_BYTES;
   return Math.ceil(needed / 4096) * 4096;

@@ -1,29 +1,31 @@
 /**
- * The verdict on a segment, with its faults as values: its header, its place among the others, what
- * follows its last good unit. Recovery makes a refusal of what is said here, a reader beside a
- * running node a line in a list. The rules for headers and places are written in log_recovery.ts.
+ * Checks a segment: its relation to the other segments, and the data after its last valid write
+ * unit (unit.ts). Problems are returned as values. Recovery turns them into errors, and the log
+ * inspection tools list them. log_recovery.ts describes the rules for the relation between
+ * segments.
  *
  * # The tail
  *
- * Behind the last good unit of the last segment there is nothing, or the torn remains of a write
- * that a crash cut short, or damage to what may have been acknowledged.
+ * The last valid unit of the last segment is followed by nothing, by a torn write (a write that a
+ * crash interrupted), or by corrupt data that may have been acknowledged.
  *
- * What a crash can leave of a unit that was never reported durable, on a file that read as zeros
- * before: any of its sectors may be missing, and a missing sector is zero. Everything before it is
- * durable and nothing is behind it. So, of a bad unit:
+ * A segment contains only zeros before it is written. After a crash, any sector of an
+ * unacknowledged unit may be missing, and a missing sector reads as zeros. All earlier units are
+ * durable, and no unit follows. An invalid unit is therefore classified as follows:
  *
- * - A good unit header behind it is *corruption*: that one was begun after this one was durable.
- * - Its header is blank, and something follows within the reach of one unit: *torn*, for the sector
- *   of the header is missing.
- * - Its header is neither blank nor good: *corruption*, for a header lies in one sector.
- * - The file ends before the size that it was made with: *corruption*, for that size was durable
- *   before the file got its name.
- * - Its header is good, and a sector that is not weak (unit.ts) is zero, as far as it
- *   belongs to the unit: *torn*.
- * - Its header is good, and its trailer is zero, which is never given as zeros: *torn*. A kernel
- *   takes a write from its beginning on, and the end of the process, or a full disk, may stop it
- *   behind any part, also in the middle of a sector.
- * - Anything else is *corruption*: all of it was written, so it may have been acknowledged.
+ * - A valid unit header follows it: *corruption*, because the later unit was started after this
+ *   unit was durable.
+ * - Its header is all zeros, and data follows within the maximum size of a unit: *torn*, because
+ *   the header's sector is missing.
+ * - Its header is invalid but not all zeros: *corruption*, because a header lies within one sector.
+ * - The file is shorter than its preallocated size: *corruption*, because that size was durable
+ *   before the file was renamed into the log.
+ * - Its header is valid, and its part of some sector is all zeros: *torn*. Weak sectors (see
+ *   unit.ts) are excluded, because their data may really be zeros.
+ * - Its header is valid, and its trailer is all zeros: *torn*, because a trailer is never zero. The
+ *   kernel copies a write from start to end, and process termination or a full disk can stop it
+ *   anywhere, even within a sector.
+ * - Anything else: *corruption*. The whole unit was written, so it may have been acknowledged.
  *
  * @module
  */
@@ -45,21 +47,24 @@ import {
 } from "./unit.ts";
 import { type ScanEnd, type SegmentScanner, WINDOW_BYTES } from "./unit_cursor.ts";
 
-/** What is to be said of the end of the last segment. */
+/** The state of the end of the last segment. */
 export type EndVerdict =
   | { readonly state: "clean" }
-  /** Everything from the end of the last good unit to `end` is to be cut. */
+  /** The bytes from the end of the last valid unit up to `end` must be discarded. */
   | { readonly state: "torn"; readonly end: number }
   | {
     readonly state: "corrupt";
     readonly fault: string;
-    /** The first unit behind the bad one that proves that it was durable, or null. */
+    /**
+     * The first unit after the invalid unit, which proves that the invalid unit was durable. Null
+     * if there is none.
+     */
     readonly laterUnit: UnitHeader | null;
   }
-  /** The segment is sealed, so there was another one behind it. */
+  /** The segment is sealed, so a later segment must have existed. */
   | { readonly state: "missing segment"; readonly fault: string };
 
-/** Judges the end of the last segment, of which everything good was read. */
+/** Classifies the end of the last segment, after all its valid units have been read. */
 export async function judgeEnd(
   segment: Segment,
   scan: ScanEnd,
@@ -73,7 +78,8 @@ export async function judgeEnd(
   const verdict = await judgeTail(segment, { ...scan, stop: scan.stop }, scanner);
   const { segmentBytes } = segment.header;
   if (verdict.state === "corrupt" || scanner.end >= segmentBytes) return verdict;
-  // Its whole size was durable before it got its name: no crash makes it shorter.
+  // A crash cannot shorten the file, because its full size was durable before it was renamed into
+  // the log.
   return corrupt(
     `the file is truncated at ${scanner.end} of ${segmentBytes} bytes, and the missing part may ` +
       "have contained acknowledged writes",
@@ -122,7 +128,10 @@ async function judgeTail(
   );
 }
 
-/** Whether the part of a unit in some sector is zero although it was not given as zeros. */
+/**
+ * Returns true if the unit's part of some sector is all zeros, although non-zero data was written
+ * there.
+ */
 function hasMissingSector(unit: Uint8Array, header: UnitHeader): boolean {
   assert(unit.length === unitBytes(header), () => `the unit has ${unit.length} bytes`);
   const mapStart = header.position + UNIT_HEADER_BYTES + header.recordBytes;
@@ -130,7 +139,8 @@ function hasMissingSector(unit: Uint8Array, header: UnitHeader): boolean {
   const sectors = sectorOf(header.position + unit.length - 1) - firstSector + 1;
   const map = unitMap(unit, header);
   const weak = map === null ? null : readWeakSectors(map, sectors);
-  // Without its map only the sectors of the map itself, which holds no zero byte, tell something.
+  // If the map of weak sectors is unreadable, check only from the start of the map on. The map
+  // contains no zero bytes, so its sectors are never weak.
   const start = weak === null ? sectorOf(mapStart) - firstSector : 0;
   for (let sector = start; sector < sectors; sector += 1) {
     if (weak?.[sector]) continue;
@@ -141,7 +151,10 @@ function hasMissingSector(unit: Uint8Array, header: UnitHeader): boolean {
   return false;
 }
 
-/** Looks through everything behind the good units for data, and for a unit that follows. */
+/**
+ * Scans the segment after its valid units. Returns the end of the non-zero data. Stops at the first
+ * header of a later unit and returns that header too.
+ */
 export async function surveyRest(
   { end: position, seed }: Segment,
   { sequence }: ScanEnd,
@@ -166,12 +179,12 @@ export async function surveyRest(
   return { end, laterUnit: null };
 }
 
-/** Whether two segments are of one log. */
+/** Returns true if two segments belong to the same log. */
 export function isSameLog(one: DecodedSegmentHeader, other: DecodedSegmentHeader): boolean {
   return one.logId.every((byte, at) => other.logId[at] === byte);
 }
 
-/** Tells the segments that count from those that are obsolete; both stay in their order. */
+/** Separates the live segments from the obsolete segments, preserving their order. */
 export function selectSegments<S extends { readonly header: DecodedSegmentHeader }>(
   found: readonly S[],
 ): { readonly segments: S[]; readonly obsolete: S[] } {
@@ -191,14 +204,14 @@ export function selectSegments<S extends { readonly header: DecodedSegmentHeader
   return { segments, obsolete };
 }
 
-/** Damage between two segments, or to the end of the first. */
+/** A missing segment between two segments, or corruption at the end of the first segment. */
 interface SuccessorFault {
   readonly fault: string;
-  /** Whether the first segment is whole, and one behind it is missing. */
+  /** True if the first segment is intact and its successor is missing. */
   readonly isMissing: boolean;
 }
 
-/** What is wrong where `next` does not continue what was read of `segment`; else null. */
+/** Checks that `next` continues the valid units of `segment`. Returns the problem, or null. */
 export function successorFault(
   segment: Segment,
   next: Pick<Segment, "header" | "name" | "firstIndex">,

@@ -1,59 +1,61 @@
 /**
- * The log as files that are only ever appended to.
+ * The log implementation that stores entries in append-only segment files.
  *
  * # Files
  *
  * ```
- * DATA/log/00000000000000000001.segment    closed: sealed, never changed again
- * DATA/log/00000000000000081244.segment    open: takes the next unit
- * DATA/spare/3.spare                       zeros, to become the next segment
+ * DATA/log/00000000000000000001.segment    closed: sealed and immutable
+ * DATA/log/00000000000000081244.segment    active: receives the next unit
+ * DATA/spare/3.spare                       zero-filled, becomes the next segment
  * ```
  *
- * A segment (segment.ts) is a header and a row of units (unit.ts), each of which is what one
- * sync made durable: a header, records (record.ts) and a trailer. Behind the last unit there are
- * zeros up to the size that the file got when it was made. A unit never spans segments.
+ * A segment (segment.ts) consists of a header and a sequence of write units (unit.ts). A unit is
+ * the data that one fsync makes durable: a header, records (record.ts) and a trailer. After the
+ * last unit, the file contains zeros up to its preallocated size. A unit never spans segments.
  *
- * Every unit has a sequence number that no other unit or segment header of this log ever had, and
- * the checksum of the one before it; so has every segment header. A unit counts only as part of
- * this chain. What a crash may leave behind the chain, and how that is told from damage, is written
- * in segment_verdict.ts for units and in log_recovery.ts for segments.
+ * Every unit and every segment header has a sequence number that is unique in this log, and records
+ * the checksum of its predecessor. A unit is valid only as part of this chain. For how the effects
+ * of a crash are distinguished from corruption, see segment_verdict.ts (units) and log_recovery.ts
+ * (segments).
  *
- * # Operations, and what a crash in the middle leaves
+ * # Operations and crash safety
  *
- * - **append, sync**: one unit is under way at a time. It is written in one go and synced; whatever
- *   is appended meanwhile is the next one. Crash: the unit is there, or torn, or not there; nobody
- *   was told that it is durable.
- * - **roll**, when the next record does not fit: a spare gets its header and is synced; it is
- *   renamed into the directory, which is synced; the old segment is sealed and synced; then the
- *   first unit may be written. Crash: before the rename there is one more spare, after it an empty
- *   last segment, with or without a seal before it. Without units it holds nothing that counts.
- * - **truncateSuffix**: the segment in which the cut lies is copied up to there into a spare, which
- *   replaces it by a rename and a sync of the directory; then the segments behind it are removed.
- *   Crash: before the rename nothing happened; after it the old units are gone for good, and the
- *   new header's sequence number, larger than those behind it, makes these obsolete. (Zeroing in
- *   place would need a rewritten header for a unit that is cut in its middle; a copy is one step.)
- * - **truncatePrefix** removes whole segments from the first on, each durably before the next, so
- *   that no gap can appear. Past the end it makes a segment that "starts the log", which makes all
- *   others obsolete in one step, and removes them.
+ * - **append, sync**: One unit is in progress at a time. It is written with one call and then
+ *   synced. Entries appended in the meantime form the next unit. After a crash, the unit is
+ *   complete, torn or absent. This is safe because it was not yet reported as durable.
+ * - **roll**: If the next record does not fit, a header is written to a spare file and synced. The
+ *   file is renamed into the log directory, and the directory is synced. The old segment is sealed
+ *   and synced. Only then is the first unit written. A crash before the rename leaves an extra
+ *   spare file. A crash after it leaves an empty last segment, and the previous segment may lack
+ *   its seal. No entries are affected.
+ * - **truncateSuffix**: The segment that contains the truncation point is copied up to that point
+ *   into a spare file. The copy replaces the segment by a rename and a directory sync. Then the
+ *   later segments are removed. A crash before the rename changes nothing. After the rename, the
+ *   truncation is permanent, because the copy's higher sequence number makes the later segments
+ *   obsolete. Zeroing in place would not be atomic: a unit that is cut in the middle would need a
+ *   new header.
+ * - **truncatePrefix**: Whole segments are removed, oldest first. Each removal is durable before
+ *   the next starts, so no gap can appear. To truncate past the end, a segment with the `startsLog`
+ *   flag is created. That atomically makes all other segments obsolete, and they are then removed.
  *
- * # Without room
+ * # Disk full
  *
- * Room is needed for a new segment only: what is written lies in a file that has its room already.
- * So each step that needs some (a roll, a truncation's copy, a start elsewhere) begins with a whole
- * new file among the spares. Where there is no room for it, that file is removed, nothing has
- * happened to the log, and the step waits (RoomWatch), with every sync and operation behind it,
- * but for `truncatePrefix`, which makes room. The spare is made early: that it cannot be made is
- * known, and told by `shortage`, while the last segment still has room.
+ * Only a new segment needs disk space, because units are written into preallocated files. Each
+ * operation that needs space (a roll, the copy for a truncation, a restart at a later index) first
+ * allocates a whole spare file. If that fails, the file is removed and the log is unchanged. The
+ * operation then waits (see `RoomWatch`), and so do all later syncs and operations. The exception
+ * is `truncatePrefix`, which frees space. The spare file is allocated early, so `shortage` reports
+ * a full disk while the active segment still has space.
  *
- * A write or sync that fails elsewhere, for whatever reason, is of unknown effect. That happens
- * without room as well on a file system that asks for new room where a file is overwritten (copy on
- * write, snapshots of a volume): then the node ends, unharmed.
+ * If any other write or sync fails, its effect is unknown. A full disk can cause such a failure on
+ * file systems that allocate space for overwrites (copy-on-write, volume snapshots). The node then
+ * stops, and its data stays intact.
  *
- * # In memory
+ * # In-memory state
  *
- * Records that are not written yet, and points into the files: one for every 64 KiB, and where the
- * last reads ended. A read looks into both. After a failed write or sync nothing is known of the
- * files, and the log only closes.
+ * The log keeps the records that are not written yet, and a sparse index of file positions: one per
+ * 64 KiB, plus the ends of recent reads. Reads use both. After a failed write or sync, the state of
+ * the files is unknown, and the log can only be closed.
  *
  * @module
  */
@@ -80,59 +82,69 @@ import { recordBytesFor } from "./unit.ts";
 
 /** The options of {@linkcode SegmentedLog.open}. */
 interface SegmentedLogOptions {
-  /** The data directory; the log lies in its `log` and `spare`. */
+  /** The path of the data directory. The log uses its subdirectories `log` and `spare`. */
   readonly path: string;
-  /** The size that segment files grow to (spare_segments.ts), a multiple of 512. */
+  /**
+   * The size in bytes to which segment files grow (see spare_segments.ts). It must be a multiple of
+   * 512.
+   */
   readonly segmentBytes?: number;
-  /** Whether to create the log where there is none, rather than to refuse. */
+  /** If true, a missing log is created. If false, a missing log is an error. */
   readonly create: boolean;
-  /** Whether this process has just created it, and nobody has written to it. */
+  /** True if this process has just created the log and nothing has been written to it. */
   readonly isNew?: boolean;
   /**
-   * Whether it is often emptied and seldom holds much, as that of a witness. Then its segments
-   * begin with the least size each time: whole ones would be megabytes of zeros for nothing.
+   * True if the log is usually small and often emptied, like the log of a witness. Segments then
+   * restart at the minimum size each time, to avoid writing megabytes of unused zeros.
    */
   readonly isOftenEmptied?: boolean;
 }
 
 /**
- * The part of its last segment that a log fills before it prepares the next one. A node that runs
- * for a test or a trial never gets there, and writes and takes half of what it would.
+ * The fraction of the active segment that must be filled before the first spare segment is
+ * preallocated. A short-lived node, as in a test, never reaches it, which halves its disk writes
+ * and disk usage.
  */
 const UNPREPARED_PART = 1 / 16;
 
-/** A log in segment files; see the contract in log.ts. */
+/** A log that stores its entries in segment files. It follows the contract in log.ts. */
 export class SegmentedLog implements Log {
-  /** What was found at opening. */
+  /** The state that was found when the log was opened. */
   readonly recovery: LogRecovery;
   readonly #runtime: Runtime;
   readonly #store: SegmentStore;
   readonly #isOftenEmptied: boolean;
-  /** Ascending; the last one takes the next unit. */
+  /** The segments in ascending order. New write units go to the last segment. */
   readonly #segments: Segment[];
   readonly #pending = new PendingRecords();
   readonly #queue = new WorkQueue();
   readonly #window = new ReadWindow();
-  /** Where the log starts as soon as an operation that is under way is done; else null. */
+  /** The new first index while a truncation past the end of the log is pending, otherwise null. */
   #startsAt: Index | null = null;
   #lastIndex: Index;
-  /** The last index that is in a file, durable or not. */
+  /** The last index that has been written to a file, even if it is not synced yet. */
   #writtenIndex: Index;
   /** The last index that is durable. Invariant: durable ≤ written ≤ last. */
   #durableIndex: Index;
-  /** Whether somebody is being answered, who may ask for more before the next one is. */
+  /**
+   * True while sync callbacks are running. A callback may request more work, which must wait until
+   * the remaining callbacks have run.
+   */
   #isAnswering = false;
-  /** Whether a unit or an operation is under way: nothing else touches the files meanwhile. */
+  /**
+   * True while a write unit or an operation is in progress. Nothing else may modify the files
+   * during that time.
+   */
   #isBusy = false;
   readonly #room: RoomWatch;
-  /** What is to be done next lacks room. */
+  /** True if the next write or operation is waiting for disk space. */
   #isWaitingForRoom = false;
   #shortageChanged: (() => void) | null = null;
-  /** Whether a spare was wanted since the log was opened. */
+  /** True after the first spare segment has been requested. */
   #preparesSpares = false;
   #failure: StorageError | null = null;
   #isClosed = false;
-  /** Called when nothing is under way any more. */
+  /** Called when no write or operation is in progress any more. */
   #onIdle: (() => void) | null = null;
 
   private constructor(
@@ -163,9 +175,10 @@ export class SegmentedLog implements Log {
   }
 
   /**
-   * Opens the log, or creates it.
+   * Opens the log, or creates it if `options.create` is set.
    *
-   * @throws {BadDataError} If what is there cannot be trusted, or nothing is and it should.
+   * @throws {BadDataError} If the log is corrupt, or if it is missing and `options.create` is
+   *   false.
    * @throws {StorageError} If the files cannot be read or written.
    */
   static async open(runtime: Runtime, options: SegmentedLogOptions): Promise<SegmentedLog> {
@@ -190,30 +203,34 @@ export class SegmentedLog implements Log {
     }
   }
 
-  /** The index of the first entry held. */
+  /** The index of the first stored entry. */
   get firstIndex(): Index {
     return this.#startsAt ?? this.#segments[0]!.firstIndex;
   }
 
-  /** The index of the last entry appended. */
+  /** The index of the last appended entry. */
   get lastIndex(): Index {
     return this.#lastIndex;
   }
 
-  /** What it takes on disk. */
+  /** The number of segments and their total size on disk. */
   get usage(): { readonly segments: number; readonly bytes: number } {
     const bytes = this.#segments.reduce((sum, { header }) => sum + header.segmentBytes, 0);
     return { segments: this.#segments.length, bytes };
   }
 
-  /** How far back `bytesMax` of segments reach from the one with `lastIndex`. */
+  /**
+   * Returns the lowest index to keep so that the segments before the one containing `lastIndex` use
+   * at most `bytesMax`.
+   */
   firstIndexWithin(lastIndex: Index, bytesMax: number): Index {
     assert(bytesMax >= 0, () => `${bytesMax} bytes are kept`);
     let bytes = 0;
     let first = lastIndex + 1;
     for (const { firstIndex, header } of [...this.#segments].reverse()) {
       if (firstIndex > lastIndex) continue;
-      // The first of them holds later entries too, or is the last of the log.
+      // The segment that contains `lastIndex` is not counted, because it also has later entries or
+      // is the active segment.
       if (first <= lastIndex) bytes += header.segmentBytes;
       if (bytes > bytesMax) break;
       first = firstIndex;
@@ -221,25 +238,31 @@ export class SegmentedLog implements Log {
     return first;
   }
 
-  /** Why the next segment cannot be prepared, or null. */
+  /** The reason why the next segment cannot be allocated, or null. */
   get shortage(): LogShortage | null {
     return this.#room.shortage;
   }
 
-  /** From now on what lacks room waits. */
+  /**
+   * Registers a callback for the start and end of a shortage. After this call, operations that lack
+   * disk space wait instead of failing.
+   */
   watchShortage(changed: () => void): void {
     assert(this.#shortageChanged === null, "the room is watched already");
     this.#shortageChanged = changed;
   }
 
-  /** Leaves room to somebody else, and looks at once whether the rest is enough now. */
+  /**
+   * Leaves `bytes` of disk space for other uses. During a shortage, immediately retries the
+   * allocation with the new value.
+   */
   keepFree(bytes: number): void {
     assert(bytes >= 0, () => `${bytes} bytes are kept free`);
     this.#store.spares.keptFreeBytes = bytes;
     if (this.#room.shortage !== null) this.#prepareSpare();
   }
 
-  /** Takes records without waiting. */
+  /** Appends records without waiting. */
   append(batch: RecordBatch): void {
     this.#checkUsable();
     const wanted = this.#lastIndex + 1;
@@ -247,11 +270,11 @@ export class SegmentedLog implements Log {
     assert(batch.lastIndex >= batch.firstIndex, "the batch ends at {}", batch.lastIndex);
     this.#pending.push(batch);
     this.#lastIndex = batch.lastIndex;
-    // A caller that never syncs must not fill the memory.
+    // Start writing, so that a caller that never syncs cannot exhaust memory.
     if (this.#pending.bytes >= UNIT_BYTES_MAX) this.#pump();
   }
 
-  /** Calls `done` when everything appended so far is durable. */
+  /** Calls `done` after all entries appended so far are durable. */
   sync(done: (error: Error | null) => void): void {
     assert(!this.#isClosed, "the log is closed");
     const failure = this.#failure;
@@ -272,8 +295,8 @@ export class SegmentedLog implements Log {
     assert(!this.#isClosed, "the log is closed");
     assert(lastIndexKept >= this.firstIndex - 1, () => `a cut at ${lastIndexKept}`);
     if (lastIndexKept >= this.#lastIndex) return Promise.resolve();
-    // What waits to be written is gone at once, and the files hold nothing to be cut: before its
-    // turn comes they may hold what took the place.
+    // If only unwritten records are removed, the queued operation must not truncate the files. By
+    // the time it runs, the files may contain new entries at the same indexes.
     const isInFiles = lastIndexKept < this.#writtenIndex;
     this.#pending.truncateSuffix(lastIndexKept);
     this.#queue.clip(lastIndexKept);
@@ -284,7 +307,7 @@ export class SegmentedLog implements Log {
     return this.#enqueue(run);
   }
 
-  /** Removes segments that hold only entries before `firstIndexKept`. */
+  /** Removes the segments that contain only entries before `firstIndexKept`. */
   truncatePrefix(firstIndexKept: Index): Promise<void> {
     if (this.#failure !== null) return Promise.reject(this.#failure);
     assert(!this.#isClosed, "the log is closed");
@@ -299,15 +322,16 @@ export class SegmentedLog implements Log {
     this.#writtenIndex = lastIndex;
     this.#durableIndex = lastIndex;
     if (!this.#isOftenEmptied) return this.#enqueue(() => this.#restart(firstIndexKept));
-    // Its own entries may have filled the disk, and nothing else removes them: the room for the
-    // new segment comes from the old ones. What waited for room is gone, or tries again.
+    // The log's own entries may have filled the disk, and nothing else removes them. Remove the old
+    // segments first, to free space for the new segment. Work that was waiting for space has been
+    // discarded or is retried.
     this.#isWaitingForRoom = false;
     return this.#enqueue(() =>
       this.#cutPrefix(firstIndexKept).then(() => this.#restart(firstIndexKept))
     );
   }
 
-  /** Reads records of a range. */
+  /** Reads the records in a range of indexes, limited by `bytesMax`. */
   async read(
     range: { readonly firstIndex: Index; readonly lastIndex: Index; readonly bytesMax: number },
   ): Promise<RecordBatch> {
@@ -316,7 +340,7 @@ export class SegmentedLog implements Log {
     assert(firstIndex >= this.firstIndex, () => `${firstIndex} is before ${this.firstIndex}`);
     assert(lastIndex <= this.#lastIndex, () => `${lastIndex} is after ${this.#lastIndex}`);
     const collector = new RecordCollector(range, this.#window);
-    // Everything that may change while files are read is looked at now.
+    // Capture all state that may change during the asynchronous file reads.
     const written = Math.min(lastIndex, this.#writtenIndex);
     const pending = written < lastIndex
       ? this.#pending.slices(Math.max(firstIndex, written + 1), lastIndex)
@@ -338,7 +362,7 @@ export class SegmentedLog implements Log {
     return collector.take();
   }
 
-  /** Waits for what is under way and closes all files. */
+  /** Waits for the write or operation in progress, and closes all files. */
   async close(): Promise<void> {
     assert(!this.#isClosed, "the log is closed already");
     this.#isClosed = true;
@@ -351,7 +375,7 @@ export class SegmentedLog implements Log {
     for (const segment of this.#segments) await segment.retire();
   }
 
-  /** The segment that takes the next unit. */
+  /** The segment that receives the next write unit. */
   get #active(): Segment {
     return this.#segments.at(-1)!;
   }
@@ -361,7 +385,10 @@ export class SegmentedLog implements Log {
     assert(!this.#isClosed, "the log is closed");
   }
 
-  /** Starts what is to be done next, if nothing is under way, and answers who is served. */
+  /**
+   * If the log is idle, completes the syncs whose entries are durable, and starts the next write or
+   * operation.
+   */
   #pump(): void {
     if (this.#isBusy || this.#isAnswering || this.#failure !== null) return;
     this.#isAnswering = true;
@@ -401,12 +428,18 @@ export class SegmentedLog implements Log {
     });
   }
 
-  /** Whether a failure is no more than a want of room that somebody knows how to bear. */
+  /**
+   * Returns true if the error only reports a lack of space and a shortage callback is registered,
+   * so the work can wait.
+   */
   #mayWait(error: unknown): error is NoRoomError {
     return error instanceof NoRoomError && this.#shortageChanged !== null;
   }
 
-  /** The next segment lacks room, or does not: what waits for it goes on. */
+  /**
+   * Handles the result of preallocating the next segment. On success, resumes the work that was
+   * waiting for space.
+   */
   #prepared(error: NoRoomError | null): void {
     if (error !== null) return this.#room.lacks(error);
     if (!this.#isWaitingForRoom) return this.#room.found();
@@ -414,7 +447,10 @@ export class SegmentedLog implements Log {
     this.#pump();
   }
 
-  /** Prepares the next segment as soon as the log is in use. */
+  /**
+   * Preallocates the first spare segment after `UNPREPARED_PART` of the active segment has been
+   * filled.
+   */
   #prepareFirstSpare(): void {
     const { end, header } = this.#active;
     if (this.#preparesSpares || end < header.segmentBytes * UNPREPARED_PART) return;
@@ -422,14 +458,14 @@ export class SegmentedLog implements Log {
     this.#store.spares.prepare();
   }
 
-  /** Prepares the next segment, unless it is. */
+  /** Preallocates the next segment, unless it is already prepared. */
   #prepareSpare(): void {
     if (this.#isClosed || this.#failure !== null) return;
     if (this.#store.spares.isReady) this.#prepared(null);
     else this.#store.spares.prepare();
   }
 
-  /** Writes the next unit, or rolls where nothing more fits. */
+  /** Writes the next unit, or rolls to a new segment if no record fits. */
   #writeUnit(): void {
     assert(!this.#isBusy, "something is under way");
     assert(this.#durableIndex === this.#writtenIndex, "durable to {}", this.#durableIndex);
@@ -447,7 +483,8 @@ export class SegmentedLog implements Log {
       this.#writtenIndex = segment.lastIndex;
       this.#prepareFirstSpare();
       segment.file.sync((error) => {
-        // A truncation may have lowered it meanwhile.
+        // Use the current `#writtenIndex`, because a truncation may have lowered it during the
+        // sync.
         if (error === null) this.#durableIndex = this.#writtenIndex;
         this.#settle(error);
       });
@@ -456,7 +493,7 @@ export class SegmentedLog implements Log {
     }
   }
 
-  /** Ends what was under way. */
+  /** Ends the write or operation in progress, and starts the next one. */
   #settle(error: unknown): void {
     assert(this.#isBusy, "nothing was under way");
     this.#isBusy = false;
@@ -468,17 +505,21 @@ export class SegmentedLog implements Log {
     if (!this.#isBusy && this.#onIdle !== null) this.#onIdle();
   }
 
-  /** Nothing is known of the files any more: answers everybody, and refuses everything. */
+  /**
+   * Marks the log as failed, because the state of its files is unknown. All pending and future
+   * calls fail.
+   */
   #fail(error: unknown): void {
     assert(this.#failure === null, "the log failed before");
     const failure = storageError("Cannot write the log", error);
     this.#failure = failure;
     this.#queue.failOperations(failure);
-    // A sync that fails at once is not answered before it returns.
+    // Defer the callbacks, so that a `sync` that fails immediately does not call back before it
+    // returns.
     this.#runtime.clock.defer(() => this.#queue.fail(failure));
   }
 
-  /** Makes the next segment and seals the one before it. */
+  /** Creates the next segment and seals the current segment. */
   async #roll(): Promise<void> {
     const old = this.#active;
     const recordBytes = this.#pending.firstRecordBytes;
@@ -486,7 +527,8 @@ export class SegmentedLog implements Log {
     const isEmpty = old.lastIndex < old.firstIndex;
     assert(recordBytes > 0, "nothing is to be written");
     assert(recordBytesFor(old.bytesLeft) < recordBytes, () => `${recordBytes} bytes fit still`);
-    // An empty segment, too small for this one record, is replaced under its own name.
+    // If the segment is empty but too small for this record, a larger segment with the same name
+    // replaces it.
     const previousChecksum = isEmpty ? old.header.previousChecksum : old.lastChecksum;
     const startsLog = isEmpty && old.header.startsLog;
     const segment = await this.#store.create({
@@ -507,7 +549,8 @@ export class SegmentedLog implements Log {
     const at = this.#segments.findIndex(({ lastIndex }) => lastIndex > lastIndexKept);
     if (at < 0) return;
     const old = this.#segments[at]!;
-    // A log that is to start elsewhere counts what comes before its start as written.
+    // While a truncation past the end is pending, `#writtenIndex` includes all indexes before the
+    // new start.
     assert(
       this.#writtenIndex <= lastIndexKept || this.#startsAt !== null,
       () => `a cut at ${lastIndexKept} would take what was written up to ${this.#writtenIndex}`,
@@ -528,7 +571,8 @@ export class SegmentedLog implements Log {
       try {
         await this.#store.remove([first.name]);
       } catch (error) {
-        // Nothing is lost where the log keeps more than it has to.
+        // Skip the removal if the data directory has disappeared. Keeping extra entries is
+        // harmless.
         if (error instanceof LostDirectoryError) return;
         throw error;
       }
@@ -550,22 +594,23 @@ export class SegmentedLog implements Log {
   }
 }
 
-/** What a watch works with. */
 interface RoomWatchOptions {
-  /** A directory on the file system that is watched. */
+  /** A directory on the file system to monitor. */
   readonly directory: string;
-  /** Called where there may be room again; ends in `lacks` or in `found`. */
+  /**
+   * Called when space may be available again. The retry must end with a call to `lacks` or `found`.
+   */
   readonly retry: () => void;
-  /** Called when the shortage begins, and when it ends. */
+  /** Called when a shortage begins and when it ends. */
   readonly changed: () => void;
 }
 
 /**
- * Keeps in mind that a log has no room for its next segment, and looks again in a while.
+ * Tracks a shortage of disk space for the next segment, and retries the allocation periodically.
  *
- * To look costs next to nothing as long as the file system itself says that too little is free:
- * then nothing is written. Where it says that there is enough and it fails all the same (a quota,
- * say), the next look is later, for each one may write a whole segment.
+ * While the file system reports too little free space, polling is cheap because nothing is written.
+ * If it reports enough space but the allocation still fails (for example because of a quota),
+ * retries use exponential backoff, because each attempt may write a whole segment.
  */
 class RoomWatch {
   readonly #runtime: Runtime;
@@ -575,31 +620,30 @@ class RoomWatch {
   #pauseMs = ROOM_RETRY_MS;
   #isClosed = false;
 
-  /** Watches nothing yet. */
   constructor(runtime: Runtime, options: RoomWatchOptions) {
     this.#runtime = runtime;
     this.#options = options;
   }
 
-  /** What is lacking, or null. */
+  /** The current shortage, or null. */
   get shortage(): LogShortage | null {
     return this.#shortage;
   }
 
-  /** There was no room. */
+  /** Records a failed allocation and schedules a retry. */
   lacks({ message: reason, isDisk, lacksInodes, neededBytes }: NoRoomError): void {
     assert(neededBytes > 0, () => `${neededBytes} bytes are lacking`);
     const isNew = this.#shortage === null;
     const freeBytes = this.#shortage?.freeBytes ?? null;
     this.#shortage = { reason, isDisk, lacksInodes, neededBytes, freeBytes };
     if (this.#isClosed) return;
-    // Whether to look sooner is known once the file system was asked.
+    // Use the current delay for now. It is adjusted after the free space has been queried.
     if (this.#timer === null) this.#arm();
     if (isNew) this.#options.changed();
     void this.#look();
   }
 
-  /** There is room, and a segment is ready. */
+  /** Ends the shortage after a segment was allocated. */
   found(): void {
     this.#clear();
     this.#pauseMs = ROOM_RETRY_MS;
@@ -608,13 +652,12 @@ class RoomWatch {
     if (!this.#isClosed) this.#options.changed();
   }
 
-  /** Looks no more. */
   close(): void {
     this.#isClosed = true;
     this.#clear();
   }
 
-  /** Asks the file system; true where it says that there is not enough. */
+  /** Queries the free space. Returns true if the file system reports less than is needed. */
   async #look(): Promise<boolean> {
     const { directory } = this.#options;
     const freeBytes = await this.#runtime.files.freeBytes(directory).catch(() => null);
@@ -633,7 +676,8 @@ class RoomWatch {
     this.#timer = null;
     const isFull = await this.#look();
     if (this.#isClosed || this.#shortage === null || this.#timer !== null) return;
-    // Without an inode a try ends before anything is written.
+    // No backoff is needed if inodes are exhausted, because such an attempt fails before it writes
+    // anything.
     if (isFull || this.#shortage.lacksInodes === true) this.#pauseMs = ROOM_RETRY_MS;
     else this.#pauseMs = Math.min(2 * this.#pauseMs, ROOM_RETRY_MS_MAX);
     if (isFull) this.#arm();

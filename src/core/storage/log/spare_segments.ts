@@ -1,20 +1,23 @@
 /**
- * Segment files that are prepared before they are needed. A sync is cheapest on a file whose blocks
- * are written already, so a segment is filled with zeros beforehand, in slices between which the
- * loop goes on, and synced. That writes every byte twice, so where units are so large that a
- * cheaper sync is not worth it, the room is only reserved, where the system can: the file reads as
- * zeros as well, and cannot run out of room either. (A sparse file could, in the middle of a write,
- * whose effect would be unknown.)
+ * Preallocates segment files ("spares") before the log needs them.
  *
- * Many logs never get much to hold, and a process may have a hundred. So the first segment of a log
- * is small, and each roll doubles the size of the spares until they have the full one.
+ * An fsync is cheapest on a file whose blocks are already written. So each spare is filled with
+ * zeros and synced in advance, in slices that yield to the event loop. This writes every byte
+ * twice. If the write units are so large that the cheaper fsync is not worth that cost, the space
+ * is only reserved, provided that the OS supports it. A reserved file also reads as zeros, and a
+ * write to it cannot run out of disk space. (A sparse file could run out in the middle of a write,
+ * with an unknown result.)
  *
- * A spare lies in the spare directory under a number until it gets its header and its name. Nothing
- * in that directory is ever read: whatever is found there at opening is removed.
+ * Many logs stay small, and one process may have a hundred logs. So the first segment of a log is
+ * small, and each roll to a new segment doubles the size of the spares, up to the full segment
+ * size.
  *
- * Where there is no room for a spare its file is removed again: the log has the rest of its last
- * segment, and time to say so (segmented_log.ts). So it is where the process may open no file
- * beyond the spare.
+ * A spare has a numbered name in the spare directory until the log writes its header and renames
+ * it. Files in that directory are never read, and opening the log removes them all.
+ *
+ * If there is not enough disk space for a spare, its file is removed. The log can still use the
+ * rest of its last segment, which leaves time to report the shortage (segmented_log.ts). The same
+ * happens if the process has no file descriptors left after opening the spare.
  *
  * @module
  */
@@ -25,42 +28,46 @@ import { type File, FileError, type Runtime } from "../../../base/runtime/runtim
 import { isShortage, NoRoomError } from "../storage_errors.ts";
 import { syncFile, ZERO_SLICE_BYTES } from "../sync_file.ts";
 
-/** A file of zeros, written or reserved, durable but for its name. */
+/** A preallocated file that reads as zeros. Its contents are durable, but its name is not yet. */
 interface SpareSegment {
   readonly file: File;
   readonly path: string;
   readonly bytes: number;
 }
 
-/** How many files more than the spare must be allowed. */
+/** The number of file descriptors that must still be available after a spare is opened. */
 const OPEN_FILES_SPARE = 2;
 
-/** Thrown inside when the log closes while a spare is being filled. */
+/** Thrown internally if the log is closed while a spare is being filled. */
 class AbandonedError extends Error {}
 
-/** The maker of spare segments. */
 export class SpareSegments {
   readonly #runtime: Runtime;
   readonly #directory: string;
   readonly #fullBytes: number;
-  /** The size of the next spare; it grows up to the full one. */
+  /** The size of the next spare. It grows up to `#fullBytes`. */
   #bytes: number;
-  /** Whether the room of a spare is reserved, where the system can, and not filled with zeros. */
+  /** If true, spares are only reserved instead of filled with zeros, if the OS supports that. */
   areReserved = false;
-  /** The room on the disk that is somebody else's. */
+  /** The disk space that spares must leave free, so that a snapshot can be written. */
   keptFreeBytes = 0;
-  /** Whether there was enough of it, so that it can be kept. */
+  /**
+   * True if `keptFreeBytes` is enforced. This starts once the disk has had that much free space.
+   */
   #isRoomKept = false;
-  /** Called when a spare was prepared, with why there is no room for it, or with null. */
+  /**
+   * Called after each attempt to prepare a spare, with the error if it lacked space, or else null.
+   */
   onPrepared: (error: NoRoomError | null) => void = () => {};
   #number = 0;
-  /** What is being prepared, or is; resolves to null where that failed. */
+  /**
+   * The spare that is ready or being prepared, if any. Resolves to null if the preparation fails.
+   */
   #prepared: Promise<SpareSegment | null> | null = null;
   #isReady = false;
   #isUrgent = false;
   #isClosed = false;
 
-  /** Prepares segments in `directory` that grow to `fullBytes`. */
   constructor(runtime: Runtime, directory: string, fullBytes: number) {
     assert(fullBytes % 512 === 0, () => `a segment has ${fullBytes} bytes, want whole sectors`);
     this.#runtime = runtime;
@@ -70,23 +77,22 @@ export class SpareSegments {
     this.growTo(fullBytes * SEGMENT_FIRST_PART);
   }
 
-  /** Has the spares that are begun from now on take at least `bytes`, or the full size. */
+  /** Raises the size of future spares to at least `bytes`, but not above the full segment size. */
   growTo(bytes: number): void {
     const wholeBytes = Math.ceil(bytes / SEGMENT_BYTES_STEP) * SEGMENT_BYTES_STEP;
     this.#bytes = Math.min(this.#fullBytes, Math.max(this.#bytes, wholeBytes));
   }
 
-  /** Has the spares that are begun from now on take the least size, from which they grow again. */
+  /** Resets the size of future spares to the minimum. The size can grow again afterwards. */
   shrink(): void {
     this.#bytes = Math.min(this.#fullBytes, SEGMENT_BYTES_MIN);
   }
 
-  /** Whether a spare is prepared. */
   get isReady(): boolean {
     return this.#isReady;
   }
 
-  /** Removes what an earlier process left in the directory. */
+  /** Removes the spare files that an earlier process left in the directory. */
   async clear(): Promise<void> {
     assert(this.#prepared === null, "a spare is being prepared");
     const { files } = this.#runtime;
@@ -95,7 +101,10 @@ export class SpareSegments {
     assert(this.#number === 0, () => `${this.#number} spares were made before`);
   }
 
-  /** Starts to prepare the next segment, unless one is prepared. A failure shows at `take`. */
+  /**
+   * Starts preparing the next spare, unless one is ready or in progress. If this fails, `take`
+   * tries again and throws the error.
+   */
   prepare(): void {
     assert(!this.#isClosed, "the log is closed");
     if (this.#prepared !== null) return;
@@ -107,7 +116,7 @@ export class SpareSegments {
       return spare;
     }, (error) => {
       if (this.#prepared === prepared) this.#prepared = null;
-      // Any other failure shows where the segment is taken.
+      // Report only shortages. `take` tries again, and throws any other error.
       if (!this.#isClosed) this.onPrepared(error instanceof NoRoomError ? error : null);
       return null;
     });
@@ -115,27 +124,28 @@ export class SpareSegments {
   }
 
   /**
-   * A segment of at least `bytes`: the prepared one where it is large enough, else a new one.
+   * Returns a spare of at least `bytes`. Uses the prepared spare if it is large enough, and
+   * otherwise creates a new one.
    *
-   * @throws {NoRoomError} If there is no room for it.
+   * @throws {NoRoomError} If there is not enough disk space, or too many files are open.
    */
   async take(bytes: number): Promise<SpareSegment> {
     assert(!this.#isClosed, "the log is closed");
     this.#isUrgent = true;
     if (bytes > this.#fullBytes) return this.#make(bytes);
-    // Where there is no room for it now, the spare that is prepared later is large enough.
+    // Grow first, so that later spares are large enough even if this attempt runs out of space.
     this.growTo(bytes);
     const prepared = this.#prepared;
     this.#prepared = null;
     this.#isReady = false;
     const spare = await prepared;
     if (spare !== null && spare.bytes >= bytes) return spare;
-    // One that the log has outgrown would keep every further one from being prepared.
+    // Discard a spare that is too small. Keeping it would block the preparation of a larger one.
     if (spare !== null) await this.discard(spare);
     return await this.#make(this.#bytes);
   }
 
-  /** Gives up what is prepared. */
+  /** Stops any preparation and closes the prepared spare. */
   async close(): Promise<void> {
     assert(!this.#isClosed, "the spares are closed already");
     this.#isClosed = true;
@@ -164,8 +174,9 @@ export class SpareSegments {
   }
 
   /**
-   * Fails where a file would take what is kept free. Where that was never there, or much of it is
-   * gone, there is nothing to keep: rather the log has the rest.
+   * Throws ENOSPC if a new spare would use the space that is kept free for a snapshot. The check is
+   * skipped if the disk never had that space, or if less than half of it is left. The snapshot
+   * would not fit then anyway, so the log may use the rest.
    */
   async #checkFreeBytes(neededBytes: number): Promise<void> {
     const path = this.#directory;
@@ -178,16 +189,17 @@ export class SpareSegments {
     throw new FileError("ENOSPC", path, `Cannot write to "${path}": ${reason}`);
   }
 
-  /** Closes and removes a file of the directory, to give its room back. */
+  /** Closes and removes a spare file to free its disk space. */
   async discard({ file, path }: Pick<SpareSegment, "file" | "path">): Promise<void> {
     await file.close();
-    // That the room could not be given back matters less than why it is.
+    // Ignore a failed removal, so that it does not hide the error that caused the discard.
     if (!this.#isClosed) await this.#runtime.files.remove(path).catch(() => {});
   }
 
   /**
-   * Fails where no further files may be opened. A roll syncs directories behind its rename, where a
-   * failure would end the node, and a snapshot, which makes room, is a file as well.
+   * Throws unless the process can open `OPEN_FILES_SPARE` more files. A roll opens directories to
+   * sync them after its rename, and a failure at that point would stop the node. Writing a
+   * snapshot, which lets the log free space, also needs a file descriptor.
    */
   async #checkOpenFiles(path: string): Promise<void> {
     const files: File[] = [];

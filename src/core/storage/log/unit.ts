@@ -1,58 +1,61 @@
 /**
- * A unit: what one sync covers, the step in which a segment grows. Little endian.
+ * The on-disk format of a write unit. A unit is a batch of log records that is written with one
+ * fsync. A segment file grows by one unit at a time. All numbers are little endian.
  *
  * ```
  *  offset  size  field
  *       0     4  magic       "unit"
- *       4     4  checksum    CRC-32 of the bytes from 8 to 64, seeded with the place (below)
- *       8     8  sequence    larger than that of everything written to this log before
- *      16     8  position    of this header in its segment
- *      24     8  firstIndex  of the first record; of a seal: of the segment that follows
+ *       4     4  checksum    CRC-32 of the bytes from 8 to 64, with the segment's seed (below)
+ *       8     8  sequence    higher than that of every earlier write to this log
+ *      16     8  position    offset of this header in its segment
+ *      24     8  firstIndex  index of the first record; in a seal, first index of the next segment
  *      32     4  recordBytes, a multiple of 8; 0 in a seal
  *      36     4  recordCount
  *      40     4  recordChecksum  CRC-32 of the records
- *      44     4  previousChecksum  the checksum of the header of the unit before, or, of the first
- *                unit, of the segment header: the chain
+ *      44     4  previousChecksum  header checksum of the previous unit, or of the segment header
+ *                for the first unit; this links the units into a chain
  *      48     4  mapBytes    without the padding
- *      52     4  mapChecksum CRC-32 of the map, 0 where there is none
+ *      52     4  mapChecksum CRC-32 of the map, or 0 if there is no map
  *      56     1  kind        1 records, 2 seal
  *      57     7  zero
  *      64     n  records (record.ts)
- *             m  the map of the weak sectors (below), mostly absent
+ *             m  map of the weak sectors (below), usually absent
  *             p  zeros
  *             8  trailer     the header's checksum, then the same with every bit inverted
  * ```
  *
- * A unit starts and ends at a multiple of 64, so no header is split between two sectors: either
- * the whole header is on the disk, or what was there before, which is zeros. The trailer makes the
- * last sector of every unit one that cannot be empty, and the padding is so small that the trailer
- * shares a sector with the end of the records or of the map, or has one to itself.
+ * A unit starts and ends at a multiple of 64, so a header never spans two sectors. After a crash,
+ * the disk holds either the whole header or the zeros that were there before. The trailer ensures
+ * that the last sector of a unit is never all zeros. The padding is short, so the trailer either
+ * shares a sector with the end of the records or the map, or is alone in its sector.
  *
- * The place is the random id of the log and the first index of the segment. It seeds the checksum,
- * and the position is stored, so a copy of a unit elsewhere (a value may hold one, or an old file)
- * is not taken for a unit.
+ * The header checksum is seeded with the log's random id and the segment's first index, and the
+ * header stores its own position. So a copy of a unit in another location, such as inside a stored
+ * value or in an old file, is not mistaken for a unit.
  *
- * One unit is written and synced before the next one is begun. So a unit that chains to the one
- * before it proves that the one before it was durable. A *seal* ends a segment that has a
- * successor: it proves, should the successor be gone, that there was one. (Were several syncs under
- * way at once, a good unit would prove nothing of the one before it, and a torn tail could not be
- * told from damage.)
+ * Each unit is written and synced before the next one starts. So a unit that is chained to the
+ * previous unit proves that the previous unit was durable. (With concurrent syncs this would not
+ * hold, and a torn tail could not be distinguished from corruption.)
+ *
+ * A *seal* is a unit without records. It ends every segment that has a successor, so that a missing
+ * successor can be detected.
  *
  * # Weak sectors
  *
- * Some sectors of a unit prove nothing when they are found empty. A segment reads as zeros before
- * it is used, and a disk writes a sector of 512 bytes whole or not at all. So after a crash a
- * sector of a unit that holds only zeros was not written, unless zeros are what it was given. A
- * sector is *weak* if fewer than two of its bytes are other than zero: an empty one looks the same
- * written or not, and of one with a single such byte a flipped byte would look like a crash.
+ * A segment reads as zeros before it is used, and a disk writes a 512-byte sector atomically. So if
+ * a sector of a unit is all zeros after a crash, the sector was not written, unless its data really
+ * was zeros. A sector is *weak* if its data has fewer than two non-zero bytes. Finding a weak
+ * sector empty does not prove a crash: an all-zero sector looks the same whether or not it was
+ * written, and a single non-zero byte can be erased by one corrupt byte.
  *
- * Only sectors that lie wholly inside the header and the records of a unit can be weak: the first
- * one holds the header, and the ones behind the records hold the map or the trailer.
+ * Only sectors that lie completely inside the header and the records can be weak. The first sector
+ * holds the header, and the sectors after the records hold the map or the trailer.
  *
- * The map is a row of pairs (gap, length): so many sectors until the next run of weak ones, and how
- * long that run is. Sectors count from the one that holds the header, and the first gap from there.
- * Both numbers are at least 1 and written as LEB128 (7 bits a byte, the lowest first, the highest
- * bit set in all but the last), so no byte of a map is ever zero. No weak sector, no map.
+ * The map is a sequence of pairs (gap, length): the number of sectors before the next run of weak
+ * sectors, and the length of that run. The first gap counts from the sector that holds the header.
+ * Both numbers are at least 1 and are encoded as LEB128 (7 bits per byte, lowest bits first,
+ * highest bit set in all bytes but the last). So no byte of a map is ever zero. A unit without weak
+ * sectors has no map.
  *
  * @module
  */
@@ -63,27 +66,25 @@ import { crc32, crc32OfWords } from "../../../base/runtime/checksum.ts";
 import { type Index, INTEGER_MAX } from "../../../base/types.ts";
 import { recordBytes } from "./record.ts";
 
-/** The size of a unit header, and what units are aligned to. */
+/** The size of a unit header. Units are also aligned to this size. */
 export const UNIT_HEADER_BYTES = 64;
 
-/** The size of a trailer. */
 export const UNIT_TRAILER_BYTES = 8;
 
-/** The size of a seal: a header and a trailer. */
+/** The size of a seal, the unit without records that ends a segment. */
 export const SEAL_BYTES = alignUnit(UNIT_HEADER_BYTES + UNIT_TRAILER_BYTES);
 
-/** The most bytes of records in one unit. */
+/** The maximum total size of the records in one unit. */
 export const UNIT_RECORD_BYTES_MAX = Math.max(UNIT_BYTES_MAX, recordBytes(ENTRY_BYTES_MAX));
 
 const MAGIC = 0x74696e75;
 
-/** What a unit holds. */
+/** A unit either holds records or is a seal, which marks the end of a segment. */
 export const UnitKind = { records: 1, seal: 2 } as const;
 
-/** One of the values of {@linkcode UnitKind}. */
 export type UnitKind = (typeof UnitKind)[keyof typeof UnitKind];
 
-/** A unit header whose checksum and fields are good. */
+/** A decoded and validated unit header. The top of this file describes the fields. */
 export interface UnitHeader {
   readonly checksum: number;
   readonly sequence: number;
@@ -98,37 +99,35 @@ export interface UnitHeader {
   readonly kind: UnitKind;
 }
 
-/** What {@linkcode encodeUnit} needs. */
 interface UnitOptions {
-  /** The checksum of the place: see {@linkcode placeSeed}. */
+  /** The checksum seed of the segment, from {@linkcode placeSeed}. */
   readonly seed: number;
   readonly sequence: number;
   readonly position: number;
   readonly previousChecksum: number;
   readonly firstIndex: Index;
   readonly recordCount: number;
-  /** The records; none for a seal. */
+  /** The encoded records. Empty for a seal. */
   readonly parts: readonly Uint8Array[];
 }
 
 /** A unit ready to be written. */
 export interface EncodedUnit {
-  /** The bytes in order; the records among them are those that were given, not copied. */
+  /** The buffers to write, in order. The record buffers are the caller's, not copies. */
   readonly parts: readonly Uint8Array[];
-  /** The size of the unit. */
+  /** The total size of the unit. */
   readonly bytes: number;
-  /** The checksum of its header, for the chain. */
+  /** The header checksum, which the next unit stores as `previousChecksum`. */
   readonly checksum: number;
-  /** Where its records end in the segment. */
+  /** The offset in the segment at which the records end. */
   readonly recordsEnd: number;
 }
 
-/** The next multiple of the alignment of units. */
 function alignUnit(bytes: number): number {
   return Math.ceil(bytes / UNIT_HEADER_BYTES) * UNIT_HEADER_BYTES;
 }
 
-/** The seed of all unit checksums in one segment. */
+/** Returns the seed for the header checksums of all units in one segment. */
 export function placeSeed(logId: Uint8Array, segmentFirstIndex: Index): number {
   assert(logId.length === 16, () => `the log id has ${logId.length} bytes, want 16`);
   assert(segmentFirstIndex >= 1, () => `the first index is ${segmentFirstIndex}`);
@@ -138,30 +137,31 @@ export function placeSeed(logId: Uint8Array, segmentFirstIndex: Index): number {
   return crc32(place);
 }
 
-/** The size of the whole unit that `header` describes. */
+/** Returns the total size of the unit that `header` describes, including padding and trailer. */
 export function unitBytes(header: Pick<UnitHeader, "recordBytes" | "mapBytes">): number {
   const mapEnd = UNIT_HEADER_BYTES + header.recordBytes + align8(header.mapBytes);
   return alignUnit(mapEnd + UNIT_TRAILER_BYTES);
 }
 
 /**
- * The most bytes of a unit besides its records and one byte of map for each of their sectors: in
- * the worst case every other sector is weak, which makes two bytes of map for two sectors.
+ * The maximum size of a unit, not counting its records and one map byte per sector of records. One
+ * byte per sector is the worst case: if every second sector is weak, the map has two bytes for
+ * every two sectors.
  */
 const UNIT_OVERHEAD_BYTES = UNIT_HEADER_BYTES + 16 + UNIT_TRAILER_BYTES + UNIT_HEADER_BYTES;
 
-/** A size that a unit with `recordBytes` of records surely fits into, whatever they hold. */
+/** Returns an upper bound on the size of a unit that has `recordBytes` of records. */
 export function unitBytesFor(recordBytes: number): number {
   return recordBytes + Math.ceil(recordBytes / SECTOR_BYTES) + 8 + UNIT_OVERHEAD_BYTES;
 }
 
-/** A count of bytes of records that surely fits into a unit of `unitBytes`; may be negative. */
+/** Returns how many bytes of records always fit into a unit of `unitBytes`. May be negative. */
 export function recordBytesFor(unitBytes: number): number {
   const bytes = (unitBytes - UNIT_OVERHEAD_BYTES) * (SECTOR_BYTES / (SECTOR_BYTES + 1));
   return Math.floor(bytes / 8) * 8;
 }
 
-/** Completes a unit around its records; without records it is a seal. */
+/** Adds a header and a trailer to the records. Without records, the result is a seal. */
 export function encodeUnit(options: UnitOptions): EncodedUnit {
   const { seed, sequence, position, parts } = options;
   assert(position % UNIT_HEADER_BYTES === 0, "the position {} is not aligned", position);
@@ -195,7 +195,7 @@ export function encodeUnit(options: UnitOptions): EncodedUnit {
   return { parts: [header, ...parts, tail], bytes, checksum, recordsEnd };
 }
 
-/** What is behind the records: map, padding, trailer. */
+/** Encodes the bytes after the records: the weak sector map, the padding and the trailer. */
 function encodeTail(
   bytes: number,
   { map, checksum }: { map: Uint8Array; checksum: number },
@@ -210,10 +210,10 @@ function encodeTail(
 }
 
 /**
- * Reads the unit header at `offset` of `bytes`.
+ * Decodes and validates the unit header at `offset` in `bytes`.
  *
- * @param place Where in the log it is expected.
- * @returns The header, `blank` where there are only zeros, or `bad`.
+ * @param place The segment's checksum seed, and the header's expected position in the segment.
+ * @returns The header, `blank` if the bytes are all zeros, or `bad` if they are invalid.
  */
 export function decodeUnitHeader(
   bytes: Uint8Array,
@@ -245,7 +245,7 @@ export function decodeUnitHeader(
   return header.position === place.position && isPlausible(header) ? header : "bad";
 }
 
-/** Whether the fields of a header are in their ranges, so that sizes may be trusted. */
+/** True if all header fields are within their limits, so that the sizes in it are safe to use. */
 function isPlausible(header: UnitHeader): boolean {
   if (header.sequence < 1 || header.sequence > INTEGER_MAX) return false;
   if (header.firstIndex < 1 || header.firstIndex > INTEGER_MAX) return false;
@@ -256,10 +256,10 @@ function isPlausible(header: UnitHeader): boolean {
 }
 
 /**
- * Says what is wrong with the body of a unit, or null where its records, its map and its trailer
- * are those that its header names.
+ * Verifies the records, map, padding and trailer of a unit against its header. Returns a
+ * description of the first problem, or null if there is none.
  *
- * @param unit The whole unit.
+ * @param unit The whole unit, including the header.
  */
 export function unitBodyFault(unit: Uint8Array, header: UnitHeader): string | null {
   assert(unit.length === unitBytes(header), () => `the unit has ${unit.length} bytes`);
@@ -276,7 +276,7 @@ export function unitBodyFault(unit: Uint8Array, header: UnitHeader): string | nu
   return null;
 }
 
-/** The map of a unit, or null where its checksum is wrong. */
+/** Returns the unit's map of weak sectors, or null if the map's checksum is wrong. */
 export function unitMap(unit: Uint8Array, header: UnitHeader): Uint8Array | null {
   const start = UNIT_HEADER_BYTES + header.recordBytes;
   assert(start + header.mapBytes <= unit.length, () => `the map ends behind ${unit.length}`);
@@ -289,25 +289,25 @@ function align8(bytes: number): number {
   return (bytes + 7) & ~7;
 }
 
-/** What a disk writes whole or not at all. */
+/** The size of a disk sector. A disk writes a sector completely or not at all. */
 export const SECTOR_BYTES = 512;
 
 const NO_MAP = new Uint8Array(0);
 
-/** The least count of bytes other than zero that shows that a sector was written. */
+/** The minimum number of non-zero bytes in a sector that is not weak. */
 const EVIDENCE_BYTES = 2;
 
-/** The sector of a segment that holds the byte at `position`. */
+/** Returns the number of the sector that contains the byte at `position`. */
 export function sectorOf(position: number): number {
   return Math.floor(position / SECTOR_BYTES);
 }
 
 /**
- * The map of the weak sectors of a unit.
+ * Builds the map of a unit's weak sectors (sectors with fewer than two non-zero bytes).
  *
- * @param parts The records of the unit, one after the other.
- * @param recordsPosition Where in the segment the first of them will lie.
- * @returns The map; empty where no sector is weak.
+ * @param parts The encoded records of the unit, in order.
+ * @param recordsPosition The offset in the segment at which the first record will be written.
+ * @returns The encoded map, which is empty if no sector is weak.
  */
 export function mapWeakSectors(
   parts: readonly Uint8Array[],
@@ -334,11 +334,11 @@ export function mapWeakSectors(
 }
 
 /**
- * Reads a map.
+ * Decodes a map of weak sectors.
  *
- * @param map The bytes, whose checksum matched.
- * @param sectors How many sectors the unit touches.
- * @returns For each sector whether it is weak, or null where the bytes are no map.
+ * @param map The encoded map, whose checksum the caller has verified.
+ * @param sectors The number of sectors that the unit spans.
+ * @returns One flag per sector, true for a weak sector. Null if the map is malformed.
  */
 export function readWeakSectors(map: Uint8Array, sectors: number): readonly boolean[] | null {
   const weak: boolean[] = new Array(sectors).fill(false);
@@ -373,13 +373,13 @@ function pushRun(map: number[], gap: number, length: number): void {
   }
 }
 
-/** Looks at sectors in ascending order without joining the parts. */
+/** Checks sectors in ascending order, without concatenating the record buffers. */
 class WeakSectorFinder {
-  /** Where the last part ends in the segment. */
+  /** The offset in the segment at which the last buffer ends. */
   readonly end: number;
   readonly #parts: readonly Uint8Array[];
   #part = 0;
-  /** Where the current part starts in the segment. */
+  /** The offset in the segment at which the current buffer starts. */
   #partPosition: number;
 
   constructor(parts: readonly Uint8Array[], position: number) {
@@ -388,7 +388,7 @@ class WeakSectorFinder {
     this.end = parts.reduce((sum, part) => sum + part.length, position);
   }
 
-  /** Whether the sector that starts at `position` is weak; called with ascending positions. */
+  /** True if the sector that starts at `position` is weak. Calls must have ascending positions. */
   isWeak(position: number): boolean {
     let seen = 0;
     let at = position;
@@ -409,7 +409,7 @@ class WeakSectorFinder {
   }
 }
 
-/** Counts bytes other than zero, but no further than they prove something. */
+/** Counts the non-zero bytes in a range, and stops counting at `EVIDENCE_BYTES`. */
 function countEvidence(bytes: Uint8Array, start: number, end: number): number {
   let seen = 0;
   for (let i = start; i < end && seen < EVIDENCE_BYTES; i += 1) {

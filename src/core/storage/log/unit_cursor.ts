@@ -1,7 +1,9 @@
 /**
- * A cursor that walks through the units of one segment in order, for as long as they are good and
- * chained. What becomes of what it finds, its callers say: recovery (log_recovery.ts) refuses
- * damage, a reader beside a running node (log_walk.ts) lists it.
+ * A cursor over the write units (unit.ts) of one segment. It stops at the first unit that is
+ * invalid or not chained to the previous unit.
+ *
+ * The caller decides how to handle corruption. Recovery (log_recovery.ts) refuses to open the log.
+ * The reader that can run next to a live node (log_walk.ts) reports the corruption instead.
  *
  * @module
  */
@@ -28,28 +30,31 @@ import {
   UnitKind,
 } from "./unit.ts";
 
-/** Where the good units of a segment end, and why. */
+/** Describes where and why the valid units of a segment end. */
 export interface ScanEnd {
-  /** The sequence number of the last good unit, or of the segment header. */
+  /** The sequence number of the last valid unit, or of the segment header if there is no unit. */
   readonly sequence: number;
-  /** What follows: zeros, the end of the file, a bad header, a seal, or a unit with a bad body. */
+  /**
+   * The reason for stopping: zeros (`blank`), the end of the file (`cut`), an invalid header, or a
+   * seal. If a unit has a valid header but an invalid body, this is its header.
+   */
   readonly stop: "blank" | "cut" | "bad header" | "seal" | UnitHeader;
-  /** What is wrong there, in words. */
+  /** A description of the problem, for error messages. Empty for a seal. */
   readonly fault: string;
 }
 
-/** A unit whose checksums match and which chains to the one before it. */
+/** A unit that has valid checksums and is chained to the previous unit. */
 export interface GoodUnit {
   readonly header: UnitHeader;
-  /** The whole unit; valid until the cursor goes on. */
+  /** The whole unit. The buffer is valid only until the cursor advances. */
   readonly bytes: Uint8Array;
 }
 
-/** A step of a {@linkcode UnitCursor}. */
+/** The result of {@linkcode UnitCursor.next}. */
 type CursorStep =
   | { readonly type: "unit"; readonly unit: GoodUnit }
   | { readonly type: "end"; readonly end: ScanEnd }
-  /** The window has to be loaded first: call `load`, then `next` again. */
+  /** More data must be read from the file. Call `load`, then call `next` again. */
   | { readonly type: "load" };
 
 const HEADER_FAULTS = {
@@ -60,14 +65,19 @@ const HEADER_FAULTS = {
 
 const LOAD: CursorStep = { type: "load" };
 
-/** A place in a segment, which is the segment's own end: where its next unit would start. */
+/**
+ * Iterates over the units of a segment. The cursor's position is `segment.end`, the offset at which
+ * the next unit starts.
+ */
 export class UnitCursor {
   readonly #segment: Segment;
   readonly #scanner: SegmentScanner;
   #sequence: number;
   #neededBytes = 0;
 
-  /** Starts where `segment` ends as far as it was read; `sequence` is that of what is before. */
+  /**
+   * Starts at `segment.end`. `sequence` belongs to the unit or segment header before that offset.
+   */
   constructor(segment: Segment, scanner: SegmentScanner, sequence = segment.header.sequence) {
     assert(sequence >= 1, () => `the sequence is ${sequence}`);
     this.#segment = segment;
@@ -75,12 +85,12 @@ export class UnitCursor {
     this.#sequence = sequence;
   }
 
-  /** The sequence number of the last good unit, or of the segment header. */
+  /** The sequence number of the last valid unit, or of the segment header if there is no unit. */
   get sequence(): number {
     return this.#sequence;
   }
 
-  /** Looks at what is next; never waits. A good unit stays next until it is taken. */
+  /** Peeks at the next unit without doing I/O. Returns the same unit until `take` is called. */
   next(): CursorStep {
     const segment = this.#segment;
     if (!this.#holds(UNIT_HEADER_BYTES)) return LOAD;
@@ -104,13 +114,13 @@ export class UnitCursor {
     return { type: "unit", unit: { header, bytes: unit } };
   }
 
-  /** Reads what `next` asked for. */
+  /** Reads more of the file after `next` has returned a `load` step. */
   load(): Promise<void> {
     assert(this.#neededBytes > 0, "nothing has to be read");
     return this.#scanner.load(this.#segment.end, this.#neededBytes);
   }
 
-  /** Moves the segment's end behind a unit that ends with the entry of `lastIndex`. */
+  /** Advances the segment's end past a unit. `lastIndex` is the index of the unit's last entry. */
   take(header: UnitHeader, lastIndex: number): void {
     const segment = this.#segment;
     assert(header.position === segment.end, () => `unit at ${header.position}, not ${segment.end}`);
@@ -130,7 +140,7 @@ export class UnitCursor {
     return this.#scanner.holds(this.#segment.end, bytes);
   }
 
-  /** The header at the end of what was read, or what is there instead. */
+  /** Decodes the unit header at the cursor, or returns the reason why there is no valid header. */
   #viewHeader(): UnitHeader | "blank" | "cut" | "bad header" {
     const { end: position, seed } = this.#segment;
     const bytes = this.#scanner.view(position, UNIT_HEADER_BYTES);
@@ -140,7 +150,7 @@ export class UnitCursor {
   }
 }
 
-/** What the records found at opening add up to: a LogRecovery in the making. */
+/** Validates the records that are read when a log is opened, and builds the `LogRecovery`. */
 export class RecoveredEntries {
   #nextIndex: Index;
   #term: Term;
@@ -150,7 +160,9 @@ export class RecoveredEntries {
   readonly #termRuns: TermRun[] = [];
   readonly #configurations: { index: Index; payload: Uint8Array }[] = [];
 
-  /** Starts before the entry with `firstIndex`; `term` is that of the entry before, if known. */
+  /**
+   * Expects the first entry at `firstIndex`. `term` is the previous entry's term, or 0 if unknown.
+   */
   constructor(firstIndex: Index, term: Term = 0) {
     assert(firstIndex >= 1, () => `the first index is ${firstIndex}`);
     this.#nextIndex = firstIndex;
@@ -162,12 +174,12 @@ export class RecoveredEntries {
     return this.#nextIndex;
   }
 
-  /** The term of the last entry, or of the one before the first. */
+  /** The term of the last entry that was added. Initially the term passed to the constructor. */
   get term(): Term {
     return this.#term;
   }
 
-  /** Everything that was found. */
+  /** Returns the summary of all entries added so far. */
   recovery(tornTailBytes: number): LogRecovery {
     assert(tornTailBytes >= 0, () => `the torn tail has ${tornTailBytes} bytes`);
     const held = { bytes: this.#bytes, firstTimestampMs: this.#firstTimestampMs };
@@ -181,13 +193,13 @@ export class RecoveredEntries {
   }
 
   /**
-   * Takes the records of a unit whose checksums match, and points to them in `index`.
+   * Adds the records of a unit whose checksums are valid, and notes their positions in `index`.
    *
-   * The checksum of the unit covers every byte, those of the single records are left alone here;
-   * readers verify them.
+   * The checksums of the individual records are not verified here, because the unit's checksum
+   * covers every byte. They are verified when the records are read.
    *
-   * @param unit The whole unit; nothing of it is kept.
-   * @returns What is wrong with the records, or null.
+   * @param unit The whole unit. No reference to this buffer is kept.
+   * @returns A description of the first invalid record, or null if all records are valid.
    */
   addUnit(
     unit: Uint8Array,
@@ -224,7 +236,10 @@ export class RecoveredEntries {
       : `it contains ${count}, expected ${header.recordCount}`;
   }
 
-  /** Takes the record at `offset`; says what is wrong with its header, or null. */
+  /**
+   * Adds the record at `offset`. Returns a description of the problem if its header is invalid, or
+   * else null.
+   */
   addRecord(bytes: Uint8Array, offset: number): string | null {
     const index = getUint64(bytes, offset + 8);
     const term = getUint64(bytes, offset + 16);
@@ -257,26 +272,26 @@ export class RecoveredEntries {
   }
 }
 
-/** How much is read at once unless more is asked for. */
+/** The default size of one read when scanning a segment. */
 export const WINDOW_BYTES = 1024 * 1024;
 
 /**
- * Reads a segment from one end to the other through one buffer, so that memory stays bounded
- * however large the log is.
+ * Reads a segment sequentially through a single buffer (the window), so that memory use does not
+ * depend on the size of the log.
  */
 export class SegmentScanner {
   readonly #file: File;
   #end: number;
   #buffer: Uint8Array;
-  /** Where in the file the buffer starts, and how much of it is filled. */
+  /** The file offset at which the buffer starts. `#filled` is the number of valid bytes in it. */
   #start = 0;
   #filled = 0;
 
   /**
-   * Creates a window into `file`, which ends at `end`.
+   * Creates a scanner that reads `file` up to the offset `end`.
    *
-   * @param options.windowBytes How much to read at once.
-   * @param options.buffer What to read into, of so many bytes at least; a new one unless given.
+   * @param options.windowBytes The size of one read.
+   * @param options.buffer A buffer to reuse, of at least that size. Default: a new buffer.
    */
   constructor(
     file: File,
@@ -294,14 +309,15 @@ export class SegmentScanner {
     this.#buffer = buffer?.subarray(0, bytes) ?? new Uint8Array(bytes);
   }
 
-  /** Where the file ends. */
+  /** The offset at which the file ends. */
   get end(): number {
     return this.#end;
   }
 
   /**
-   * Whether `view` would show these bytes, as far as the file has them. A caller that asks before
-   * it waits runs through a whole window without giving the loop away.
+   * True if the requested range is already in the buffer, ignoring any part beyond the end of the
+   * file. By checking this before it awaits `load`, a caller can process a whole window
+   * synchronously.
    */
   holds(position: number, bytes: number): boolean {
     const wanted = Math.max(0, Math.min(bytes, this.#end - position));
@@ -309,7 +325,9 @@ export class SegmentScanner {
     return offset >= 0 && offset + wanted <= this.#filled;
   }
 
-  /** Reads so that the window starts at `position` and has at least `bytes`, or the file ends. */
+  /**
+   * Fills the buffer starting at `position`. Reads at least `bytes`, unless the file ends earlier.
+   */
   async load(position: number, bytes: number): Promise<void> {
     assert(position >= 0, () => `the position is ${position}`);
     assert(!this.holds(position, bytes), () => `the bytes at ${position} were read already`);
@@ -321,17 +339,20 @@ export class SegmentScanner {
     const window = this.#buffer.subarray(0, rest);
     this.#filled = await this.#file.read(window, position);
     assert(this.#filled <= window.length, () => `read ${this.#filled} bytes into ${window.length}`);
-    // Fewer only at the end: the file was cut since it was measured.
+    // A short read means that the file was truncated after its size was determined.
     if (this.#filled < window.length) this.#end = Math.min(this.#end, position + this.#filled);
   }
 
-  /** Forgets what was read, so that the next look shows what is there then. */
+  /** Discards the buffered data, so that the next access reads the file again. */
   forget(): void {
     this.#start = 0;
     this.#filled = 0;
   }
 
-  /** The bytes at `position`, or fewer where the file ends; valid until the next `load`. */
+  /**
+   * Returns the buffered bytes at `position`, or fewer at the end of the file. The result is valid
+   * until the next `load`.
+   */
   view(position: number, bytes: number): Uint8Array {
     const offset = position - this.#start;
     assert(offset >= 0, () => `the window starts at ${this.#start}, behind ${position}`);

@@ -1,12 +1,13 @@
 /**
- * The repair that cuts a bad tail off a log, under the lock of its directory.
+ * Repairs a log by cutting off a torn or damaged tail. Holds the lock of the data directory.
  *
- * What is cut is first kept in `DATA/cut/`, durably, and then overwritten with zeros, as recovery
- * does with a torn tail. A crash in between leaves the tail as it was, and perhaps a copy of it.
+ * The tail is first copied durably to `DATA/cut/`. It is then overwritten with zeros, as recovery
+ * does with a torn tail. A crash between the two steps leaves the tail unchanged, possibly with a
+ * copy.
  *
- * A *torn* tail was acknowledged to nobody; cutting it loses nothing. A *damaged* one may have
- * been: a node that goes on without it may let the cluster lose what it has committed. The caller
- * says so and asks.
+ * A *torn* tail was never acknowledged, so cutting it loses nothing. A *damaged* tail may have been
+ * acknowledged. If the node continues without it, the cluster may lose committed entries. The
+ * caller must warn the operator and get confirmation.
  *
  * @module
  */
@@ -26,33 +27,32 @@ import type { Problem } from "../inspection/problem.ts";
 import { readSegmentHeader, segmentFirstIndex } from "../log/segment.ts";
 import { syncFile, ZERO_SLICE_BYTES, zeroFile } from "../sync_file.ts";
 
-/** A tail that can be cut. */
+/** A torn or damaged end of the log that can be cut off. */
 export interface BadTail extends LogTail {
   readonly state: "torn" | "damaged";
-  /** The last entry that stays; one less than the first index where none does. */
+  /** The last entry that remains after the cut. If none remains, the log's first index minus 1. */
   readonly lastIndexKept: Index;
 }
 
-/** What there is to cut. */
+/** The result of examining the tail of the log. */
 export type TailFinding =
   | { readonly type: "clean"; readonly lastIndex: Index }
   | { readonly type: "bad tail"; readonly tail: BadTail }
-  /** Cutting the tail does not help: there is damage elsewhere, or good entries are behind it. */
+  /** Cutting does not help, because the damage is elsewhere or valid entries follow it. */
   | { readonly type: "elsewhere"; readonly problems: readonly Problem[] };
 
-/** What {@linkcode cutTail} asks and tells. */
 interface CutTailOptions extends Pick<SummarizeOptions, "onProgress"> {
-  /** Told what there is; the tail is cut only where it returns true. */
+  /** Called with the result of the examination. The tail is cut only if this returns true. */
   readonly decide: (finding: TailFinding) => boolean;
 }
 
 /**
- * Looks at the tail of the log in the data directory at `path`, under its lock, and cuts it if that
- * is decided.
+ * Locks the data directory at `path`, examines the tail of its log, and cuts off a bad tail if
+ * `decide` returns true.
  *
- * @returns The path of the file that keeps what was cut, relative to the data directory; null where
- * nothing was cut.
- * @throws {BadDataError} If somebody uses the directory.
+ * @returns The path of the saved copy of the tail, relative to the data directory. Null if nothing
+ *   was cut.
+ * @throws {BadDataError} If the directory is in use.
  */
 export async function cutTail(
   runtime: Runtime,
@@ -91,7 +91,7 @@ async function findTail(
   }
 }
 
-/** Keeps a copy of the tail, and overwrites it. */
+/** Saves a copy of the tail, then overwrites the tail with zeros. Returns the name of the copy. */
 async function cut(files: FileSystem, path: string, tail: BadTail): Promise<string> {
   const { segment, offset: start, bytes } = tail;
   const end = start + bytes;
@@ -107,7 +107,7 @@ async function cut(files: FileSystem, path: string, tail: BadTail): Promise<stri
   }
 }
 
-/** Gives a segment that was cut short the size that it was made with, durably. */
+/** Durably extends a truncated segment file to the size recorded in its header. */
 async function restoreSize(file: File, segment: string): Promise<void> {
   const header = await readSegmentHeader(file, segmentFirstIndex(segment) ?? 0);
   assert("segmentBytes" in header, () => `"${file.path}" has no good header`);
@@ -116,7 +116,7 @@ async function restoreSize(file: File, segment: string): Promise<void> {
   await syncFile(file);
 }
 
-/** Copies a tail of `file` into a new file, durably. */
+/** Durably copies the tail of `file` to a new file in `cut/`, and returns the new file's name. */
 async function keepCopy(
   files: FileSystem,
   path: string,
@@ -141,7 +141,7 @@ async function keepCopy(
   return name;
 }
 
-/** Makes a file that was not there: `base`, or the same with a number. */
+/** Creates a new file named `base`. If that name is taken, appends a number. */
 async function createCopy(
   files: FileSystem,
   path: string,

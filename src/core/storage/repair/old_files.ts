@@ -1,19 +1,30 @@
 /**
- * The old files that a node puts aside by itself, in `replaced-…/` of its data directory.
+ * Quarantine of old files. During an automatic repair or replacement, a node moves its files to a
+ * `replaced-…/` folder in its data directory.
  *
- * An empty file in such a folder says why and when, by its name: `damaged-at-MS`, `removed-at-MS`.
- * A name outlives whatever overwrites contents. Folders without one are an operator's, and do not
- * count towards the limit. quarantine_cleaner.ts deletes the data of both kinds if space is short.
+ * An empty "note" file in the folder records the reason and the time in its name: `damaged-at-MS`
+ * or `removed-at-MS`. The name is used because it survives corruption of file contents. Folders
+ * without a note were created by an operator, and do not count towards the limit on the number of
+ * folders. If disk space is low, quarantine_cleaner.ts deletes the data in both kinds of folder.
  *
- * # What a crash leaves
+ * # Crash safety
  *
- * A directory that becomes a newcomer's is first marked as removed, if its identity can be read.
- * Then its files are moved, `newcomer` and `creating` are made, and last the identity is moved,
- * which is the commit point. Before that no node starts in it, and doing it again completes it.
+ * To reset a directory to an uninitialized node:
  *
- * One whose identity is damaged and that takes its id again has its files moved, gets the mark
- * `rejoining`, and then its new identity, which is the commit point: rejoin_directory.ts completes
- * it. The damaged identity is put aside behind that, and lost where a crash comes between.
+ * 1. Mark the identity as removed, if it is readable.
+ * 2. Move the data files.
+ * 3. Create the files `newcomer` and `creating`.
+ * 4. Move the identity file. This is the commit point.
+ *
+ * Until the commit point, no node can start in the directory, and repeating the reset completes it.
+ *
+ * To let a node with a damaged identity file rejoin under its old node id:
+ *
+ * 1. Move the data files.
+ * 2. Create the marker file `rejoining`.
+ * 3. Write the new identity. This is the commit point, and rejoin_directory.ts completes the
+ *    rejoin.
+ * 4. Save the damaged identity in the quarantine folder. A crash just before this step loses it.
  *
  * @module
  */
@@ -46,28 +57,28 @@ import { replaceFile } from "../directory/replace_file.ts";
 import { NewerFormatError } from "../storage_errors.ts";
 import { asideName, moveFiles } from "./rejoin_directory.ts";
 
-/** Why files were put aside. */
 type AsideReason = "damaged" | "removed";
 
 const NOTE = /^(damaged|removed)-at-(\d+)$/;
 
-/** A folder with files that were put aside. */
+/** A quarantine folder (`replaced-…/`) that the node created automatically. */
 interface Aside {
   readonly name: string;
   readonly reason: AsideReason;
-  /** When, in milliseconds since 1970. */
+  /** The time of the quarantine, in milliseconds since the Unix epoch. */
   readonly atMs: number;
-  /** Whether the identity has come into it. */
+  /** True if the folder contains an identity file. */
   readonly hasIdentity: boolean;
 }
 
-/** The folders that the node has made by itself, the newest first. */
+/** Lists the quarantine folders that the node created automatically, newest first. */
 export async function findAsides(files: FileSystem, path: string): Promise<Aside[]> {
   const found: Aside[] = [];
   for (const name of await files.readDirectory(path)) {
     if (!name.startsWith(asideName(""))) continue;
     const names = await files.readDirectory(`${path}/${name}`).catch(unless("ENOTDIR")) ?? [];
-    // What was cut short has a note of each attempt, and is for damage if one of them was.
+    // Each interrupted attempt leaves its own note. If any note has the reason `damaged`, that
+    // reason wins.
     const notes = names.map((one) => NOTE.exec(one)).filter((note) => note !== null);
     if (notes.length === 0) continue;
     found.push({
@@ -86,20 +97,20 @@ export interface Quarantined {
   readonly bytes: number;
   /** Null if the identity is missing or damaged. */
   readonly clusterId: ClusterId | "" | null;
-  /** True if the state differed from that of the majority, which may have been wrong. */
+  /** True if the node's state diverged from the majority. The majority may have been wrong. */
   readonly hasDiverged: boolean;
 }
 
-/** The names that replacement, self-repair and rejoin give to their folders. */
+/** Matches the names of the quarantine folders of replacement, self-repair and rejoin. */
 const QUARANTINE_NAME = /^replaced-(?:[0-9a-f]{32}|unknown\d+)$/;
 
-/** The folders in a data directory that hold quarantined data, the oldest first. */
+/** Lists the quarantine folders that still hold a log or snapshots, oldest first. */
 export async function listQuarantined(runtime: Runtime, path: string): Promise<Quarantined[]> {
   const { files } = runtime;
   const names = (await files.readDirectory(path)).filter((name) => QUARANTINE_NAME.test(name));
   if (names.length === 0) return [];
   const times = new Map((await findAsides(files, path)).map(({ name, atMs }) => [name, atMs]));
-  // A folder without a time was made by an operator, and comes last.
+  // A folder without a time was created by an operator. Sort such folders last.
   const timeOf = (name: string): number => times.get(name) ?? Number.MAX_SAFE_INTEGER;
   const found: Quarantined[] = [];
   for (const name of names.sort((a, b) => timeOf(a) - timeOf(b))) {
@@ -118,8 +129,8 @@ export async function listQuarantined(runtime: Runtime, path: string): Promise<Q
 }
 
 /**
- * Deletes the log and the snapshots in a quarantine folder. The identity and the note stay, because
- * they limit self-repair to once a day.
+ * Deletes the log and the snapshots in a quarantine folder. The identity file and the note with the
+ * time stay, because they are needed to limit self-repair to once a day.
  */
 export async function deleteQuarantinedData(files: FileSystem, path: string): Promise<void> {
   for (const name of await files.readDirectory(path)) {
@@ -129,7 +140,7 @@ export async function deleteQuarantinedData(files: FileSystem, path: string): Pr
   }
 }
 
-/** The identity in a folder, or null if it is missing or damaged. */
+/** Reads the identity file in a folder. Returns null if the file is missing or damaged. */
 async function readIfIntact(runtime: Runtime, path: string): Promise<Identity | null> {
   if (await runtime.files.size(identityPath(path)) === null) return null;
   return await readIdentity(runtime, path).catch((error) => {
@@ -139,8 +150,9 @@ async function readIfIntact(runtime: Runtime, path: string): Promise<Identity | 
 }
 
 /**
- * Makes the folder `name` for what is to be put aside, and removes those beyond the bound: first
- * those without data, then the oldest. Data of another cluster may be the only copy, and stays.
+ * Creates the quarantine folder `name`, and removes other quarantine folders to stay within
+ * `ASIDES_MAX`. Folders without data are removed first, then the oldest. Data of another cluster is
+ * never removed here, because it may be the only copy.
  */
 export async function beginAside(
   runtime: Runtime,
@@ -161,15 +173,19 @@ export async function beginAside(
   }
   await files.makeDirectory(`${path}/${name}`);
   await files.syncDirectory(path);
-  // It may be one whose removal a killed process has left: that must not come back under this note.
+  // A killed process may have deleted files in this folder without syncing it. Sync now, so that
+  // those files cannot reappear next to the new note after a crash.
   await files.syncDirectory(`${path}/${name}`);
   await setMark(files, `${path}/${name}`, `${reason}-at-${Math.floor(clock.wallMs())}`);
 }
 
-/** Whether its node was removed before it took part, as is one that starts slowly, each time. */
+/**
+ * True if the folder has no useful data because its node was removed before it joined the cluster.
+ * This can happen repeatedly to a node that starts slowly.
+ */
 async function isBlank(runtime: Runtime, path: string, aside: Aside): Promise<boolean> {
   if (aside.reason !== "removed") return false;
-  // Its removal was cut short.
+  // The deletion of this folder was interrupted.
   if (!aside.hasIdentity) return true;
   try {
     const { born, replaces } = await readIdentity(runtime, `${path}/${aside.name}`);
@@ -181,8 +197,9 @@ async function isBlank(runtime: Runtime, path: string, aside: Aside): Promise<bo
 }
 
 /**
- * The identity goes when all else is gone, and the notes last: so what a crash leaves is removed
- * the next time, and mixes with nothing. What somebody else has put there stays, with its folder.
+ * Deletes a quarantine folder: first the data, then the identity, and last the notes. With this
+ * order, the remains after a crash are found and deleted next time, and are never mixed with newer
+ * files. If the folder contains unknown files, those files and the folder stay.
  */
 async function removeAside(files: FileSystem, path: string): Promise<void> {
   await deleteQuarantinedData(files, path);
@@ -192,10 +209,13 @@ async function removeAside(files: FileSystem, path: string): Promise<void> {
   await files.removeDirectory?.(path).catch(unless(...NOT_REMOVABLE));
 }
 
-/** What systems say of a folder that is not empty or a link, and of a file that is a folder. */
+/**
+ * Error codes for removing a folder that is not empty or is a symlink, or for removing a file that
+ * is actually a folder.
+ */
 const NOT_REMOVABLE: readonly string[] = ["ENOTEMPTY", "EEXIST", "ENOTDIR", "EISDIR", "EPERM"];
 
-/** Removes some files of a folder, durably. */
+/** Durably removes the files in a folder whose names match the predicate. */
 async function removeFiles(
   files: FileSystem,
   path: string,
@@ -207,21 +227,24 @@ async function removeFiles(
   await files.syncDirectory(path);
 }
 
-/** Throws an error again, unless it is that of a file and has one of these codes. */
+/**
+ * Returns an error handler that ignores file errors with one of these codes and rethrows others.
+ */
 function unless(...codes: readonly string[]): (error: unknown) => undefined {
   return (error) => {
     if (!(error instanceof FileError) || !codes.includes(error.code)) throw error;
   };
 }
 
-/** The files that belong to an instance, besides its identity. */
+/** The top-level files of a data directory that are quarantined, in addition to the identity. */
 const OWN_FILES: readonly string[] = ["hard_state", "state-machine"];
 
 /**
- * Puts all that a data directory holds aside, and makes it that of a newcomer which founds nothing.
+ * Quarantines the contents of a data directory, and resets it to an uninitialized node that will
+ * not bootstrap a cluster.
  *
- * @param path The data directory; its node is a member no more, or its identity is damaged.
- * @returns Where the old files are.
+ * @param path The data directory. Its node is no longer a member, or its identity is damaged.
+ * @returns The path of the quarantine folder.
  */
 export async function makeNewcomer(
   runtime: Runtime,
@@ -253,10 +276,11 @@ export async function makeNewcomer(
 }
 
 /**
- * Puts all that a data directory holds aside, and begins to make it that of a member which rejoins.
+ * Quarantines the contents of a data directory and writes the new `identity`, so that the node can
+ * rejoin as the same member. The caller must then complete the rejoin (rejoin_directory.ts).
  *
- * @param path The data directory, whose identity is damaged.
- * @returns Where the old files are.
+ * @param path The data directory, whose identity file is damaged.
+ * @returns The path of the quarantine folder.
  */
 export async function makeSuccessor(
   runtime: Runtime,
@@ -278,8 +302,9 @@ export async function makeSuccessor(
 }
 
 /**
- * A crash has cut {@linkcode makeSuccessor} short behind the new identity, and the damaged one is
- * lost: an empty one says that its folder is complete.
+ * Cleans up after a crash in {@linkcode makeSuccessor} that happened after the new identity was
+ * written. The damaged identity is lost in that case. An empty identity file takes its place, to
+ * mark the quarantine folder as complete.
  */
 export async function completeAsides(files: FileSystem, path: string): Promise<void> {
   for (const { name, hasIdentity } of await findAsides(files, path)) {
@@ -288,10 +313,10 @@ export async function completeAsides(files: FileSystem, path: string): Promise<v
   }
 }
 
-/** Moves all but the identity; returns where to. */
+/** Moves all files except the identity to a quarantine folder, and returns the folder's path. */
 async function putAside(runtime: Runtime, path: string, reason: AsideReason): Promise<string> {
   const { files } = runtime;
-  // What a killed process left may be seen and yet not be durable.
+  // Changes made by a killed process can be visible but not yet durable.
   await files.syncDirectory(path);
   const name = await retire(runtime, path);
   const aside = `${path}/${name}`;
@@ -304,7 +329,10 @@ async function putAside(runtime: Runtime, path: string, reason: AsideReason): Pr
   return aside;
 }
 
-/** Sees to it that no node starts with the identity; names its folder, at each attempt alike. */
+/**
+ * Marks the identity as removed, so that no node can start with it. Returns the name of the
+ * quarantine folder, which is the same on every retry.
+ */
 async function retire(runtime: Runtime, path: string): Promise<string> {
   try {
     const identity = await readIdentity(runtime, path);
@@ -313,7 +341,8 @@ async function retire(runtime: Runtime, path: string): Promise<string> {
   } catch (error) {
     if (!(error instanceof BadDataError) || error instanceof NewerFormatError) throw error;
   }
-  // Nothing tells one damaged identity from another: it goes where one was begun, or none is.
+  // The identity is damaged, so the instance id is unknown. Reuse the folder of an interrupted
+  // attempt, or else take the first numbered folder that has no identity file.
   const unknown = asideName("unknown");
   const asides = await findAsides(runtime.files, path);
   const begun = asides.find(({ name, hasIdentity }) => name.startsWith(unknown) && !hasIdentity);

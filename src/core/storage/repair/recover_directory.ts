@@ -1,24 +1,31 @@
 /**
- * The recovery of a cluster that has lost its quorum for good: the data directory of one node
- * becomes the start of a new cluster, with this node as the only member.
+ * Recovers a cluster that has permanently lost its quorum. The data directory of one node is
+ * converted into a new cluster with that node as its only member.
  *
- * The new cluster has an id of its own: that is what locks the old members out, whatever they hold
- * and whenever they come back. The directory becomes another instance, and a configuration of this
- * node alone is appended to its log, in a term that is higher than any that it knows. The node was
- * never elected in that term, and need not be: nobody else can be in the new cluster. Keys,
- * sessions and answers stay, and so do entries that were never committed. What is written next gets
- * higher numbers than the old cluster can have given out, from the first start on
- * (restore_state.ts). A forced configuration under the old id would not do: one old member that
- * was forgotten could make two leaders.
+ * The new cluster gets a new id. This locks out the old members, whatever data they have and
+ * whenever they return. Forcing a new configuration under the old id would be unsafe, because one
+ * forgotten old member could lead to two leaders.
  *
- * # What a crash leaves
+ * The directory gets a new instance id. A configuration with only this node is appended to the log,
+ * in a term higher than any that the node has seen. The node was not elected in that term, which is
+ * safe because the new cluster has no other member.
  *
- * Under the lock, after everything was verified: the snapshot is copied beside, under a header of
- * the new cluster. Then the identity is replaced by one that names the new cluster as `recovery`:
- * no node starts under that mark, neither as a member of the old cluster nor of the new. Then the
- * copy gets its name, the hard state is saved, and the entry is appended. The identity without the
- * mark is the last step. Each step finds out whether it was done, so running it again completes it;
- * what was begun before the mark counts for nothing.
+ * Keys, sessions and the deduplication cache are kept, and so are uncommitted entries. From the
+ * first start on, new writes get higher revisions than the old cluster can have assigned
+ * (restore_state.ts).
+ *
+ * # Crash safety
+ *
+ * These steps run under the directory lock, after all data has been verified:
+ *
+ * 1. Copy the snapshot to a temporary file, with a header that names the new cluster.
+ * 2. Record the new cluster in the `recovery` field of the identity. While that field is set, no
+ *    node can start in the directory, as a member of either cluster.
+ * 3. Rename the snapshot copy, save the hard state, and append the configuration entry.
+ * 4. Write the final identity, without `recovery`.
+ *
+ * Each step is idempotent, so running the recovery again completes it. Work that was done before
+ * step 2 has no effect.
  *
  * @module
  */
@@ -64,41 +71,48 @@ import { type SnapshotMeta, snapshotPath } from "../snapshots/snapshot_format.ts
 import { copySnapshot, publishSnapshot } from "../snapshots/snapshot_writer.ts";
 import { checkNoGap, checkTerm, discardStaleLog } from "../stores.ts";
 
-/** What is recovered. */
 interface RecoverOptions {
   readonly path: string;
   readonly nodeId: NodeId;
   /**
-   * The id of the cluster that is given up, or its name where it was never recovered before: by it
-   * the operator says that this cluster is meant.
+   * The operator's confirmation: the id of the cluster to abandon. The cluster name is also
+   * accepted if the cluster was never recovered before.
    */
   readonly confirm: string;
-  /** A revision that must not be given out again: of another cluster made of the old one. */
+  /**
+   * New revisions must be higher than this, because another cluster that was recovered from the
+   * same old cluster may have used it.
+   */
   readonly above?: Index;
-  /** Finds another such revision in the state, where revisions may be higher than indexes. */
+  /**
+   * Computes another lower bound like `above` from the stored state, whose revisions can be higher
+   * than the log indexes.
+   */
   readonly aboveOf?: (kept: KeptState) => Promise<Index>;
-  /** The size of further segments of the log. */
+  /** The size of new log segments. */
   readonly segmentBytes?: number;
 }
 
-/** What was made of the directory. */
 export interface RecoverOutcome {
   readonly clusterId: ClusterId;
   readonly clusterName: string;
   readonly formerClusterId: ClusterId;
-  /** The last entry of the old cluster that is kept. */
+  /** The index of the last entry that is kept from the old cluster. */
   readonly lastIndex: Index;
-  /** Its term. */
+  /** The term of the entry at `lastIndex`. */
   readonly lastTerm: Term;
-  /** The members of the old cluster that were locked out. */
+  /** The other members of the old cluster, which cannot connect to the new cluster. */
   readonly lockedOut: readonly NodeId[];
-  /** The newest revision once the node has started; null where it was started before. */
+  /**
+   * The revision at which the new cluster starts. Null if the node has already been started since
+   * the recovery.
+   */
   readonly revision: Index | null;
-  /** Whether there was nothing to do, for it was done before. */
+  /** True if the directory was already recovered, so this call changed nothing. */
   readonly wasDone: boolean;
 }
 
-/** The stores of a directory that is being recovered, open and verified. */
+/** The open stores of the directory that is being recovered. */
 interface Parts {
   readonly directory: DataDirectory;
   readonly log: SegmentedLog;
@@ -106,29 +120,29 @@ interface Parts {
   readonly snapshot: SnapshotMeta | null;
 }
 
-/** How far the log and the snapshot reach. */
+/** The last entry and the latest configuration, taken from the log or else from the snapshot. */
 interface Extent {
   readonly lastIndex: Index;
   readonly lastTerm: Term;
   readonly logTimeMs: LogTimeMs;
   readonly configuration: Configuration;
-  /** Whether it is an entry of the log, and not only of the snapshot. */
+  /** True if `configuration` comes from a log entry, and false if it comes from the snapshot. */
   readonly isInLog: boolean;
 }
 
 /**
- * Carries it out, or completes what was cut short.
+ * Converts the data directory into a new single-node cluster, or completes an interrupted recovery.
  *
- * @throws {RefusedError} If `confirm` does not name its cluster, or there is nothing to recover.
- * @throws {BadDataError} If the directory is damaged or in use, or there is none.
- * @throws {DeniedError} If it belongs to another node.
+ * @throws {RefusedError} If `confirm` does not match the cluster, or there is nothing to recover.
+ * @throws {BadDataError} If the directory is damaged, in use or missing.
+ * @throws {DeniedError} If the directory belongs to another node.
  */
 export async function recoverDirectory(
   runtime: Runtime,
   options: RecoverOptions,
 ): Promise<RecoverOutcome> {
   const { path, nodeId } = options;
-  // Opening would make a directory that does not exist.
+  // Read the identity first, because opening would create the directory if it does not exist.
   refuseWitness(path, await readOwner(runtime, path));
   const directory = await openDataDirectory(runtime, { path, nodeId, isRecovering: true });
   const opened: { close(): Promise<void> }[] = [directory];
@@ -157,7 +171,9 @@ export async function recoverDirectory(
   }
 }
 
-/** Reads everything, as a node does at its start, and finds out how far it reaches. */
+/**
+ * Verifies the stores as a node does at startup. Returns the last entry and latest configuration.
+ */
 async function verify(runtime: Runtime, parts: Parts): Promise<Extent> {
   const { directory: { path, identity }, log, hardState, snapshot } = parts;
   if (snapshot !== null) {
@@ -197,14 +213,14 @@ async function verify(runtime: Runtime, parts: Parts): Promise<Extent> {
   };
 }
 
-/** Refuses what was not confirmed, and what needs no recovery. */
+/** Throws if the recovery is not possible, not needed, or not confirmed by the operator. */
 function checkWanted(identity: Identity, extent: Extent, options: RecoverOptions): void {
   const { path, nodeId, confirm } = options;
   const { clusterId, clusterName, recovery } = identity;
   const { lastIndex, lastTerm, configuration: { voters, votersOld } } = extent;
   const ids = [...voters, ...votersOld].map(({ id }) => id);
-  // What was written to a cluster that was founded by mistake can be looked at in a new one.
-  // The same holds for a retired side of a fork.
+  // Allow recovering a cluster that was bootstrapped by mistake, so that the operator can read its
+  // data. The same applies to the retired side of a fork.
   const wasMistake = identity.earlierCluster !== null || identity.isRetired === true;
   if ((identity.removed && !wasMistake) || !identity.born) {
     const what = identity.removed ? "was removed from its cluster" : "never joined a cluster";
@@ -220,7 +236,8 @@ function checkWanted(identity: Identity, extent: Extent, options: RecoverOptions
     );
   }
   if (confirm === clusterId) return;
-  // The name outlives a recovery. Said once more it would end the new cluster as well.
+  // A recovered cluster keeps its name. So accept the name only for the first recovery. Otherwise
+  // repeating the same command would abandon the new cluster too.
   const isFirst = identity.formerClusterIds.length === 0;
   if (isFirst && confirm === clusterName && clusterName !== "") return;
   const wanted = isFirst ? "id or its name" : "id, because it was recovered before";
@@ -237,7 +254,7 @@ function checkWanted(identity: Identity, extent: Extent, options: RecoverOptions
   );
 }
 
-/** Does every step that was not done. */
+/** Runs the steps of the recovery, skipping those that an earlier attempt completed. */
 async function apply(
   runtime: Runtime,
   parts: Parts,
@@ -261,7 +278,7 @@ async function apply(
   let kept = snapshot;
   if (snapshot !== null && snapshot.clusterId !== target.clusterId) {
     const { clusterId } = target;
-    // It keeps the version of the state machine that it was written by.
+    // The snapshot must keep the state machine version that wrote it.
     const configuration = aloneAt(snapshot.configuration);
     kept = { ...snapshot, clusterId, configuration, snapshotId: randomHexId(random) };
     const from = snapshotPath(path, snapshot, "snapshot");
@@ -283,7 +300,7 @@ async function apply(
     ...target,
     members: [self],
     recovery: null,
-    // There is nobody left whose state this one could differ from.
+    // Clear the divergence flag, because there is no other member to diverge from.
     deviatesSince: 0,
     removed: false,
     earlierCluster: null,
@@ -294,7 +311,10 @@ async function apply(
   return outcomeOf(recovered, extent, { former: identity.clusterId, wasDone: false });
 }
 
-/** Appends the configuration of this node alone, in a new term, unless it is the last one there. */
+/**
+ * Appends the configuration with only this node, in a new term. Does nothing if an earlier attempt
+ * already appended it.
+ */
 async function appendConfiguration(
   { log, hardState, directory }: Parts,
   { lastIndex, lastTerm, logTimeMs, configuration, isInLog }: Extent,

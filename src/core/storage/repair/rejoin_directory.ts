@@ -1,52 +1,61 @@
 /**
- * The repair of a damaged data directory, so that its node rejoins its cluster: as a new instance,
- * without a vote, that fetches from the others what it has lost.
+ * Repairs a damaged data directory so that its node can rejoin the cluster. The node returns as a
+ * new instance without a vote, and fetches the lost data from the other members.
  *
- * Nothing of it is deleted: what there was of log, hard state and snapshots is put aside, in
- * `replaced-INSTANCE/` of the directory, with a copy of the identity: that is a data directory by
- * itself, which every tool reads. What of it is provably good is copied back, so that the others
- * need not send it again. The new identity names the instances that it takes the place of, by which
- * the leader knows it.
+ * Nothing is deleted. The log, the hard state and the snapshots are quarantined in the subfolder
+ * `replaced-INSTANCE/`, with a copy of the identity. That folder is itself a data directory, which
+ * every tool can read. Data that is provably intact is copied back, so that the other members need
+ * not send it again. The new identity lists the instances that it replaces, which lets the leader
+ * recognize the node.
  *
- * # What is copied back
+ * # Data that is copied back
  *
- * The newest snapshot of which every byte is verified, and the entries behind it up to the first
- * damage.
+ * The repair copies the newest snapshot that passes full verification, and the entries after it up
+ * to the first corruption.
  *
- * The new directory is another instance: it has no vote, and counts for nothing before the others
- * have bound the id to it. What it takes over must be true, then, and nothing more:
+ * The new instance has no vote, and counts towards no quorum until the cluster has bound the node
+ * id to it. So the copied data only has to be correct. It does not have to be complete:
  *
- * - A snapshot holds what was committed, and names its cluster. One of another cluster is left, so
- *   what a cluster had before it was given up (`recover apply`) never comes back in the next one.
- * - The units of a log are checksummed and chained, so what is before the first damage is the
- *   beginning of a log that this node once had. An entry's index and term say what is before it in
- *   any log of the cluster (Log Matching), at any time: entries that the cluster has replaced since
- *   differ in their term, and the leader finds and removes them as it does with any follower. Those
- *   behind the damage are left: nothing proves what was between.
- * - Nothing in a log's files names its cluster, and those of another one may lie there by mistake.
- *   So the last configuration in what would be kept, or without one that of the snapshot, must name
- *   this directory's instance for the node (log_owner.ts); else nothing of the log is kept.
- * - The log must go on from the snapshot: it holds the snapshot's last entry, in the same term, or
- *   was begun behind it. Without a snapshot it must begin with the first entry of all.
- * - What was acknowledged and is damaged is missing: that is what the loss of the vote is for.
- * - The term never falls, and a vote that can still be read is kept with it. Where it cannot, the
- *   change of the members protects, as with an empty directory: a candidate of an earlier
- *   configuration has a shorter log than one that has come to the new instance.
+ * - A snapshot contains only committed data, and records its cluster id. Snapshots of other
+ *   clusters are skipped, so data from before a `recover apply` never reappears in the new cluster.
+ * - Write units are checksummed and chained, so the entries before the first corruption are a
+ *   prefix of a log that this node once had. By the Log Matching property, an entry's index and
+ *   term determine all earlier entries. Entries that the cluster has since replaced have a
+ *   different term, and the leader removes them as it does for any follower. Entries after the
+ *   corruption are skipped, because the gap before them cannot be verified.
+ * - Log files do not record their cluster id, and files of another cluster may be present by
+ *   mistake. So the last configuration in the copied entries (or, if there is none, in the
+ *   snapshot) must list this directory's instance for the node (log_owner.ts). Otherwise no entries
+ *   are kept.
+ * - The log must continue from the snapshot. It must contain the snapshot's last entry with the
+ *   same term, or start directly after that entry. Without a snapshot, the log must start at index
+ *   1.
+ * - Acknowledged entries in the damaged part are lost on this node. That is why the node loses its
+ *   vote.
+ * - The term never decreases, and the vote is kept with it if it is still readable. If it is not,
+ *   the membership change ensures safety, as it does for an empty directory: a candidate from an
+ *   earlier configuration has a shorter log than the log that the new instance has received.
  *
- * Where the state of the node was found to differ from that of the others nothing is proven, and
- * nothing is taken over.
+ * If the node's state had diverged from the other members, its data cannot be trusted, and nothing
+ * is copied back.
  *
- * Everything is copied: what is put aside stays a whole data directory, and a crash in between
- * leaves what to begin anew from.
+ * Data is copied, never moved back. The quarantine folder therefore stays a complete data
+ * directory, from which the repair can start again after a crash.
  *
- * # What a crash leaves
+ * # Crash safety
  *
- * Under the lock: `replaced-INSTANCE` is made with the identity in it, then the mark `rejoining`;
- * then the old files are renamed, one by one; then the identity of the new instance is written,
- * which is the commit point; then snapshot, log and hard state are made, and last the mark is
- * removed. No node starts under it, and running this again completes it: before the commit point
- * (there is a `replaced-` of the present instance) the files that are left are put aside as well;
- * after it, what was begun of the new ones is made anew from what lies aside, which nobody changes.
+ * These steps run under the directory lock:
+ *
+ * 1. Create `replaced-INSTANCE` with a copy of the identity, then the marker file `rejoining`.
+ * 2. Move the old files, one by one.
+ * 3. Write the identity of the new instance. This is the commit point.
+ * 4. Create the snapshot, the log and the hard state.
+ * 5. Remove the marker file.
+ *
+ * No node can start while the marker exists, and running the repair again completes it. Before the
+ * commit point, a `replaced-` folder of the current instance exists, and the retry moves the
+ * remaining files there. After the commit point, the retry recreates the new files from the
+ * quarantined files, which never change.
  *
  * @module
  */
@@ -88,45 +97,46 @@ import { type SnapshotMeta, snapshotPath } from "../snapshots/snapshot_format.ts
 import { copySnapshot, publishSnapshot } from "../snapshots/snapshot_writer.ts";
 import { openIfThere } from "../sync_file.ts";
 
-/** What is set up anew. */
 export interface RejoinOptions {
   readonly path: string;
-  /** Whether there is a reason: damage was found, or the operator insists. */
+  /** True if damage was found, or the operator forces the rejoin. */
   readonly isNeeded: boolean;
-  /** Why it must not be begun, or null; what was cut short is completed nevertheless. */
+  /**
+   * If set, this error is thrown instead of starting a rejoin. An interrupted rejoin is still
+   * completed.
+   */
   readonly objection?: RefusedError | null;
-  /** Whether nothing of the old files is to be used, however good it is. */
+  /** If true, no snapshot or log entry is copied back, even if it is intact. */
   readonly keepsNothing?: boolean;
-  /** Whether a node that is drained is to stay so. */
+  /** If true, a drained node stays drained after the rejoin. */
   readonly keepsDrain?: boolean;
-  /** The size of new segments of the log. */
+  /** The size of new log segments. */
   readonly segmentBytes?: number;
-  /** Told how far the copying of what is kept is. */
+  /** Reports the progress of copying the intact log entries. */
   readonly onProgress?: (doneBytes: number, totalBytes: number) => void;
 }
 
-/** There is no room for a copy of what is good: nothing was changed. */
+/** Thrown if there is not enough disk space to copy the intact data. Nothing has been changed. */
 export class NoRoomToKeepError extends RefusedError {}
 
-/** The data directory is intact, so the node can start without a rejoin. */
+/** Thrown if the data directory is intact, so the node can start without a rejoin. */
 export class RejoinUnneededError extends RefusedError {}
 
-/** A directory that was set up anew. */
 export interface RejoinOutcome {
   readonly identity: Identity;
-  /** Where the old files are. */
+  /** The path of the quarantine folder with the old files. */
   readonly asidePath: string;
-  /** What of them is used; null where there was nothing to do, for it was done before. */
+  /** The data that was copied back. Null if the directory was already prepared to rejoin. */
   readonly kept: SoundParts | null;
 }
 
 /**
- * Carries it out, or completes what was cut short.
+ * Prepares the data directory to rejoin its cluster, or completes an interrupted attempt.
  *
  * @throws {BadDataError} If the identity is damaged, or the directory is in use.
- * @throws {RefusedError} If there is no reason for it, the node never belonged to a cluster, or
- * there is an objection; a NoRoomToKeepError where there is no room for a copy.
- * @throws {FileError} If there is no such directory.
+ * @throws {RefusedError} If no rejoin is needed, the node never joined a cluster, or `objection` is
+ *   set. The subclass `NoRoomToKeepError` is thrown if the disk is too full for the copy.
+ * @throws {FileError} If the directory does not exist.
  */
 export async function rejoinDirectory(
   runtime: Runtime,
@@ -134,7 +144,8 @@ export async function rejoinDirectory(
 ): Promise<RejoinOutcome> {
   const { path, objection = null } = options;
   const { files } = runtime;
-  // Looked at before the lock leaves its traces in somebody else's directory, and again under it.
+  // Check the identity before locking, so that no lock file is left in an unrelated directory. It
+  // is read again under the lock.
   await readIdentity(runtime, path);
   const lock = await takeLock(files, path);
   try {
@@ -154,7 +165,7 @@ export async function rejoinDirectory(
   }
 }
 
-/** The folder in a data directory with what is left of an instance that was replaced. */
+/** Returns the name of the quarantine folder for the files of a replaced instance. */
 export function asideName(instanceId: InstanceId): string {
   return `replaced-${instanceId}`;
 }
@@ -163,14 +174,17 @@ function outcomeOf(path: string, identity: Identity, kept: SoundParts | null): R
   return { identity, asidePath: `${path}/${asideName(replacedBy(identity))}`, kept };
 }
 
-/** The instance that this one takes the place of. */
+/** Returns the id of the previous instance, which this identity replaces. */
 function replacedBy({ instanceId, replaces }: Identity): InstanceId {
   const replaced = replaces.at(-1);
   assert(replaced !== undefined, () => `instance ${instanceId} takes nobody's place`);
   return replaced;
 }
 
-/** Whether it was done before; refuses what is not to be done. */
+/**
+ * True if the directory is already prepared to rejoin. Throws if a rejoin is not possible or not
+ * needed.
+ */
 function isDone(identity: Identity, { path, isNeeded }: RejoinOptions): boolean {
   const { nodeId, born, removed, recovery, replaces, deviatesSince } = identity;
   const isRejoining = replaces.length > 0;
@@ -195,7 +209,7 @@ function isDone(identity: Identity, { path, isNeeded }: RejoinOptions): boolean 
   );
 }
 
-/** Puts the old files aside and makes the directory that of another instance. */
+/** Quarantines the old files and writes an identity with a new instance id. */
 async function replace(
   runtime: Runtime,
   before: Identity,
@@ -226,7 +240,10 @@ async function replace(
   return identity;
 }
 
-/** Puts the files of one directory aside, durably there before they are gone here. */
+/**
+ * Moves the files of the subdirectory `name` to the quarantine folder. Syncs the destination before
+ * the source, so that a crash loses no file.
+ */
 export async function moveFiles(
   files: FileSystem,
   path: string,
@@ -243,12 +260,16 @@ export async function moveFiles(
   await files.syncDirectory(`${path}/${name}`);
 }
 
-/** Refuses to begin where what is good could not be copied: once begun it must be completed. */
+/**
+ * Throws if the disk is too full to copy the intact data. This is checked first, because a rejoin
+ * that has started must be completed.
+ */
 async function checkRoom(runtime: Runtime, options: RejoinOptions): Promise<void> {
   const { path, keepsNothing = false, segmentBytes = SEGMENT_BYTES_DEFAULT } = options;
   if (keepsNothing) return;
   const freeBytes = await runtime.files.freeBytes(path);
-  // One more segment to write to, and one that takes its place where the copied log is cut again.
+  // Add one segment for new writes, and one replacement segment in case the copied log is
+  // truncated.
   const neededBytes = await soundBytesMax(runtime, path) + 2 * segmentBytes;
   if (freeBytes === null || freeBytes >= neededBytes) return;
   throw new NoRoomToKeepError(
@@ -261,7 +282,7 @@ async function checkRoom(runtime: Runtime, options: RejoinOptions): Promise<void
   );
 }
 
-/** Snapshot, log and hard state; what was begun of them is made anew. */
+/** Creates the new snapshot, log and hard state, replacing any left by an interrupted attempt. */
 async function makeNew(
   runtime: Runtime,
   identity: Identity,
@@ -291,49 +312,46 @@ async function makeNew(
   }
   const takeOver = { from, path, segmentBytes, onProgress };
   const { parts, term } = await takeOverSoundParts(runtime, before, takeOver);
-  // The vote that is known, and no term below that of the last entry.
+  // Keep the saved term and vote, unless that term is lower than the term of the last entry.
   const isKnown = hardState.currentTerm >= term;
   await makeHardState(runtime, path, isKnown ? hardState : { currentTerm: term, votedFor: 0 });
   return parts;
 }
 
-/** Where something is damaged. */
 interface DamagedPlace {
-  /** The name of the segment, or the path of the file in the data directory. */
+  /** The name of the segment, or the file's path relative to the data directory. */
   readonly file: string;
   readonly offset: number;
 }
 
-/** What was taken over. */
+/** Describes the intact data that a rejoin copied back from the old files. */
 export interface SoundParts {
-  /** The last entry that the snapshot covers; 0 where there is none. */
+  /** The last index that the copied snapshot covers, or 0 if no snapshot was copied. */
   readonly snapshotIndex: Index;
-  /** The last entry of all, in the snapshot or in the log; 0 where there is none. */
+  /** The index of the last entry in the copied log or snapshot, or 0 if nothing was copied. */
   readonly lastIndex: Index;
-  /** What ends the log before its end, or null where nothing does. */
+  /** The location of the corruption that stopped the log copy, or null if there was none. */
   readonly damage: DamagedPlace | null;
-  /** Why more was not taken over, where something else than damage is the reason; else empty. */
+  /** Explains why data was left out for a reason other than corruption. Otherwise empty. */
   readonly reason: string;
 }
 
-/** From where to where. */
 interface TakeOverOptions {
-  /** The directory that is replaced, whose files nobody changes. */
+  /** The quarantine folder to copy from. It is only read. */
   readonly from: string;
-  /** The new one: its `log`, `spare` and `snapshots` are empty. */
+  /** The data directory to copy to. Its `log`, `spare` and `snapshots` folders are empty. */
   readonly path: string;
   readonly segmentBytes: number;
-  /** Told after each unit. */
+  /** Called for each write unit that is read from the old log. */
   readonly onProgress?: (doneBytes: number, totalBytes: number) => void;
 }
 
-/** The last entry that is kept in the log, or before it. */
 interface Position {
   readonly index: Index;
   readonly term: Term;
 }
 
-/** About how many bytes are copied, at most. */
+/** Estimates the maximum number of bytes to copy: the size of all log and snapshot files. */
 async function soundBytesMax(runtime: Runtime, path: string): Promise<number> {
   const { files } = runtime;
   let bytes = 0;
@@ -346,10 +364,10 @@ async function soundBytesMax(runtime: Runtime, path: string): Promise<number> {
 }
 
 /**
- * Makes snapshot and log of the new directory of what is good in the old one, which had this
- * identity; they are durable when this resolves.
+ * Durably copies the intact snapshot and log entries from the quarantine folder to the data
+ * directory. `identity` is the identity of the old instance.
  *
- * @returns What was taken over, and the term of its last entry.
+ * @returns A description of the copied data, and the term of its last entry.
  */
 async function takeOverSoundParts(
   runtime: Runtime,
@@ -375,7 +393,7 @@ async function takeOverSoundParts(
   return { parts, term: last.term };
 }
 
-/** The hard state of the directory that is replaced, or null where no copy is good. */
+/** Reads the hard state in `path`. Returns null if the file is missing or has no intact copy. */
 async function soundHardState(runtime: Runtime, path: string): Promise<HardState | null> {
   const file = await openIfThere(runtime, `${path}/hard_state`);
   if (file === null) return null;
@@ -386,7 +404,7 @@ async function soundHardState(runtime: Runtime, path: string): Promise<HardState
   }
 }
 
-/** The newest snapshot of this cluster of which every byte is good, or null. */
+/** Returns the newest snapshot of this cluster that passes full verification, or null. */
 async function newestSnapshot(
   runtime: Runtime,
   { clusterId }: Identity,
@@ -404,7 +422,7 @@ async function newestSnapshot(
   return null;
 }
 
-/** Copies the good entries behind `start` into the new log. */
+/** Copies the intact entries after `start` into the new log. */
 async function copyLog(
   runtime: Runtime,
   { start, owner }: { readonly start: Position; readonly owner: LogOwner },
@@ -433,23 +451,29 @@ async function copyLog(
   }
 }
 
-/** Whether the log was begun right behind an entry, so that it need not hold it. */
+/**
+ * True if the log starts directly after `index`, so it continues from that entry without containing
+ * it.
+ */
 function startsBehind({ segments, bad }: LogView, index: Index): boolean {
   const first = segments[0];
   return first?.firstIndex === index + 1 && bad.every(({ firstIndex }) => firstIndex > index);
 }
 
-/** A log that takes over another one. */
+/** Appends the intact entries of an old log to a new log. */
 class LogCopy {
-  /** What ended it. */
+  /** The location of the corruption that stopped the copy, or null. */
   damage: DamagedPlace | null = null;
   reason = "";
   readonly #log: SegmentedLog;
   readonly #start: Position;
   readonly #owner: LogOwner;
-  /** Whether what comes next is proven to go on from the start. */
+  /** True once the old log is known to continue from `#start`, the snapshot's last entry. */
   #isJoined: boolean;
-  /** The first damage before it was: it is the reason where that never comes. */
+  /**
+   * The first corruption seen while `#isJoined` was false. It is reported only if the old log never
+   * connects to `#start`.
+   */
   #damageBefore: DamagedPlace | null = null;
   #unsyncedBytes = 0;
 
@@ -467,7 +491,7 @@ class LogCopy {
     this.#isJoined = isJoined;
   }
 
-  /** Takes what the walk through the old log meets; false where the copy ends. */
+  /** Processes one event from the scan of the old log. Returns false if the copy must stop. */
   async take(event: LogEvent): Promise<boolean> {
     if (event.type === "problem") {
       const { segment: file, offset } = event.problem;
@@ -485,7 +509,10 @@ class LogCopy {
     return event.type !== "unit" || await this.#takeUnit(event.unit);
   }
 
-  /** Makes everything durable, and says where it ends. */
+  /**
+   * Syncs the new log and returns its last entry. Discards the copied entries if they belong to
+   * another instance.
+   */
   async end(): Promise<Position> {
     const { lastIndex } = this.#log;
     if (!this.#isJoined) {
@@ -522,7 +549,7 @@ class LogCopy {
     if (!this.#isJoined) return false;
     const firstIndex = this.#log.lastIndex + 1;
     assert(lastIndex >= firstIndex, () => `unit up to ${lastIndex} behind ${firstIndex - 1}`);
-    // The walk uses its memory again for the next unit.
+    // Copy the records, because the scan reuses its buffer for the next unit.
     const records = bytes.slice(from, end);
     assert(
       recordHeader(records, 0).index === firstIndex,
@@ -539,7 +566,9 @@ class LogCopy {
     return true;
   }
 
-  /** Passes over what the snapshot covers; returns where the records behind it start. */
+  /**
+   * Skips the records that the snapshot covers. Returns the offset of the first record after them.
+   */
   #skip(bytes: Uint8Array, end: number): number {
     const { index, term } = this.#start;
     let offset = UNIT_HEADER_BYTES;

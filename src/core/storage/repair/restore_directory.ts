@@ -1,22 +1,32 @@
 /**
- * The restoration of a data directory from a snapshot file, for the first node of a new cluster
- * that begins with the state of another one.
+ * Creates a data directory from a snapshot file. The directory belongs to the first node of a new
+ * cluster, which starts with the state of the old cluster.
  *
- * The new cluster has an id of its own, so that no member of the old one takes part in it. Keys,
- * revisions, leases, sessions and answers are those of the snapshot. The log starts behind it, with
- * indexes that the old cluster cannot have given out (`leapFrom`). The snapshot stands one before
- * the first of these: the state machine learns of the new revision at the first start, which makes
- * that step (restore_state.ts). The only member is this node. Where it is reached is not known yet:
- * its address is empty, and the node sets it when it leads.
+ * The new cluster gets a new id, so that no member of the old cluster can take part in it. Keys,
+ * revisions, leases, sessions and the deduplication cache come from the snapshot.
  *
- * # What a crash leaves
+ * The new log starts at an index that the old cluster cannot have used (`leapFrom`), and the
+ * snapshot is stored with the index just before it. The state machine jumps to the new revision
+ * when the node first starts (restore_state.ts).
  *
- * Under the lock: `restoring` is made and synced, then the directories, hard state, log and
- * snapshot, then the identity, and last `restoring` is removed. The identity is the commit point.
- * With `restoring` and without identity the directory is unfinished: no node starts in it, and
- * restoring into it again begins anew. With both it is complete. So the two marks of an unfinished
- * directory are told apart: what was to be restored does not become an empty node. The mark of an
- * operator's restore is not empty, so that `--restore latest` does not replace the chosen backup.
+ * This node is the only member. Its address is not known yet, so it is left empty. The node sets it
+ * after becoming leader.
+ *
+ * # Crash safety
+ *
+ * These steps run under the directory lock:
+ *
+ * 1. Create and sync the marker file `restoring`.
+ * 2. Create the subdirectories, the hard state, the log and the snapshot.
+ * 3. Write the identity. This is the commit point.
+ * 4. Remove `restoring`.
+ *
+ * A directory with `restoring` but no identity is unfinished. No node can start in it, and another
+ * restore starts from the beginning. A directory with both files is complete.
+ *
+ * The marker differs from the `creating` marker of a new directory, so that an interrupted restore
+ * never turns into an empty node. A manual restore writes text into the marker, so that `--restore
+ * latest` does not replace the backup that the operator chose.
  *
  * @module
  */
@@ -57,44 +67,51 @@ import { copySnapshot, publishSnapshot } from "../snapshots/snapshot_writer.ts";
 import { checkFormatVersion } from "../storage_errors.ts";
 import { syncFile } from "../sync_file.ts";
 
-/** What is restored, and where. */
 export interface RestoreOptions {
-  /** The snapshot file. */
+  /** The path of the snapshot file. */
   readonly file: string;
-  /** The data directory, which must be empty or not exist, or be one whose restoring was cut. */
+  /** The data directory. It must be empty, not exist, or hold an interrupted restore. */
   readonly path: string;
   readonly nodeId: NodeId;
   readonly clusterName: string;
-  /** True if no operator has declared the old cluster lost: its nodes are then never stopped. */
+  /**
+   * True for an automatic restore. No operator has confirmed that the old cluster is lost, so the
+   * new cluster never makes the old nodes stop.
+   */
   readonly isAutomatic?: boolean;
-  /** A revision that must not be given out again: of a cluster that was made of the same file. */
+  /**
+   * New revisions must be higher than this, because another cluster that was restored from the same
+   * file may have used it.
+   */
   readonly above?: Index;
-  /** Finds another such revision in the state, where revisions may be higher than indexes. */
+  /**
+   * Computes another lower bound like `above` from the snapshot's state, whose revisions can be
+   * higher than the log indexes.
+   */
   readonly aboveOf?: (kept: KeptState) => Promise<Index>;
-  /** The size of the first segment of the log. */
+  /** The size of the first log segment. */
   readonly segmentBytes?: number;
-  /** Told how far the verification, then the copy, is. */
+  /** Reports the progress of verifying the snapshot, and then of copying it. */
   readonly progressed?: (step: "verify" | "copy", progress: BackupProgress) => void;
 }
 
-/** A directory that was made from a snapshot. */
 export interface RestoredDirectory {
-  /** The snapshot that was restored. */
+  /** The metadata of the source snapshot. */
   readonly from: SnapshotMeta;
-  /** The newest revision of the new cluster: the index that stands for the restoring. */
+  /** The revision at which the new cluster starts. It is also the first index of the new log. */
   readonly revision: Index;
-  /** The length of its file. */
+  /** The size of the source snapshot file. */
   readonly totalBytes: number;
   readonly clusterId: ClusterId;
 }
 
 /**
- * Verifies every byte of the snapshot, then makes the directory.
+ * Verifies the whole snapshot file, then creates the data directory from it.
  *
- * @throws {BadDataError} If the file is no whole snapshot, or has state that only a newer program
- * reads, or the directory is in use.
- * @throws {RefusedError} If the directory holds anything.
- * @throws {FileError} If there is no such file.
+ * @throws {BadDataError} If the snapshot is damaged or needs a newer release, or the directory is
+ *   in use.
+ * @throws {RefusedError} If the directory is not empty.
+ * @throws {FileError} If the snapshot file does not exist.
  */
 export async function restoreDirectory(
   runtime: Runtime,
@@ -103,8 +120,8 @@ export async function restoreDirectory(
   const { file, path, nodeId, progressed = () => {} } = options;
   assert(Number.isSafeInteger(nodeId) && nodeId >= 1, () => `the node id is ${nodeId}`);
   const { files } = runtime;
-  // Verification may download gigabytes, so an unusable directory is reported before it.
-  // A path that cannot be listed is created or reported below.
+  // Check the directory first, because verification may download gigabytes. A path that cannot be
+  // listed is created or reported below.
   if (await files.readDirectory(path).then(() => true, () => false)) await checkEmpty(files, path);
   const verified = await verifyBackup(runtime, file, (progress) => progressed("verify", progress));
   refuseBase(file, verified.meta);
@@ -112,7 +129,8 @@ export async function restoreDirectory(
   const given = await options.aboveOf?.({ snapshotFile: file, log: null }) ?? 0;
   const revision = leapFrom(verified.meta.lastIncludedIndex, Math.max(options.above ?? 0, given));
   await files.makeDirectory(path);
-  // Looked at before the lock leaves its traces in somebody else's directory, and again under it.
+  // Check before locking, so that no lock file is left in an unrelated directory. The check is
+  // repeated under the lock.
   await checkEmpty(files, path);
   const lock = await takeLock(files, path);
   try {
@@ -141,7 +159,7 @@ async function make(
   const clusterId = randomHexId(random);
   const instanceId = randomHexId(random);
   const members = [{ id: nodeId, address: "", instanceId }];
-  // Nobody has voted in the new cluster; but no term of its is older than what it begins with.
+  // The new cluster starts without a vote. Its term must not be lower than the snapshot's term.
   await makeHardState(runtime, path, { currentTerm: from.lastIncludedTerm, votedFor: 0 });
   await createLog(runtime, { path, segmentBytes, firstIndex: revision });
   const { format } = from.configuration;
@@ -171,7 +189,7 @@ async function make(
     born: true,
     renumberTo: revision,
     members,
-    // Members of the old cluster that reach this node in the place of one of theirs are told so.
+    // Lets this node inform members of the old cluster, if they connect, that it was restored.
     formerClusterIds: [from.clusterId],
     ...(options.isAutomatic === true && { automaticOriginId: from.clusterId }),
   });
@@ -189,12 +207,12 @@ async function markAsManual(files: FileSystem, path: string): Promise<void> {
   }
 }
 
-/** True if the directory has the mark of an automatic restore, which a node may start again. */
+/** True if the directory has the marker of an automatic restore, which a node may run again. */
 export async function hasAutomaticRestoreMark(files: FileSystem, path: string): Promise<boolean> {
   return await files.size(`${path}/${RESTORING_MARK}`) === 0;
 }
 
-/** Refuses a directory that holds anything but the remains of an unfinished restore or creation. */
+/** Throws unless the directory is empty or holds only an unfinished restore or creation. */
 async function checkEmpty(files: FileSystem, path: string): Promise<void> {
   const names = await files.readDirectory(path);
   const isUnfinished = names.includes(RESTORING_MARK) || names.includes(CREATING_MARK);

@@ -1,18 +1,21 @@
 /**
- * The survivors of a cluster that has lost its quorum: their data directories are read, to say
- * which of them to go on with. This takes no lock and changes nothing.
+ * Reads the surviving data directories of a cluster that has lost its quorum, and chooses the
+ * directory to recover from. This takes no lock and changes nothing.
  *
- * # Which one
+ * # Choosing the directory
  *
- * The one whose log is most up to date, by the term of its last entry and then by its index (§5.4.1
- * of the paper), among those that are not damaged. A log whose last entry is of a later term holds
- * everything that was committed in earlier ones, and of two in one term the longer one holds what
- * the shorter one does. So if every majority of the voters has one of the survivors in it, nothing
- * that was acknowledged is lost. Otherwise what those that are gone acknowledged among themselves
- * may be lost, and nobody can tell how much.
+ * The best directory is the undamaged one with the most up-to-date log. Logs are compared by the
+ * term of their last entry, and then by its index (§5.4.1 of the Raft paper). A log whose last
+ * entry has a later term contains everything that was committed in earlier terms. If the last terms
+ * are equal, the longer log contains the shorter one.
  *
- * A witness has no state, so nobody goes on with its directory. It counts for a quorum, which needs
- * no recovery; in any other case what only it has is lost.
+ * So if every majority of the voters includes at least one survivor, no acknowledged write is lost.
+ * Otherwise the lost voters may have committed writes that no survivor has, and the amount cannot
+ * be determined.
+ *
+ * A witness has no state machine data, so its directory is never chosen. It does count when
+ * checking whether the survivors still form a quorum, in which case no recovery is needed. In a
+ * recovery, entries that only the witness has are lost.
  *
  * @module
  */
@@ -38,47 +41,46 @@ import {
 import type { StoredConfiguration } from "../inspection/log_summary.ts";
 import { type DirectoryReport, verifyDirectory } from "../inspection/verify_directory.ts";
 
-/** What one directory holds. */
+/** A summary of one surviving data directory. */
 export interface Survivor {
   readonly path: string;
   readonly identity: Identity;
   readonly term: Term;
-  /** Whom it voted for in that term, or 0. */
+  /** The node that received this node's vote in `term`, or 0 if it did not vote. */
   readonly votedFor: NodeId;
-  /** The last entry of log or snapshot, and its term; as far as nothing is in doubt. */
+  /** The index of the last entry that is known to be intact, in the log or the snapshot. */
   readonly lastIndex: Index;
   readonly lastTerm: Term;
-  /** The last entry that the newest snapshot covers, 0 for none. */
+  /** The last index that the newest snapshot covers, or 0 if there is no snapshot. */
   readonly snapshotIndex: Index;
   readonly configuration: StoredConfiguration | null;
-  /** What is wrong with it, for people; nobody goes on with it then. */
+  /** Descriptions of the damage found. A directory with any damage is never chosen. */
   readonly problems: readonly string[];
-  /** Why it is no candidate although it is whole, or null. */
+  /** The reason why the directory cannot be chosen even if it is intact, or null. */
   readonly excluded: string | null;
-  /** Whether a process uses it right now: what it holds may change. */
+  /** True if a process is using the directory, so its contents may still change. */
   readonly isInUse: boolean;
 }
 
-/** What to do. */
 export interface RecoveryPlan {
-  /** The one to go on with; null where none can be. */
+  /** The directory to recover from, or null if none is usable. */
   readonly keep: Survivor | null;
-  /** The witness, where it has entries that this one lacks; else null. */
+  /** The witness, if it has entries that `keep` lacks. Otherwise null. */
   readonly witnessAhead: Survivor | null;
-  /** The configuration of the log that is most up to date; its voters decide. */
+  /** The configuration from the most up-to-date log. Quorums are computed from its voters. */
   readonly configuration: StoredConfiguration | null;
-  /** Whether these directories are a quorum of it: then there is nothing to recover. */
+  /** True if the usable directories form a quorum, so no recovery is needed. */
   readonly hasQuorum: boolean;
-  /** Whether acknowledged writes may be lost by it. */
+  /** True if the recovery may lose acknowledged writes. */
   readonly mayLose: boolean;
-  /** The voters of whom no usable directory was given. */
+  /** The voters for which no usable directory was given. */
   readonly missing: readonly NodeId[];
 }
 
 /**
- * Reads everything in the directory at `path`.
+ * Reads and verifies the whole data directory at `path`.
  *
- * @throws {BadDataError} If it is no data directory, or its identity cannot be used.
+ * @throws {BadDataError} If the path is not a data directory, or its identity is unusable.
  */
 export async function readSurvivor(
   runtime: Runtime,
@@ -108,7 +110,10 @@ export async function readSurvivor(
   };
 }
 
-/** Compares survivors of one cluster, each member of it given once at most. */
+/**
+ * Chooses the directory to recover from. All survivors must belong to the same cluster, and no
+ * member may appear twice.
+ */
 export function planRecovery(survivors: readonly Survivor[]): RecoveryPlan {
   const usable = survivors.filter(({ problems, excluded, configuration }) =>
     problems.length === 0 && excluded === null && configuration !== null
@@ -122,7 +127,8 @@ export function planRecovery(survivors: readonly Survivor[]): RecoveryPlan {
     const nothing = { keep: null, witnessAhead: null, configuration: null };
     return { ...nothing, hasQuorum: false, mayLose: true, missing: [] };
   }
-  // A witness may know that the server has lost its vote since.
+  // Use the newest log's configuration even if that log is a witness's. It may show that the chosen
+  // server has lost its vote.
   const newest = sorted[0]!;
   const { configuration } = newest.configuration!;
   const { voters, votersOld } = configuration;
@@ -148,7 +154,7 @@ export function planRecovery(survivors: readonly Survivor[]): RecoveryPlan {
   };
 }
 
-/** The voters of a configuration, also those who are leaving, ascending. */
+/** Returns the sorted ids of all voters, including the old voters during joint consensus. */
 export function votersOf({ voters, votersOld }: Configuration): NodeId[] {
   const ids = new Set([...voters, ...votersOld].map(({ id }) => id));
   return [...ids].toSorted((a, b) => a - b);
@@ -171,27 +177,30 @@ function exclusionOf(identity: Identity): string | null {
 }
 
 /**
- * What the latest configuration in a data directory says of the members besides its node. Where
- * they could not mend the node, what it has may be the only copy, and must not be given up.
+ * Describes whether the other members could repair a node, according to the latest configuration in
+ * its data directory. If they cannot, the node's data may be the only copy and must not be
+ * discarded.
  */
 export interface Menders {
-  /** Whether this node is known to be the only voter: nobody else has what this node has stored. */
+  /** True if this node is known to be the only voter, so no other voter has its data. */
   readonly isAlone: boolean;
-  /** Whether the other voters are a majority without this node. */
+  /** True if the other voters form a majority without this node. */
   readonly areMajority: boolean;
-  /** How many there are and how many are needed, in words. */
+  /** Text for the operator that states how many other voters exist and how many are needed. */
   readonly numbers: string;
 }
 
 /**
- * Who could mend the node of a data directory; null where that is no question: the identity cannot
- * be read, or the directory was set up anew already and has promised nothing since.
+ * Determines whether the other members could repair the node of a data directory. Returns null if
+ * the identity is unreadable. Also returns null if the directory is already prepared to rejoin,
+ * because it then has no votes or acknowledged writes to lose.
  */
 export function mendersOf({ identity, log, snapshots }: DirectoryReport): Menders | null {
   if (identity === null || identity.replaces.length > 0) return null;
   const { nodeId, members } = identity;
   const stored = latestConfiguration(log, snapshots);
-  // The identity tells the founders alone, so it counts only where log and snapshots tell nothing.
+  // The identity lists only the initial members. Use it only if the log and the snapshots contain
+  // no configuration.
   const configuration = stored?.configuration ?? configurationOf(members, FORMAT_MIN);
   if (configuration.voters.length === 0) {
     const numbers = "it has no readable membership configuration, so the other members are unknown";

@@ -1,22 +1,25 @@
 /**
- * The files of snapshots (snapshot_directory.ts) in a store of objects that a program brings.
+ * Stores snapshot files (snapshot_directory.ts) in an object store that the application supplies.
  *
- * A file is cut into parts of 1 MiB, each an object; the last one is shorter. One more object lists
- * the files: what changes names, or how many bytes of a file count, is one `put` of this list.
+ * Each file is split into parts of 1 MiB, and each part is one object. The last part may be
+ * shorter. One more object, the file list, records the name and the committed length of each file.
+ * So a rename or a change of length is a single atomic `put` of the list.
  *
  * ```
  * files   a checked message (checked_message.ts), magic "objfiles", with JSON:
  *         [{ "name": "00000000000000100000-0c1d….snapshot", "number": 7, "bytes": 1500000 }, …]
  * 7-0     the first part of the file with number 7
- * 7-1     the second one
+ * 7-1     the second part
  * ```
  *
- * # What a crash leaves
+ * # Crash safety
  *
- * Parts are put before the list that counts them, and removed after the list that no longer does.
- * So a crash leaves parts that are not counted, which the next start removes, or longer ones than
- * are counted, whose rest does not matter. The list itself is there before the first part: a store
- * with parts and without a list has lost it, and is refused.
+ * A part is stored before the list refers to it, and is removed after the list stops referring to
+ * it. So a crash can leave unreferenced parts, which the next start removes. It can also leave a
+ * part that is longer than the list records, and the extra bytes are ignored.
+ *
+ * The list is created before the first part. A store that has parts but no list has therefore lost
+ * data, and is rejected.
  *
  * @module
  */
@@ -31,7 +34,9 @@ import { checkFormatVersion } from "../storage_errors.ts";
 import type { ObjectStore } from "./object_store.ts";
 import { SnapshotDirectory, type SnapshotFiles } from "./snapshot_directory.ts";
 
-/** The version of the list and the parts that this build writes, and the newest that it reads. */
+/**
+ * The format version of the list and the parts. This build writes it, and reads no newer version.
+ */
 const OBJECT_FILES_FORMAT_VERSION = 1;
 
 const MAGIC = "objfiles";
@@ -39,19 +44,20 @@ const LIST = "files";
 const PART_BYTES = 1024 * 1024;
 const PART_NAME = /^(\d+)-\d+$/;
 
-/** A file, as the list has it. */
+/** An entry in the file list. */
 interface FileEntry {
   name: string;
-  /** Starts the names of its parts; of no other file while the store is open. */
+  /** The prefix of the names of the file's parts. It is not reused while the store is open. */
   readonly number: number;
-  /** How many bytes count. */
+  /** The committed length of the file. Stored bytes beyond it are ignored. */
   bytes: number;
 }
 
 /**
- * Opens the snapshots in `store`, which is closed with them, or where they cannot be opened.
+ * Opens the snapshots in `store`. The store is closed when the returned directory is closed, or
+ * immediately if opening fails.
  *
- * @throws {BadDataError} If the newest snapshot is damaged or of a newer version.
+ * @throws {BadDataError} If the newest snapshot is damaged or has a newer format.
  * @throws {StorageError} If the store fails.
  */
 export async function openSnapshotObjects(
@@ -67,16 +73,18 @@ export async function openSnapshotObjects(
 }
 
 class ObjectFiles implements SnapshotFiles {
-  /** An object is whole and durable, or not there. */
+  /** The store writes each object atomically and durably. */
   readonly isDurable = true;
   readonly #store: ObjectStore;
   #entries: FileEntry[] = [];
   #lastNumber = 0;
-  /** The numbers of the files that are open, once for each time: their parts stay as long. */
+  /** The numbers of the open files, once per handle. The parts of an open file are not removed. */
   readonly #open: number[] = [];
-  /** Ends when every change so far was made, one after the other. It does not reject. */
+  /**
+   * The queue that runs changes one at a time. Resolves after the last change, and never rejects.
+   */
   #changes: Promise<unknown> = Promise.resolve();
-  /** Ends when every `get` so far has ended. It does not reject. */
+  /** Resolves after all `get` calls so far have finished. Never rejects. */
   #gets: Promise<unknown> = Promise.resolve();
   #isClosed = false;
 
@@ -84,7 +92,7 @@ class ObjectFiles implements SnapshotFiles {
     this.#store = store;
   }
 
-  /** Reads the list, or makes it, and removes the parts that it does not count. */
+  /** Loads or creates the file list, and removes the parts of files that are not listed. */
   async makeDirectory(): Promise<void> {
     const list = await this.get(LIST);
     if (list !== null) this.#entries = decodeList(list);
@@ -102,7 +110,7 @@ class ObjectFiles implements SnapshotFiles {
     await this.#removeUnused();
   }
 
-  /** The list is durable whenever it changes. */
+  /** Does nothing, because every change of the file list is already durable. */
   async syncDirectory(): Promise<void> {}
 
   async readDirectory(): Promise<string[]> {
@@ -145,14 +153,14 @@ class ObjectFiles implements SnapshotFiles {
     await this.#removeUnused();
   }
 
-  /** Closes the store behind what is under way; whoever reads still gets no more. */
+  /** Waits for running operations, then closes the store. Later reads fail. */
   async close(): Promise<void> {
     this.#isClosed = true;
     await Promise.all([this.#changes, this.#gets]);
     await this.#store.close();
   }
 
-  /** An object, or null where there is none. */
+  /** Reads an object. Returns null if it does not exist. */
   get(name: string): Promise<Uint8Array | null> {
     const got = this.#attempt(`read object "${name}"`, () => this.#store.get(name));
     const others = this.#gets;
@@ -160,12 +168,12 @@ class ObjectFiles implements SnapshotFiles {
     return got;
   }
 
-  /** Puts an object, behind all changes that were asked for before. */
+  /** Stores an object after all previously queued changes have finished. */
   put(name: string, bytes: () => Bytes): Promise<void> {
     return this.#change(`store object "${name}"`, async () => this.#store.put(name, bytes()));
   }
 
-  /** Makes the list durable as `change` leaves it, which is called when its turn has come. */
+  /** Queues a write of the file list. `change` runs just before the list is serialized. */
   saveList(change: () => void = () => {}): Promise<void> {
     return this.put(LIST, () => {
       change();
@@ -173,13 +181,16 @@ class ObjectFiles implements SnapshotFiles {
     });
   }
 
-  /** Lets a file go. */
+  /** Releases a file handle. Removes the file's parts if it was deleted and is no longer open. */
   async closeFile(number: number): Promise<void> {
     this.#open.splice(this.#open.indexOf(number), 1);
     if (!this.#entries.some((entry) => entry.number === number)) await this.#removeUnused();
   }
 
-  /** Removes the parts of files that are neither listed nor open; one that stays is no harm. */
+  /**
+   * Removes the parts of files that are neither listed nor open. Errors are ignored, because
+   * leftover parts are harmless.
+   */
   #removeUnused(): Promise<void> {
     const removed = this.#change("remove objects", async () => {
       for (const name of await this.#store.list()) {
@@ -198,7 +209,7 @@ class ObjectFiles implements SnapshotFiles {
     return changed;
   }
 
-  /** Calls the store; what it throws becomes a {@linkcode FileError}. */
+  /** Calls the store, and converts any error to a {@linkcode FileError}. */
   async #attempt<T>(what: string, step: () => Promise<T>): Promise<T> {
     try {
       if (this.#isClosed) throw new Error("the store is closed");
@@ -215,18 +226,18 @@ class ObjectFiles implements SnapshotFiles {
   }
 }
 
-/** A file that is read, or one that grows at its end. */
+/** A file in the object store. Writes can only append. */
 class ObjectFile implements File {
   readonly path: string;
   readonly #entry: FileEntry;
   readonly #files: ObjectFiles;
-  /** How many bytes are written, counted or not. */
+  /** The number of bytes written, including those that the file list does not record yet. */
   #bytes = 0;
-  /** The part that is not full yet. */
+  /** The buffer for the last part, which is not full yet. */
   #tail = new Uint8Array(0);
-  /** Why a part could not be stored, or null. */
+  /** The first error from storing a part, or null. */
   #failure: unknown = null;
-  /** The part that was read last, as who reads on needs it again. */
+  /** A cache of the part that was read last, because sequential reads need it again. */
   #latest: { readonly part: number; readonly bytes: Promise<Uint8Array> } | null = null;
 
   constructor(path: string, entry: FileEntry, files: ObjectFiles) {
@@ -276,7 +287,7 @@ class ObjectFile implements File {
     return this.#entry.bytes;
   }
 
-  /** Cuts the file, and goes on there. */
+  /** Truncates the file. The next write must start at the new end. */
   async truncate(bytes: number): Promise<void> {
     assert(bytes <= this.#entry.bytes, () => `${bytes} of ${this.#entry.bytes} bytes`);
     const rest = bytes % PART_BYTES;
@@ -286,7 +297,7 @@ class ObjectFile implements File {
     await this.#count(bytes);
   }
 
-  /** There is no room to be had before it is used. */
+  /** Returns false, because an object store cannot reserve space. */
   async reserve(): Promise<boolean> {
     return false;
   }
@@ -297,13 +308,13 @@ class ObjectFile implements File {
     return this.#files.closeFile(this.#entry.number);
   }
 
-  /** Stores the part that ends with the last byte written. */
+  /** Stores `bytes` as the part that contains the last written byte. */
   #put(bytes: Bytes): void {
     const name = `${this.#entry.number}-${Math.ceil(this.#bytes / PART_BYTES) - 1}`;
     this.#files.put(name, () => bytes).catch((error) => this.#failure ??= error);
   }
 
-  /** Has so many bytes count, once their parts are stored. */
+  /** Records the file's length in the file list, after the queued parts have been stored. */
   #count(bytes: number): Promise<void> {
     return this.#files.saveList(() => {
       if (this.#failure !== null) throw this.#failure;
@@ -311,7 +322,7 @@ class ObjectFile implements File {
     });
   }
 
-  /** A part, empty where it is missing. */
+  /** Reads a part. Returns an empty array if the part is missing. */
   #get(part: number): Promise<Uint8Array> {
     if (this.#latest?.part !== part) {
       const got = this.#files.get(`${this.#entry.number}-${part}`);
@@ -321,7 +332,7 @@ class ObjectFile implements File {
   }
 }
 
-/** The message of whatever a program threw, and the word of its system, if it has one. */
+/** Extracts the message and the error code from any thrown value. The default code is EIO. */
 function asError(error: unknown): { readonly code: string; readonly message: string } {
   const code = error instanceof Error && "code" in error ? String(error.code) : "EIO";
   return { code, message: error instanceof Error ? error.message : String(error) };

@@ -1,45 +1,48 @@
 /**
- * A store of named objects, such as a table of a database or a bucket, which a program supplies so
- * that its node keeps snapshots elsewhere than in files. What the objects hold, how it is verified,
- * and how a snapshot that was half received goes on is none of its business.
+ * A store of named objects, such as a database table or a bucket. An application supplies one so
+ * that its node keeps snapshots there instead of in files. The store only holds bytes. The node
+ * handles the format, verification and the resumption of partly received snapshots.
  *
  * # Contract
  *
- * An object is written as a whole and is durable when `put` resolves: a crash before that leaves
- * the object of before or the new one, never some of each. The store belongs to one node, and
- * nobody else puts or removes anything in it.
+ * `put` must be atomic, and the object must be durable when `put` resolves. A crash before that
+ * must leave either the old object or the new one, never a mix. The store belongs to one node, and
+ * nothing else may add or remove objects.
  *
- * The node waits for each `put` and `remove` before the next one; any number of `get` may be under
- * way meanwhile. Names have 1 to 40 characters, of `a` to `z`, digits and `-`. An object has at
- * most 1 MiB, and may be empty; a snapshot is as many objects as it takes.
+ * The node waits for each `put` or `remove` to finish before it starts the next. Any number of
+ * `get` calls may run at the same time. A name has 1 to 40 characters from `a` to `z`, digits and
+ * `-`. An object has at most 1 MiB, and may be empty. A snapshot is split into as many objects as
+ * needed.
  *
- * What a method rejects with ends the call that needed it, not the node: a snapshot that cannot be
- * stored is taken again later, and until then the log keeps what it would have covered. The start
- * of a node is different, as it cannot do without what is stored.
+ * If a method rejects, only the operation that called it fails, and the node keeps running. A
+ * snapshot that could not be stored is retried later, and the log keeps its entries until then. The
+ * exception is startup, which fails because the node needs the stored snapshot.
  *
- * `raft/testing/snapshot_contract` has these sentences as tests.
+ * `raft/testing/snapshot_contract` provides tests for this contract.
  *
  * @module
  */
 import type { Bytes } from "../../../base/types.ts";
 
-/** Named objects of bytes. */
+/** A store of named byte arrays, in which a node keeps its snapshots. */
 export interface ObjectStore {
-  /** Stores an object in place of the one of this name. Nobody changes `bytes` afterwards. */
+  /** Stores an object, replacing any with the same name. The node does not modify `bytes` later. */
   put(name: string, bytes: Bytes): Promise<void>;
 
-  /** The bytes of an object, or null where there is none. Nobody changes them afterwards. */
+  /**
+   * Returns an object's bytes, or null if it does not exist. The bytes must not be modified later.
+   */
   get(name: string): Promise<Uint8Array | null>;
 
-  /** Removes an object, if there is one. A crash may bring it back. */
+  /** Removes an object if it exists. The removal does not have to survive a crash. */
   remove(name: string): Promise<void>;
 
-  /** The names of all objects, in any order. */
+  /** Returns the names of all objects, in any order. */
   list(): Promise<string[]>;
 
-  /** How many bytes more there is room for. Leave it out where that is not known. */
+  /** Returns the free space in bytes. Omit this method or return null if the space is unknown. */
   freeBytes?(): Promise<number | null>;
 
-  /** Frees what is held: called once, when nothing is under way. */
+  /** Releases the store's resources. Called once, after all other calls have finished. */
   close(): Promise<void>;
 }

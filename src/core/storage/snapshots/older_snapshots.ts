@@ -1,7 +1,9 @@
 /**
- * The snapshots before the newest one, which a node may keep with the log behind them so that a
- * rehearsal has more to try. No start reads them, no follower gets them, and every program removes
- * them with its next snapshot unless it is told to keep them.
+ * Retention of snapshots older than the newest one. A node can keep them, with the log entries that
+ * follow them, so that a rehearsal has more commands to replay.
+ *
+ * Older snapshots are not loaded at startup and are never sent to followers. A node removes them
+ * when it takes its next snapshot, unless it is configured to keep them.
  *
  * @module
  */
@@ -15,21 +17,22 @@ import {
 import type { Log } from "../log/log.ts";
 import type { StoredSnapshot } from "./snapshot_store.ts";
 
-/** What stays when a snapshot is taken. */
+/** The older snapshots and log entries that are retained when a new snapshot is taken. */
 export interface KeptPast {
   readonly snapshots: readonly StoredSnapshot[];
-  /** The log keeps the entries behind this one. */
+  /** The log retains the entries after this index. */
   readonly index: Index;
 }
 
 const indexOf = ({ meta }: StoredSnapshot): Index => meta.lastIncludedIndex;
 
 /**
- * The longest past that fits into so many bytes, snapshots and files of the log together; null
- * where none does. Some snapshots on the way stay too: they are where it will begin later.
+ * Returns the longest history whose snapshots and log files together fit into `bytesMax`, or null
+ * if none fits. Some intermediate snapshots are retained too, because the history will start at
+ * them after older data is dropped.
  *
- * @param snapshots Those that there are, ascending.
- * @param index That of the snapshot that is taken now.
+ * @param snapshots The existing snapshots, oldest first.
+ * @param index The last index that the new snapshot covers.
  */
 export function pastWithin(
   snapshots: readonly StoredSnapshot[],
@@ -51,7 +54,10 @@ export function pastWithin(
   return null;
 }
 
-/** The place of the snapshot, not the first, whose neighbours are closest to each other. */
+/**
+ * Returns the array position of the snapshot whose removal leaves the smallest gap. Never chooses
+ * the first snapshot.
+ */
 function leastMissed(snapshots: readonly StoredSnapshot[], index: Index): number {
   const indexes = [...snapshots.map(indexOf), index];
   const gaps = snapshots.slice(1).map((_, at) => indexes[at + 2]! - indexes[at]!);
@@ -59,10 +65,11 @@ function leastMissed(snapshots: readonly StoredSnapshot[], index: Index): number
 }
 
 /**
- * The oldest snapshot from which a log goes on, for machines that lack the versions before
- * `version`, or else the newest; null where the log can be applied from its beginning.
+ * Returns the oldest snapshot from which the log can be replayed by a state machine that supports
+ * only `version` and later. Falls back to the newest snapshot. Returns null if there is no
+ * snapshot, or if the log can be replayed from index 1.
  *
- * @param snapshots Those that there are, ascending.
+ * @param snapshots The existing snapshots, oldest first.
  */
 export function earliestStart(
   snapshots: readonly StoredSnapshot[],

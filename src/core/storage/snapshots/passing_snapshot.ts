@@ -1,10 +1,12 @@
 /**
- * A snapshot that lies nowhere: its bytes are made while they are read. It is for whoever saves the
- * state elsewhere where this node's own disk takes nothing, and costs no memory worth speaking of:
- * what that node holds may be all that is left, and another copy of it could be one too many.
+ * A snapshot that is streamed instead of stored: its bytes are generated while they are read. It
+ * lets a client save the state elsewhere if this node cannot write to its own disk.
  *
- * Its length is told before its first byte, so the state is drawn twice; it must not change
- * meanwhile.
+ * It uses very little memory. That matters because the node's memory may hold the only remaining
+ * copy of the state, and a second copy could exhaust the memory.
+ *
+ * The total size is needed before the first byte is sent, so the state is serialized twice. The
+ * state must not change in between.
  *
  * @module
  */
@@ -15,19 +17,18 @@ import type { SnapshotMeta } from "./snapshot_format.ts";
 import type { SnapshotReader, StateChunks } from "./snapshot_store.ts";
 import { writeSnapshotFile } from "./snapshot_writer.ts";
 
-/** What {@linkcode openPassingSnapshot} works with. */
 interface PassingSnapshotOptions {
   readonly clock: Clock;
   readonly meta: SnapshotMeta;
-  /** Called twice: the state as it is then, which is to be the same. */
+  /** Returns the current state. Called twice, and must produce the same data both times. */
   readonly takeChunks: () => StateChunks;
-  /** Asked after each slice: whether to give up. */
+  /** Checked after each time slice. Returning true aborts the snapshot. */
   readonly isStopped: () => boolean;
 }
 
 /**
- * Opens it. It is read once, from its start to its end; reads may overlap, in order. Rejects with
- * what `takeChunks` throws, or where the node stops meanwhile.
+ * Opens a streamed snapshot. It can be read only once, from start to end. Reads may be concurrent,
+ * but must be issued in order. Rejects if `takeChunks` throws or the node stops.
  */
 export async function openPassingSnapshot(
   options: PassingSnapshotOptions,
@@ -54,17 +55,20 @@ export async function openPassingSnapshot(
   };
 }
 
-/** Who waits for bytes. */
+/** A read that is waiting for data. */
 interface Reader {
   readonly bytes: number;
   readonly resolve: (bytes: Uint8Array) => void;
   readonly reject: (error: unknown) => void;
 }
 
-/** What is written at its end and read at its start; a sync waits until that has happened. */
+/**
+ * An in-memory pipe that acts as a file. For backpressure, `sync` completes only after the reader
+ * has consumed the written data.
+ */
 class PassingFile implements File {
   readonly path = "the snapshot";
-  /** Whether anybody reads it; else it has a length alone. */
+  /** If false, written data is discarded and only its length is counted. */
   readonly #isRead: boolean;
   #parts: Uint8Array[] = [];
   #heldBytes = 0;
@@ -87,7 +91,7 @@ class PassingFile implements File {
     for (const part of parts) {
       this.#writtenBytes += part.length;
       if (!this.#isRead) continue;
-      // Its memory is used again.
+      // Copy the data, because the writer reuses its buffer.
       this.#parts.push(part.slice());
       this.#heldBytes += part.length;
     }
@@ -99,7 +103,7 @@ class PassingFile implements File {
     this.#serve();
   }
 
-  /** The bytes from `offset` on, which is where the last read ends. */
+  /** Reads the next `bytes` bytes. `offset` must be the end of the previous read. */
   take(offset: number, bytes: number): Promise<Uint8Array> {
     if (offset !== this.#askedBytes) {
       const message = `Cannot read offset ${offset} of the snapshot: a streamed snapshot can be ` +
@@ -113,7 +117,7 @@ class PassingFile implements File {
     });
   }
 
-  /** Nothing more comes, and nothing more is taken. */
+  /** Closes the pipe and discards buffered data. Pending and later reads reject with `error`. */
   fail(error: unknown): void {
     this.#failure ??= error;
     this.#parts = [];
@@ -129,7 +133,7 @@ class PassingFile implements File {
       const { bytes, resolve } = this.#readers.shift()!;
       resolve(this.#cut(bytes));
     }
-    // The last pieces of the one part wait for the first ones of the next.
+    // Resume the writer if the buffer is empty, or if a pending read needs more than is buffered.
     const isWanted = this.#readers.length > 0 || this.#heldBytes === 0;
     const done = this.#synced;
     if (done === null || !(isWanted || this.isClosed)) return;
@@ -137,7 +141,7 @@ class PassingFile implements File {
     done(null);
   }
 
-  /** Takes so many bytes from the start. */
+  /** Removes `bytes` bytes from the front of the buffer and returns them. */
   #cut(bytes: number): Uint8Array {
     const target = new Uint8Array(bytes);
     for (let at = 0; at < bytes;) {

@@ -1,15 +1,18 @@
 /**
- * The snapshots of a node as files of `DATA/snapshots`; see the contract in snapshot_store.ts, the
- * bytes and names in snapshot_format.ts.
+ * Stores a node's snapshots as files in `DATA/snapshots`. The contract is in snapshot_store.ts. The
+ * file format and the file names are in snapshot_format.ts.
  *
- * # What a crash leaves
+ * # Crash safety
  *
- * A snapshot is written or received beside, synced, renamed to its name, and the directory synced:
- * the rename is the commit point. A crash before it leaves a file that does not count: one that was
- * being written is removed at the next start, one that was being received is continued. A crash
- * after it may leave older snapshots, which the next one removes ({@linkcode removeOldSnapshots}).
- * So a file with the name of a complete snapshot that is not whole is never the trace of a crash:
- * it was damaged.
+ * A snapshot is written or received under a temporary name, and synced. It is then renamed to its
+ * final name, and the directory is synced. The rename is the commit point.
+ *
+ * A crash before the rename leaves a temporary file. The next start removes a partly written file,
+ * but keeps a partly received file so that the transfer can resume. A crash after the rename may
+ * leave older snapshots, which are removed when the next snapshot is stored
+ * ({@linkcode removeOldSnapshots}).
+ *
+ * So a crash never leaves an incomplete file under a final name. Such a file indicates corruption.
  *
  * @module
  */
@@ -45,20 +48,23 @@ import type {
 } from "./snapshot_store.ts";
 import { TimeSlice, writeSnapshotFile } from "./snapshot_writer.ts";
 
-/** What snapshots need of a file system: that of a runtime, or what stands for one. */
+/**
+ * The file system operations that snapshots need. Implemented by the runtime's file system and by
+ * object_files.ts.
+ */
 export interface SnapshotFiles extends
   Pick<
     FileSystem,
     | ("open" | "readDirectory" | "makeDirectory" | "rename" | "remove")
     | ("size" | "freeBytes" | "syncDirectory")
   > {
-  /** Whether all that can be read is durable, whoever wrote it; on a disk it need not be. */
+  /** True if all readable data is durable. On a disk it may exist only in the page cache. */
   readonly isDurable?: boolean;
-  /** Frees what is held, behind everything else. */
+  /** Releases resources after all other operations have finished. */
   close?(): Promise<void>;
 }
 
-/** The world as snapshots see it. */
+/** The clock and the file system that snapshot storage uses. */
 interface SnapshotRuntime {
   readonly clock: Clock;
   readonly files: SnapshotFiles;
@@ -70,9 +76,9 @@ export class SnapshotDirectory implements SnapshotStore {
   #latest: StoredSnapshot | null = null;
   #older: readonly StoredSnapshot[] = [];
   #receiver: SnapshotFileReceiver | null = null;
-  /** What is written, or null. */
+  /** The snapshot write in progress, or null. */
   #writing: Promise<unknown> | null = null;
-  /** Receptions begin one after the other. */
+  /** Serializes calls to `receive`. */
   #receiving: Promise<unknown> = Promise.resolve();
   #isClosed = false;
 
@@ -82,10 +88,10 @@ export class SnapshotDirectory implements SnapshotStore {
   }
 
   /**
-   * Opens the snapshots in the data directory at `dataPath`, and looks at the ends of the newest
-   * one; whether all of it is good, {@linkcode SnapshotDirectory.state} says.
+   * Opens the snapshots in the data directory at `dataPath`. Checks only the header and the trailer
+   * of the newest snapshot. {@linkcode SnapshotDirectory.state} verifies the rest.
    *
-   * @throws {BadDataError} If the newest snapshot is damaged or of a newer version.
+   * @throws {BadDataError} If the newest snapshot is damaged or has a newer format.
    * @throws {StorageError} If the files cannot be read or written.
    */
   static async open(runtime: SnapshotRuntime, dataPath: string): Promise<SnapshotDirectory> {
@@ -93,8 +99,8 @@ export class SnapshotDirectory implements SnapshotStore {
     const path = `${dataPath}/snapshots`;
     const store = new SnapshotDirectory(runtime, path);
     try {
-      // Whoever moved the data directory may have left out an empty one. Names that a killed
-      // process changed need not be durable yet: they are made so before they are built upon.
+      // The folder may be missing if it was empty when the data directory was moved. Also sync the
+      // directories, because renames by a killed process may not be durable yet.
       await files.makeDirectory(path);
       await files.syncDirectory(dataPath);
       await files.syncDirectory(path);
@@ -103,7 +109,7 @@ export class SnapshotDirectory implements SnapshotStore {
       const newest = found.findLast(({ state }) => state === "snapshot");
       if (newest !== undefined) store.#latest = await store.#inspect(newest);
       for (const name of found.filter((one) => one.state === "snapshot" && one !== newest)) {
-        // No start depends on one of these.
+        // Ignore errors, because startup does not need the older snapshots.
         const older = await store.#inspect(name).catch(() => null);
         if (older !== null) store.#older = [...store.#older, older];
       }
@@ -113,17 +119,20 @@ export class SnapshotDirectory implements SnapshotStore {
     }
   }
 
-  /** The newest complete one, or null. */
+  /** The newest complete snapshot, or null if there is none. */
   get latest(): StoredSnapshot | null {
     return this.#latest;
   }
 
-  /** The complete ones before it, ascending. */
+  /** The retained snapshots before `latest`, oldest first. */
   get older(): readonly StoredSnapshot[] {
     return this.#older;
   }
 
-  /** Removes those; one that stays goes with the next snapshot. */
+  /**
+   * Removes all snapshots before `latest`. Errors are ignored, because storing the next snapshot
+   * removes any leftovers.
+   */
   async removeOlder(): Promise<void> {
     const older = this.#older;
     this.#older = [];
@@ -132,12 +141,12 @@ export class SnapshotDirectory implements SnapshotStore {
     }
   }
 
-  /** The room that the file system has for more. */
+  /** Returns the free disk space in bytes, or null if it is unknown. */
   freeBytes(): Promise<number | null> {
     return this.#runtime.files.freeBytes(this.#path).catch(() => null);
   }
 
-  /** Writes a snapshot beside, and makes it the newest. */
+  /** Writes a snapshot to a temporary file, then publishes it as the newest snapshot. */
   async write(
     meta: SnapshotMeta,
     chunks: StateChunks,
@@ -157,7 +166,7 @@ export class SnapshotDirectory implements SnapshotStore {
     }
   }
 
-  /** Opens a snapshot for reading. */
+  /** Opens a snapshot file to read its raw bytes, for example to send them to a follower. */
   async openReader(snapshot: StoredSnapshot): Promise<SnapshotReader> {
     const file = await this.#openFile(snapshot);
     const { path } = file;
@@ -174,12 +183,12 @@ export class SnapshotDirectory implements SnapshotStore {
         }
         throw snapshotError(path, new SnapshotFault(offset, "the file is truncated"));
       },
-      // An open file is there until it is closed, whatever becomes of its name.
+      // The file stays readable until it is closed, even if a newer snapshot deletes it.
       close: () => file.close(),
     };
   }
 
-  /** The state that a snapshot carries. */
+  /** Yields the state machine data of a snapshot in verified chunks. */
   async *state(snapshot: StoredSnapshot): AsyncGenerator<Uint8Array, void> {
     const file = await this.#openFile(snapshot);
     const reading = readSnapshotState(file, snapshot.totalBytes);
@@ -187,7 +196,7 @@ export class SnapshotDirectory implements SnapshotStore {
     try {
       for await (const chunk of reading) {
         yield chunk;
-        // What the reader made of it counts too.
+        // The time that the consumer spent on the chunk also counts towards the time slice.
         if (slice.spend(chunk.length)) await slice.end();
       }
     } finally {
@@ -195,14 +204,14 @@ export class SnapshotDirectory implements SnapshotStore {
     }
   }
 
-  /** Begins or continues a reception. */
+  /** Starts or resumes receiving a snapshot from another node. */
   receive(reception: Reception): Promise<SnapshotReceiver> {
     const begun = this.#receiving.then(() => this.#receive(reception));
     this.#receiving = begun.catch(() => {});
     return begun;
   }
 
-  /** Ends what is under way. */
+  /** Stops any snapshot write or transfer in progress, and closes the store. */
   async close(): Promise<void> {
     assert(!this.#isClosed, () => `"${this.#path}" is closed already`);
     this.#isClosed = true;
@@ -222,7 +231,8 @@ export class SnapshotDirectory implements SnapshotStore {
     const open = () => files.open(this.#pathOf(name), "create");
     const file = await open().catch(async (error) => {
       if (!(error instanceof FileError && error.code === "ENOENT")) throw error;
-      // Somebody has removed the directory under the node: this snapshot may be all that is left.
+      // The directory was deleted while the node was running. Recreate it, because this snapshot
+      // may be the only copy of the state.
       await files.makeDirectory(this.#path);
       return await open();
     });
@@ -232,7 +242,7 @@ export class SnapshotDirectory implements SnapshotStore {
         .finally(() => file.close());
       return await this.#publish(name, { meta, totalBytes }, kept);
     } catch (error) {
-      // What stays is removed at the next start; the first error says more.
+      // Report the original error. If the removal fails, the next start removes the file.
       await this.#remove(name).catch(() => {});
       throw error;
     }
@@ -275,9 +285,12 @@ export class SnapshotDirectory implements SnapshotStore {
     }
   }
 
-  /** Refuses what would fill the disk on its way: others need the room that there is. */
+  /**
+   * Throws if the rest of the snapshot does not fit on the disk. Failing early keeps the free space
+   * available for other writes.
+   */
   async #checkRoom({ totalBytes, storedBytes }: SnapshotFileReceiver): Promise<void> {
-    // They go when it is complete anyway.
+    // Free the space of the older snapshots now. They would be removed after the transfer anyway.
     if (this.#older.length > 0) await this.removeOlder();
     const freeBytes = await this.freeBytes();
     const neededBytes = totalBytes - storedBytes;
@@ -289,7 +302,7 @@ export class SnapshotDirectory implements SnapshotStore {
     );
   }
 
-  /** Gives a complete and synced file its name, durably: the commit point. */
+  /** Durably renames a complete, synced file to its final name. This is the commit point. */
   async #publish(
     name: SnapshotName,
     snapshot: StoredSnapshot,
@@ -308,7 +321,7 @@ export class SnapshotDirectory implements SnapshotStore {
     try {
       await removeOldSnapshots(files, { path: this.#path, newest: published, kept });
     } catch (error) {
-      // One that stays is no harm.
+      // An old snapshot that cannot be removed is harmless.
       if (!(error instanceof FileError)) throw error;
     }
     return snapshot;
@@ -339,7 +352,7 @@ export class SnapshotDirectory implements SnapshotStore {
     }
   }
 
-  /** Reads the header and the trailer of a snapshot. */
+  /** Reads and checks the header and the trailer of a snapshot file. */
   async #inspect(name: SnapshotName): Promise<StoredSnapshot> {
     const file = await this.#runtime.files.open(this.#pathOf(name), "read");
     try {
@@ -350,23 +363,23 @@ export class SnapshotDirectory implements SnapshotStore {
   }
 }
 
-/** Which snapshots have become old. */
 interface Replacement {
-  /** That of the directory `snapshots`. */
+  /** The path of the `snapshots` directory. */
   readonly path: string;
-  /** The one that replaces the others: complete, and durable under its name. */
+  /** The snapshot that replaces the others. It must already be durable under its final name. */
   readonly newest: SnapshotName;
-  /** Older ones that stay all the same; none unless given. */
+  /** Older snapshots to retain. Default: none. */
   readonly kept?: readonly SnapshotName[];
-  /** Whether the others are of a former cluster: nothing of that may stay, complete or not. */
+  /** True if the other files belong to a former cluster. Incomplete files are then removed too. */
   readonly isNewCluster?: boolean;
 }
 
 /**
- * Removes the snapshots that a newer one replaces, durably. Older ones disturb nobody: a start
- * takes the newest or fails, inspection checks all, and a repair falls back on them.
+ * Durably removes the snapshots that `newest` replaces. Leftover older snapshots are harmless:
+ * startup uses only the newest snapshot, inspection verifies all of them, and a repair can fall
+ * back on an older one.
  *
- * @throws {FileError} If one stays.
+ * @throws {FileError} If a file cannot be removed.
  */
 export async function removeOldSnapshots(
   files: SnapshotFiles,
@@ -380,7 +393,7 @@ export async function removeOldSnapshots(
   await files.syncDirectory(path);
 }
 
-/** The files of snapshots, ascending by index. */
+/** Lists the snapshot files, including incomplete ones, in ascending order of index. */
 async function findSnapshots(files: SnapshotFiles, path: string): Promise<SnapshotName[]> {
   return (await files.readDirectory(path)).map(parseSnapshotName).filter((name) => name !== null);
 }

@@ -1,6 +1,7 @@
 /**
- * The reader of a snapshot file: of its two ends, or of all of it. It changes nothing, so it serves
- * a node, a reader beside a running node, and a backup: a file that was copied elsewhere.
+ * Reads and verifies snapshot files, either completely or only the header and the trailer. Nothing
+ * is modified, so this code serves a node, tools that run next to a live node, and backups
+ * (snapshot files that were copied elsewhere).
  *
  * @module
  */
@@ -28,16 +29,17 @@ import {
 } from "./snapshot_format.ts";
 import type { StoredSnapshot } from "./snapshot_store.ts";
 
-/** How much one read of a file that is verified takes. */
+/** The size of one read when verifying a snapshot file. */
 export const SNAPSHOT_READ_BYTES: number = 256 * 1024;
 
 /**
- * Reads the header and the trailer of a snapshot; whether all of it is good,
- * {@linkcode readSnapshotState} says.
+ * Reads and checks only the header and the trailer of a snapshot. Use {@linkcode readSnapshotState}
+ * to verify the whole file.
  *
- * @param name What the file's name says, where it is one of a data directory.
- * @throws {BadDataError} If the file is damaged, cut or of a newer version.
- * @throws {StorageError} If it cannot be read.
+ * @param name The id and index from the file name, which the header must match. Null for a file
+ *   outside a data directory.
+ * @throws {BadDataError} If the file is damaged, truncated or has a newer format.
+ * @throws {StorageError} If the file cannot be read.
  */
 export async function readSnapshotEnds(
   file: File,
@@ -59,12 +61,12 @@ export async function readSnapshotEnds(
 }
 
 /**
- * The state that a snapshot carries, each chunk verified before it is handed out. Whoever uses it
- * must draw it to the end: only then is it known to be whole.
+ * Yields the state machine data of a snapshot, verifying each chunk first. The caller must iterate
+ * to the end, because only then is the snapshot known to be complete.
  *
  * @param totalBytes The size of the file.
- * @throws {BadDataError} If it is damaged or cut.
- * @throws {StorageError} If it cannot be read.
+ * @throws {BadDataError} If the file is damaged or truncated.
+ * @throws {StorageError} If the file cannot be read.
  */
 export async function* readSnapshotState(
   file: File,
@@ -87,12 +89,12 @@ export async function* readSnapshotState(
   }
 }
 
-/** A snapshot file or a backup is damaged. */
+/** Thrown if a snapshot file or a backup is damaged. */
 export class DamagedSnapshotError extends BadDataError {
-  /** The damaged file. */
+  /** The path of the damaged file. */
   readonly path: string;
 
-  /** Creates the error. */
+  /** Creates the error for the file at `path`. `fix` lists the suggested repair steps. */
   constructor(
     message: string,
     { path, fix, cause }: { path: string; fix: readonly Words[]; cause: unknown },
@@ -102,7 +104,10 @@ export class DamagedSnapshotError extends BadDataError {
   }
 }
 
-/** The error for a file that cannot be trusted, or read; every other error as it is. */
+/**
+ * Converts a {@linkcode SnapshotFault} or a file error to an error for the user that names the
+ * file. Returns other errors unchanged.
+ */
 export function snapshotError(path: string, error: unknown): unknown {
   if (!(error instanceof SnapshotFault)) return asStorageError(`Cannot read "${path}"`, error);
   const { newerVersion, offset, message } = error;
@@ -115,15 +120,15 @@ export function snapshotError(path: string, error: unknown): unknown {
   );
 }
 
-/** A StorageError around a failed call to a file; every other error as it is. */
+/** Wraps a FileError in a StorageError, prefixed with `what`. Returns other errors unchanged. */
 export function asStorageError(what: string, error: unknown): unknown {
   if (!(error instanceof FileError)) return error;
-  // Where the call says the same, once is enough.
+  // Do not repeat the prefix if the message already starts with it.
   const message = error.message.startsWith(what) ? error.message : `${what}: ${error.message}`;
   return new StorageError(message, { cause: error });
 }
 
-/** The bytes of the header, as far as the file has them. */
+/** Reads the header bytes. The result is shorter if the file is truncated. */
 async function readHeader(file: File): Promise<Uint8Array> {
   const first = new Uint8Array(CHECKED_HEADER_BYTES);
   const count = await file.read(first, 0);
@@ -131,7 +136,7 @@ async function readHeader(file: File): Promise<Uint8Array> {
   return bytes.subarray(0, await file.read(bytes, 0));
 }
 
-/** Judges the trailer by itself. */
+/** Validates the trailer without reading the chunks before it. */
 async function checkTrailer(file: File, totalBytes: number): Promise<void> {
   const offset = Math.max(0, totalBytes - TRAILER_BYTES);
   const bytes = new Uint8Array(TRAILER_BYTES);
@@ -144,43 +149,43 @@ async function checkTrailer(file: File, totalBytes: number): Promise<void> {
 }
 
 /**
- * Verifies a snapshot as its bytes come along, from a file or from a connection, and hands out the
- * state that it carries. It holds at most one part that is not complete.
+ * Incrementally verifies the bytes of a snapshot from a file or a connection, and extracts the
+ * state machine data. Buffers at most one incomplete part (header, chunk or trailer).
  */
 export class SnapshotScanner {
   #meta: SnapshotMeta | null = null;
-  /** Where the first part that is not verified starts. */
+  /** The file offset of the first part that is not verified yet. */
   #offset = 0;
   #isComplete = false;
   #checksum = 0;
   #chunkCount = 0;
   #stateBytes = 0;
-  /** The bytes from #offset on. */
+  /** The buffered bytes, which start at `#offset`. */
   #held: Uint8Array[] = [];
   #heldBytes = 0;
-  /** How many of them the next step needs. */
+  /** The number of buffered bytes needed before parsing can continue. */
   #needed: number = CHECKED_HEADER_BYTES;
 
-  /** What the snapshot covers, once its header is there. */
+  /** The snapshot's metadata, or null until the header has been parsed. */
   get meta(): SnapshotMeta | null {
     return this.#meta;
   }
 
-  /** How many bytes from the start are whole parts, and verified. */
+  /** The length of the prefix that consists of complete, verified parts. */
   get verifiedBytes(): number {
     return this.#offset;
   }
 
-  /** Whether everything is there, up to a trailer that fits. */
+  /** True after the trailer has been received and verified. */
   get isComplete(): boolean {
     return this.#isComplete;
   }
 
   /**
-   * Takes the next bytes, of which it keeps views, and returns the chunks of the state that they
-   * complete.
+   * Consumes the next bytes, and returns the state chunks that are now complete. The bytes are not
+   * copied, so the caller must not modify them afterwards.
    *
-   * @throws {SnapshotFault} If they do not go on as a snapshot; the scanner is of no use then.
+   * @throws {SnapshotFault} If the bytes are invalid. The scanner cannot be used after that.
    */
   push(bytes: Uint8Array): Uint8Array[] {
     this.#held.push(bytes);
@@ -205,14 +210,17 @@ export class SnapshotScanner {
     return chunks;
   }
 
-  /** Forgets the bytes behind what is verified: they are to come again. */
+  /** Discards the buffered bytes after `verifiedBytes`. The caller must push them again. */
   dropRest(): void {
     this.#held = [];
     this.#heldBytes = 0;
     this.#needed = this.#meta === null ? CHECKED_HEADER_BYTES : PART_HEADER_BYTES;
   }
 
-  /** The length of the part at the start of `rest`, or of what tells it. */
+  /**
+   * Returns the length of the part at the start of `rest`. If `rest` is too short to contain that
+   * length, returns the number of bytes needed to read it.
+   */
   #partBytes(rest: Uint8Array): number {
     if (this.#meta === null) {
       return rest.length < CHECKED_HEADER_BYTES ? CHECKED_HEADER_BYTES : headerBytes(rest);
@@ -230,7 +238,7 @@ export class SnapshotScanner {
     this.#offset = bytes.length;
   }
 
-  /** Verifies a whole part; true for a chunk. */
+  /** Verifies a complete part. Returns true for a chunk and false for the trailer. */
   #takePart(part: Uint8Array): boolean {
     const header = decodePartHeader(part);
     assert(header !== null, () => `the part at ${this.#offset} has changed`);
@@ -268,24 +276,23 @@ export class SnapshotScanner {
   }
 }
 
-/** How far the reading of a file is, in bytes. */
+/** The progress of reading a snapshot file, in bytes. */
 export interface BackupProgress {
   readonly bytes: number;
   readonly totalBytes: number;
 }
 
-/** Hears how far the reading of a file is. */
 export type BackupListener = (progress: BackupProgress) => void;
 
-/** What can be done about a backup that is damaged. */
+/** Advice for a damaged backup. */
 const FIX = ["use another copy of this file, or one that was saved at another time"];
 
 /**
- * The state that the snapshot file at `path` carries, in chunks, each verified before it is handed
- * out. Only whoever draws it to its end knows that the file is whole.
+ * Yields the state machine data of the snapshot file at `path`, verifying each chunk first. The
+ * file is known to be intact only after the caller has iterated to the end.
  *
- * @throws {BadDataError} If the file is no whole snapshot, or one of a newer program.
- * @throws {FileError} If it cannot be opened; what fails later is a StorageError.
+ * @throws {BadDataError} If the file is damaged, incomplete or has a newer format.
+ * @throws {FileError} If the file cannot be opened. Later I/O failures throw a StorageError.
  */
 export async function* readBackup(
   runtime: Runtime,
@@ -310,9 +317,9 @@ export async function* readBackup(
 }
 
 /**
- * Reads header and trailer of the snapshot file at `path`.
+ * Reads the header and the trailer of the snapshot file at `path`.
  *
- * @throws {BadDataError} If one of them is bad, or of a newer program.
+ * @throws {BadDataError} If either is damaged, or the file has a newer format.
  */
 export async function readBackupEnds(runtime: Runtime, path: string): Promise<StoredSnapshot> {
   const file = await runtime.files.open(path, "read");
@@ -328,8 +335,8 @@ export async function readBackupEnds(runtime: Runtime, path: string): Promise<St
 /**
  * Verifies every byte of the snapshot file at `path`.
  *
- * @returns What it covers, and its length.
- * @throws {BadDataError} If it is no whole snapshot, or one of a newer program.
+ * @returns The snapshot's metadata and file size.
+ * @throws {BadDataError} If the file is damaged, incomplete or has a newer format.
  */
 export async function verifyBackup(
   runtime: Runtime,
@@ -341,7 +348,7 @@ export async function verifyBackup(
   return snapshot;
 }
 
-/** A backup is not a part of a data directory, so other things help. */
+/** Replaces the advice for a damaged data directory with the advice for a damaged backup. */
 function backupError(error: unknown): unknown {
   if (!(error instanceof DamagedSnapshotError)) return error;
   return new DamagedSnapshotError(error.message, { path: error.path, fix: FIX, cause: error });

@@ -1,20 +1,21 @@
 /**
- * The bytes and the names of snapshot files.
+ * The format and the names of snapshot files.
  *
- * A file has a header, the state in parts, and a trailer that says that it is complete. The same
- * bytes are sent to a follower. Little endian.
+ * A file consists of a header, the state machine data in chunks, and a trailer that marks the file
+ * as complete. Chunks and the trailer are called parts. The leader sends the same bytes to a
+ * follower. All numbers are little endian.
  *
  * ```
  * header    a checked message (checked_message.ts), magic "snapshot", with a SnapshotHeader of
  *           schema/storage.capnp
- * chunk 0   16 bytes in front, then some of the state
+ * chunk 0   a 16-byte part header, then state machine data
  * chunk 1   …
- * trailer   16 bytes in front, then what the file amounts to
+ * trailer   a 16-byte part header, then the totals of the file
  *
- * in front of every part
+ * layout of every part
  * offset  size  field
  *      0     4  checksum  CRC-32 of the bytes from offset 4 to the end of the part, seeded with the
- *                         checksum of the part before; of the first part, with that of the header
+ *                         checksum of the previous part, or of the file header for the first part
  *      4     4  length    of the body
  *      8     4  number    0, 1, 2 …
  *     12     1  kind      1 a chunk, 2 the trailer
@@ -23,24 +24,25 @@
  *
  * body of the trailer
  *     16     8  chunkCount
- *     24     8  stateBytes        of the bodies of all chunks
- *     32     8  totalBytes        of the file, this trailer included
- *     40     4  previousChecksum  of the part before, or of the header
+ *     24     8  stateBytes        total size of all chunk bodies
+ *     32     8  totalBytes        size of the file, including this trailer
+ *     40     4  previousChecksum  of the previous part, or of the file header
  *     44     4  zero
  * ```
  *
- * The checksums are a chain: that of the trailer depends on every byte before it, so nothing can be
- * missing, doubled or moved. The trailer can be judged by itself, at the end of the file.
+ * The checksums form a chain, so the trailer's checksum depends on every byte before it. This
+ * detects missing, duplicated and reordered parts. The trailer can also be validated on its own,
+ * without reading the rest of the file.
  *
  * # Names in `DATA/snapshots`
  *
  * ```
- * 00000000000000100000-0c1d….snapshot    complete, and never changed again
- * 00000000000000200000-93ab….writing     being written; removed at each start
- * 00000000000000200000-93ab….receiving   being received; stays, to be continued
+ * 00000000000000100000-0c1d….snapshot    complete and immutable
+ * 00000000000000200000-93ab….writing     being written; removed at startup
+ * 00000000000000200000-93ab….receiving   being received; kept so that the transfer can resume
  * ```
  *
- * The index is that of the last entry covered, so that names sort as snapshots follow each other.
+ * A name starts with the last index that the snapshot covers, so names sort from oldest to newest.
  *
  * @module
  */
@@ -60,43 +62,45 @@ import {
 import { decodeSnapshotHeader, encodeSnapshotHeader } from "../../wire/messages/storage_codec.ts";
 import { checkedBytes, decodeChecked, encodeChecked } from "../checked_message.ts";
 
-/** The version of snapshot files that this build writes, and the newest that it reads. */
+/** The format version of snapshot files. This build writes it, and reads no newer version. */
 export const SNAPSHOT_FORMAT_VERSION = 1;
 
-/** The bytes in front of the body of a part. */
+/** The size of the header that precedes the body of each chunk and of the trailer. */
 export const PART_HEADER_BYTES = 16;
 
-/** The bytes of a trailer. */
 export const TRAILER_BYTES: number = PART_HEADER_BYTES + 32;
 
-/** The most bytes of a header; a larger one is none. */
+/** The maximum size of the file header. A larger size is treated as corruption. */
 const SNAPSHOT_HEADER_BYTES_MAX: number = 64 * 1024;
 
 const MAGIC = "snapshot";
 const CHUNK = 1;
 const TRAILER = 2;
 
-/** What a snapshot covers. */
+/** The metadata in the header of a snapshot. */
 export interface SnapshotMeta {
-  /** 16 random bytes in hexadecimal, made when it was taken. */
+  /** 16 random bytes in hexadecimal, generated when the snapshot was taken. */
   readonly snapshotId: SnapshotId;
-  /** The cluster that it was taken in. */
+  /** The id of the cluster in which the snapshot was taken. */
   readonly clusterId: string;
-  /** The last entry that it covers. */
+  /** The index of the last log entry that the snapshot covers. */
   readonly lastIncludedIndex: Index;
-  /** The term of that entry. */
+  /** The term of the entry at `lastIncludedIndex`. */
   readonly lastIncludedTerm: Term;
-  /** The log time of that entry. */
+  /** The log time of the entry at `lastIncludedIndex`. */
   readonly logTimeMs: LogTimeMs;
-  /** The index of the entry that carried `configuration`. */
+  /** The index of the entry that contained `configuration`. */
   readonly configurationIndex: Index;
   /** The latest configuration at or before `lastIncludedIndex`. */
   readonly configuration: Configuration;
-  /** It is the base of a witness's log, and has no state; left out for a snapshot. */
+  /**
+   * True for a "base": a witness's snapshot, which records a log position but contains no state.
+   * Omitted for a normal snapshot.
+   */
   readonly isBase?: true;
 }
 
-/** What is in front of the body of a part. */
+/** The decoded header of a chunk or of the trailer. */
 interface PartHeader {
   readonly kind: "chunk" | "trailer";
   readonly checksum: number;
@@ -104,7 +108,6 @@ interface PartHeader {
   readonly number: number;
 }
 
-/** What a trailer says. */
 interface Trailer {
   readonly chunkCount: number;
   readonly stateBytes: number;
@@ -112,15 +115,14 @@ interface Trailer {
   readonly previousChecksum: number;
 }
 
-/** Bytes that are not a snapshot, or not what was there before. */
+/** Thrown if the bytes of a snapshot are corrupt or have an unsupported format version. */
 export class SnapshotFault extends Error {
   override readonly name = "SnapshotFault";
-  /** Where in the file. */
+  /** The file offset of the problem. */
   readonly offset: number;
-  /** The format version of a file that a newer program wrote, else null. */
+  /** The file's format version if it is too new for this build. Otherwise null. */
   readonly newerVersion: number | null;
 
-  /** Says what is wrong at `offset`. */
   constructor(offset: number, fault: string, newerVersion: number | null = null) {
     super(fault);
     this.offset = offset;
@@ -128,7 +130,6 @@ export class SnapshotFault extends Error {
   }
 }
 
-/** The header of a file. */
 export function encodeHeader(meta: SnapshotMeta): Uint8Array {
   const { lastIncludedIndex, configurationIndex } = meta;
   assert(lastIncludedIndex >= 1, () => `the last included index is ${lastIncludedIndex}`);
@@ -143,9 +144,9 @@ export function encodeHeader(meta: SnapshotMeta): Uint8Array {
 }
 
 /**
- * The length of the header at the start of `bytes`, of which the first 32 are enough.
+ * Returns the length of the file header at the start of `bytes`. Needs only the first 32 bytes.
  *
- * @throws {SnapshotFault} If there is none.
+ * @throws {SnapshotFault} If the bytes do not start a valid header.
  */
 export function headerBytes(bytes: Uint8Array): number {
   const length = checkedBytes(MAGIC, bytes);
@@ -155,9 +156,9 @@ export function headerBytes(bytes: Uint8Array): number {
 }
 
 /**
- * Reads a whole header.
+ * Decodes and validates a complete file header.
  *
- * @throws {SnapshotFault} If it is none, or one of a newer program.
+ * @throws {SnapshotFault} If the header is invalid or has a newer format.
  */
 export function decodeHeader(bytes: Uint8Array): SnapshotMeta {
   const checked = decodeChecked(MAGIC, bytes);
@@ -188,7 +189,7 @@ export function decodeHeader(bytes: Uint8Array): SnapshotMeta {
   );
 }
 
-/** The bytes in front of a chunk; its body follows. */
+/** Encodes the part header that precedes `body` in the file. */
 export function encodeChunkHeader(
   body: Uint8Array,
   { number, previousChecksum }: { readonly number: number; readonly previousChecksum: number },
@@ -205,7 +206,6 @@ export function encodeChunkHeader(
   return { bytes, checksum };
 }
 
-/** A trailer. */
 export function encodeTrailer(trailer: Trailer): Uint8Array {
   const bytes = new Uint8Array(TRAILER_BYTES);
   putUint32(bytes, 4, TRAILER_BYTES - PART_HEADER_BYTES);
@@ -219,7 +219,9 @@ export function encodeTrailer(trailer: Trailer): Uint8Array {
   return bytes;
 }
 
-/** The whole file of a witness's base: a header, no state, and a trailer. */
+/**
+ * Encodes the snapshot file of a witness (a "base"), which has a header and a trailer but no state.
+ */
 export function encodeBase(meta: Omit<SnapshotMeta, "isBase">): Uint8Array {
   const header = encodeHeader({ ...meta, isBase: true });
   const totalBytes = header.length + TRAILER_BYTES;
@@ -230,7 +232,9 @@ export function encodeBase(meta: Omit<SnapshotMeta, "isBase">): Uint8Array {
   ]);
 }
 
-/** Reads what is in front of a part; null where that cannot be one. */
+/**
+ * Decodes the header of a chunk or of the trailer. Returns null if its kind or length is invalid.
+ */
 export function decodePartHeader(bytes: Uint8Array): PartHeader | null {
   assert(bytes.length >= PART_HEADER_BYTES, () => `${bytes.length} bytes in front of a part`);
   const length = getUint32(bytes, 4);
@@ -246,12 +250,12 @@ export function decodePartHeader(bytes: Uint8Array): PartHeader | null {
   };
 }
 
-/** The checksum that a whole part should have. */
+/** Computes the checksum of a complete part, including its part header. */
 export function partChecksum(part: Uint8Array, previousChecksum: number): number {
   return crc32(part.subarray(4), previousChecksum);
 }
 
-/** What a trailer says; its checksum is for the caller to judge. */
+/** Decodes a trailer. The caller must verify its checksum. */
 export function decodeTrailer(bytes: Uint8Array): Trailer {
   assert(bytes.length === TRAILER_BYTES, () => `a trailer of ${bytes.length} bytes`);
   return {
@@ -262,7 +266,7 @@ export function decodeTrailer(bytes: Uint8Array): Trailer {
   };
 }
 
-/** What is known of a file by its name. */
+/** The information encoded in the name of a snapshot file. */
 export interface SnapshotName {
   readonly lastIncludedIndex: Index;
   readonly snapshotId: SnapshotId;
@@ -272,14 +276,13 @@ export interface SnapshotName {
 const INDEX_DIGITS = 20;
 const PATTERN = /^(\d{20})-([0-9a-f]{32})\.(snapshot|writing|receiving)$/;
 
-/** The name of a file. */
 export function snapshotName({ lastIncludedIndex, snapshotId, state }: SnapshotName): string {
   const name = `${String(lastIncludedIndex).padStart(INDEX_DIGITS, "0")}-${snapshotId}.${state}`;
   assert(PATTERN.test(name), () => `"${name}" is no name of a snapshot`);
   return name;
 }
 
-/** The path of the file of a snapshot in the data directory at `dataPath`. */
+/** Returns the path of a snapshot file in the data directory at `dataPath`. */
 export function snapshotPath(
   dataPath: string,
   { lastIncludedIndex, snapshotId }: Omit<SnapshotName, "state">,
@@ -288,7 +291,7 @@ export function snapshotPath(
   return `${dataPath}/snapshots/${snapshotName({ lastIncludedIndex, snapshotId, state })}`;
 }
 
-/** What a name says, or null where it is none of a snapshot. */
+/** Parses a file name. Returns null if it is not the name of a snapshot file. */
 export function parseSnapshotName(name: string): SnapshotName | null {
   const match = PATTERN.exec(name);
   if (match === null) return null;

@@ -1,13 +1,15 @@
 /**
- * The receiver of a snapshot: it writes a file beside the others, `….receiving`
- * (snapshot_format.ts), and verifies it on the way.
+ * Receives a snapshot from another node. The bytes are verified as they arrive, and written to a
+ * `….receiving` file (snapshot_format.ts).
  *
- * # What a crash leaves
+ * # Crash safety
  *
- * Some of the file. The next start reads it from its start, keeps the parts that are whole, cuts
- * what is behind them, and goes on there. What can be read need not be durable: a killed process
- * leaves pages that only memory holds, a failed sync leaves pages that are never written again. So
- * what is kept is written once more and synced before it is counted.
+ * A crash leaves a partial file. When the transfer resumes, the receiver reads that file, keeps the
+ * complete parts, truncates the rest, and continues from there.
+ *
+ * Readable data is not necessarily durable. A killed process leaves pages that exist only in the
+ * page cache, and after a failed fsync the kernel never writes the affected pages. So the kept data
+ * is rewritten and synced before it counts as stored.
  *
  * @module
  */
@@ -21,19 +23,17 @@ import { SNAPSHOT_READ_BYTES, SnapshotScanner } from "./snapshot_file.ts";
 import { SnapshotFault, type SnapshotMeta } from "./snapshot_format.ts";
 import type { Reception, SnapshotReceiver, StoredSnapshot } from "./snapshot_store.ts";
 
-/** What {@linkcode SnapshotFileReceiver} works with. */
 interface SnapshotFileReceiverOptions {
   readonly file: File;
   readonly reception: Reception;
-  /** Whether what the file holds already is durable. */
+  /** True if the existing contents of the file are known to be durable. */
   readonly isDurable: boolean;
-  /** Gives the complete, synced and closed file its name, durably. */
+  /** Durably renames the file to its final name. Called after the file is synced and closed. */
   readonly publish: (meta: SnapshotMeta) => Promise<StoredSnapshot>;
-  /** Removes the closed file. */
+  /** Removes the file. Called after the file is closed. */
   readonly remove: () => Promise<void>;
 }
 
-/** The receiver of a directory of snapshot files. */
 export class SnapshotFileReceiver implements SnapshotReceiver {
   readonly snapshotId: SnapshotId;
   readonly lastIncludedIndex: Index;
@@ -42,12 +42,11 @@ export class SnapshotFileReceiver implements SnapshotReceiver {
   #scanner = new SnapshotScanner();
   #storedBytes = 0;
   #syncedBytes = 0;
-  /** The sync under way, or null; it does not reject. */
+  /** The sync in progress, or null. Never rejects. */
   #syncing: Promise<unknown> | null = null;
-  /** Ends once: finished, aborted, failed or closed. */
   #isOver = false;
 
-  /** Starts on an empty file; see {@linkcode SnapshotFileReceiver.resume}. */
+  /** Starts at offset 0. Call {@linkcode SnapshotFileReceiver.resume} to reuse data in the file. */
   constructor(options: SnapshotFileReceiverOptions) {
     const { snapshotId, lastIncludedIndex, totalBytes } = options.reception;
     assert(lastIncludedIndex >= 1, () => `the last included index is ${lastIncludedIndex}`);
@@ -57,17 +56,17 @@ export class SnapshotFileReceiver implements SnapshotReceiver {
     this.totalBytes = totalBytes;
   }
 
-  /** Where to go on. */
+  /** The offset at which the transfer continues. */
   get storedBytes(): number {
     return this.#storedBytes;
   }
 
-  /** Whether it takes nothing more. */
+  /** True after the transfer has finished, failed, been aborted or been closed. */
   get isOver(): boolean {
     return this.#isOver;
   }
 
-  /** Keeps what an earlier process received, as far as it is whole. */
+  /** Keeps the complete, valid parts that an earlier process received, and truncates the rest. */
   async resume(): Promise<void> {
     const { file, isDurable } = this.#options;
     assert(this.#storedBytes === 0, () => `${this.#storedBytes} bytes are stored already`);
@@ -94,7 +93,7 @@ export class SnapshotFileReceiver implements SnapshotReceiver {
     this.#syncedBytes = kept;
   }
 
-  /** Takes the next bytes. */
+  /** Verifies and writes the next bytes. */
   async append(offset: number, bytes: Uint8Array): Promise<void> {
     assert(offset === this.#storedBytes, () => `bytes at ${offset} come to ${this.#storedBytes}`);
     if (this.#isOver) throw new StorageError("Cannot continue a snapshot transfer that has ended");
@@ -113,7 +112,7 @@ export class SnapshotFileReceiver implements SnapshotReceiver {
     }
   }
 
-  /** Makes the snapshot durable and the newest one. */
+  /** Makes the snapshot durable and publishes it as the newest snapshot. */
   async finish(): Promise<StoredSnapshot> {
     if (this.#isOver) throw new StorageError("Cannot finish a snapshot transfer that has ended");
     assert(this.#syncing === null, "the reception is finished while bytes are appended");
@@ -130,13 +129,13 @@ export class SnapshotFileReceiver implements SnapshotReceiver {
     }
   }
 
-  /** Throws away what was received. */
+  /** Stops the transfer and deletes the partial file. */
   async abort(): Promise<void> {
     await this.close();
     await this.#options.remove();
   }
 
-  /** Leaves what was received for the next start. */
+  /** Stops the transfer, but keeps the partial file so that it can resume after a restart. */
   async close(): Promise<void> {
     if (this.#isOver) return;
     this.#isOver = true;
@@ -156,7 +155,7 @@ export class SnapshotFileReceiver implements SnapshotReceiver {
     this.#syncedBytes = bytes;
   }
 
-  /** A header that came must be the one that was announced. */
+  /** Throws if the received header does not match the snapshot that the sender announced. */
   #checkHeader(): void {
     const { meta } = this.#scanner;
     if (meta === null) return;
@@ -176,13 +175,13 @@ export class SnapshotFileReceiver implements SnapshotReceiver {
     );
   }
 
-  /** Throws away what was received, and says why. */
+  /** Deletes the partial file, and returns the error that the caller should throw. */
   async #failed(error: unknown): Promise<unknown> {
     const what = `Cannot receive snapshot ${this.snapshotId} at index ${this.lastIncludedIndex}`;
     try {
       await this.abort();
     } catch {
-      // The first error says more; the next reception tries to remove it again.
+      // Report the original error. The next transfer tries to remove the file again.
     }
     if (!(error instanceof Error)) return error;
     const message = `${what}: ${error.message}`;

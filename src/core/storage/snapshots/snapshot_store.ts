@@ -1,17 +1,21 @@
 /**
- * Snapshots as storage: what a node keeps of its state machine so that its log may forget.
+ * The interface for storing snapshots. A snapshot saves the state machine's state, so that the node
+ * can discard old log entries.
  *
  * # Contract
  *
- * A snapshot covers the log from its start to one entry, and is never changed. Only complete ones
- * are ever seen: what was not written or received to its end does not count, whatever happened. The
- * newest one is kept; those before it are removed once it is durable (snapshot_directory.ts),
- * unless its writer wants them (older_snapshots.ts).
+ * A snapshot covers the log from its start up to one entry, and is immutable. Only complete
+ * snapshots are visible. A partly written or partly received snapshot is never used, even after a
+ * crash.
  *
- * One snapshot is written and one is received at a time. The caller is one node.
+ * The newest snapshot is kept. Older snapshots are removed once the newest is durable
+ * (snapshot_directory.ts), unless the caller retains them (older_snapshots.ts).
  *
- * A method rejects with a StorageError where the disk failed or is full. Unlike that of a log, this
- * failure ends nothing but the call: the file is removed, and the next try makes another one.
+ * A store belongs to one node. At most one snapshot is being written, and at most one is being
+ * received, at any time.
+ *
+ * A method rejects with a StorageError if the disk fails or is full. Unlike a failure of the log,
+ * this affects only that call. The partial file is removed, and a retry creates a new file.
  *
  * @module
  */
@@ -21,82 +25,90 @@ import type { SnapshotMeta } from "./snapshot_format.ts";
 /** A complete, durable snapshot. */
 export interface StoredSnapshot {
   readonly meta: SnapshotMeta;
-  /** The bytes of the whole file, as it is sent to a follower. */
+  /** The size of the whole file, which is also the number of bytes sent to a follower. */
   readonly totalBytes: number;
 }
 
-/** Reads the bytes of a snapshot file, for a follower that needs it. */
+/** Reads the raw bytes of a snapshot file, to send them to a follower. */
 export interface SnapshotReader {
-  /** The snapshot that is read. */
+  /** The metadata and size of the snapshot being read. */
   readonly snapshot: StoredSnapshot;
   /**
-   * The bytes from `offset` on, at most `bytesMax`, fewer only at the end. They belong to the
-   * caller. Reads may overlap.
+   * Returns `bytesMax` bytes starting at `offset`, or fewer at the end of the file. The caller owns
+   * the returned buffer. Reads may be concurrent.
    */
   read(offset: number, bytesMax: number): Promise<Uint8Array>;
-  /** Lets the file go; no read may follow. */
+  /** Closes the file. `read` must not be called afterwards. */
   close(): Promise<void>;
 }
 
-/** Which snapshot is received. */
+/** Identifies a snapshot that another node is sending. */
 export interface Reception {
   readonly snapshotId: SnapshotId;
   readonly lastIncludedIndex: Index;
   readonly totalBytes: number;
-  /** Whether a witness receives, which takes bases and nothing else; a server unless given. */
+  /**
+   * True if the receiver is a witness, which accepts only snapshots without state ("bases").
+   * Default: false.
+   */
   readonly isBase?: boolean;
 }
 
-/** Takes the bytes of a snapshot file that another node sends. */
+/** Stores the bytes of a snapshot file that another node sends. */
 export interface SnapshotReceiver extends Reception {
-  /** How many bytes from the start are there: where to go on. */
+  /** The number of bytes stored so far, which is the offset at which the transfer continues. */
   readonly storedBytes: number;
   /**
-   * Takes bytes that start at `offset`, which must be {@linkcode SnapshotReceiver.storedBytes}.
-   * They are verified and written before it returns; it resolves when more may come. After a
-   * rejection the receiver is of no use, and what was received is thrown away.
+   * Appends bytes at `offset`, which must equal {@linkcode SnapshotReceiver.storedBytes}. The bytes
+   * are verified and written synchronously. The promise resolves when the receiver is ready for
+   * more. After a rejection, the received data is deleted and the receiver cannot be used.
    *
-   * @throws {ProtocolError} If the bytes are not those of this snapshot.
-   * @throws {StorageError} If they cannot be written: the disk is full, say.
+   * @throws {ProtocolError} If the bytes are corrupt or belong to another snapshot.
+   * @throws {StorageError} If the bytes cannot be written, for example because the disk is full.
    */
   append(offset: number, bytes: Uint8Array): Promise<void>;
   /**
-   * Ends the reception, of which every byte is there. When it resolves the snapshot is durable and
-   * the newest one. It was verified to the last byte: header, each chunk, trailer.
+   * Completes the transfer after all bytes have been appended. When this resolves, the snapshot is
+   * fully verified, durable, and the newest snapshot in the store.
    *
-   * @throws {ProtocolError} If something is missing, or a newer snapshot is stored meanwhile.
-   * @throws {StorageError} If it cannot be made durable.
+   * @throws {ProtocolError} If bytes are missing, or a newer snapshot was stored in the meantime.
+   * @throws {StorageError} If the snapshot cannot be made durable.
    */
   finish(): Promise<StoredSnapshot>;
-  /** Throws away what was received. */
+  /** Stops the transfer and deletes the received data. */
   abort(): Promise<void>;
 }
 
-/** The state that becomes a snapshot. */
+/** The serialized state of the state machine, as a sequence of chunks. */
 export interface StateChunks extends Iterator<Uint8Array, void> {
-  /** Nobody reads this chunk any more: its memory may be used again. To call it is no duty. */
+  /**
+   * Signals that the consumer has finished with a chunk, so its memory can be reused. Calling this
+   * is optional.
+   */
   giveBack?(chunk: Uint8Array): void;
 }
 
-/** The snapshots of one node. */
+/** Stores the snapshots of one node. */
 export interface SnapshotStore {
-  /** The newest complete one, or null. */
+  /** The newest complete snapshot, or null if there is none. */
   readonly latest: StoredSnapshot | null;
 
-  /** The complete ones before it that are still there, ascending. */
+  /** The retained snapshots before `latest`, oldest first. */
   readonly older?: readonly StoredSnapshot[];
 
-  /** Removes those, as far as it can: their room is needed. */
+  /** Removes the snapshots in `older` to free disk space. Ignores failures. */
   removeOlder?(): Promise<void>;
 
-  /** How many bytes there is room for; null where the file system does not say. */
+  /** Returns the free space in bytes, or null if the file system does not report it. */
   freeBytes(): Promise<number | null>;
 
   /**
-   * Writes a snapshot, drawing `chunks` in slices of a few milliseconds between which other events
-   * get their turn. When it resolves the snapshot is durable; older ones are removed, but for
-   * those to be `kept`. `chunks` is drawn to its end or told to return. What `chunks` throws it
-   * rejects with.
+   * Writes a snapshot. Consumes `chunks` in time slices of a few milliseconds, and yields to the
+   * event loop between slices.
+   *
+   * When this resolves, the snapshot is durable, and older snapshots are removed unless they are in
+   * `kept`. The iterator is either exhausted or closed with `return()`. If the iterator throws,
+   * this rejects with the same error.
    */
   write(
     meta: SnapshotMeta,
@@ -104,24 +116,31 @@ export interface SnapshotStore {
     kept?: readonly StoredSnapshot[],
   ): Promise<StoredSnapshot>;
 
-  /** Opens a snapshot for reading, which stays possible when a newer one has replaced it. */
+  /**
+   * Opens a snapshot for reading. The reader keeps working after a newer snapshot replaces this
+   * one.
+   */
   openReader(snapshot: StoredSnapshot): Promise<SnapshotReader>;
 
   /**
-   * The state that a snapshot carries, each chunk verified before it is handed out. Whoever uses it
-   * must draw it to the end: only then is it known to be whole. Throws a BadDataError that names
-   * file and offset where the file is damaged.
+   * Yields the state machine data of a snapshot, verifying each chunk first. The caller must
+   * iterate to the end, because only then is the snapshot known to be complete. If the file is
+   * damaged, throws a BadDataError with the file name and the offset.
    */
   state(snapshot: StoredSnapshot): AsyncIterable<Uint8Array>;
 
   /**
-   * Takes a snapshot that another node sends, or goes on with it where a connection broke or this
-   * process was started again. What was received of any other one is thrown away.
+   * Starts receiving a snapshot from another node, or resumes after a lost connection or a restart.
+   * Deletes the partial data of any other snapshot.
    *
-   * @throws {StorageError} If it cannot be stored, as there is no room for the rest of it, say.
+   * @throws {StorageError} If the snapshot cannot be stored, for example because the remaining
+   *   bytes do not fit on the disk.
    */
   receive(reception: Reception): Promise<SnapshotReceiver>;
 
-  /** Ends what is under way and frees what is held; what was received stays for the next start. */
+  /**
+   * Stops running operations and releases resources. A partly received snapshot is kept, so that
+   * its transfer can resume after a restart.
+   */
   close(): Promise<void>;
 }

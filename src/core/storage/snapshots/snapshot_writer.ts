@@ -1,10 +1,11 @@
 /**
- * The writer of a snapshot file. It works in slices of a few milliseconds, between which other
- * events get their turn: a large state takes seconds, and a node must answer meanwhile. Between two
- * slices it rests, for other threads and nodes on the machine have work that somebody waits for.
+ * Writes snapshot files. A large state takes seconds to write, and the node must keep serving
+ * requests during that time. So the writer works in time slices of a few milliseconds and yields to
+ * the event loop between them. It also sleeps between slices, to leave CPU time for more urgent
+ * work by other threads and nodes on the host.
  *
- * The file is synced every few MiB. The kernel lets a process that has written much more than the
- * disk takes wait in its next write, and a write blocks the loop.
+ * The file is synced every few MiB. Otherwise the kernel would throttle the next write after too
+ * many dirty pages, and that write would block the event loop.
  *
  * @module
  */
@@ -25,18 +26,17 @@ import {
 } from "./snapshot_format.ts";
 import type { StateChunks } from "./snapshot_store.ts";
 
-/** What {@linkcode writeSnapshotFile} works with. */
 interface WriteSnapshotOptions {
-  /** An empty file. */
+  /** The destination file, which must be empty. */
   readonly file: File;
   readonly clock: Clock;
   readonly meta: SnapshotMeta;
   readonly chunks: StateChunks;
-  /** Asked after each slice: whether to give up. */
+  /** Checked after each time slice. Returning true aborts the write. */
   readonly isStopped: () => boolean;
 }
 
-/** Writes and syncs everything, and resolves to the length of the file. */
+/** Writes and syncs a complete snapshot file. Returns the size of the file. */
 export async function writeSnapshotFile(options: WriteSnapshotOptions): Promise<number> {
   const { file, clock, meta, chunks, isStopped } = options;
   const writer = new SnapshotFileWriter(file, encodeHeader(meta));
@@ -54,20 +54,19 @@ export async function writeSnapshotFile(options: WriteSnapshotOptions): Promise<
   return writer.bytes;
 }
 
-/** What {@linkcode copySnapshot} copies. */
 interface CopySnapshotOptions {
-  /** The snapshot file whose state is copied. */
+  /** The path of the source snapshot file. */
   readonly from: string;
-  /** The data directory that gets it. */
+  /** The path of the destination data directory. */
   readonly path: string;
-  /** The header that it gets. */
+  /** The metadata for the header of the copy. */
   readonly meta: SnapshotMeta;
   readonly progressed?: BackupListener;
 }
 
 /**
- * Copies the state of a snapshot file into a data directory, under another header; every byte is
- * verified. The copy is durable when this resolves, and counts once it is published.
+ * Copies a snapshot file into a data directory with a new header, verifying every byte. The copy is
+ * durable when this resolves, but has a temporary name until {@linkcode publishSnapshot} is called.
  */
 export async function copySnapshot(
   runtime: Runtime,
@@ -87,7 +86,7 @@ export async function copySnapshot(
   }
 }
 
-/** Has a copy in the data directory at `path` count as a snapshot, durably. */
+/** Durably renames a file written by {@linkcode copySnapshot} to its final name. */
 export async function publishSnapshot(
   files: FileSystem,
   path: string,
@@ -97,7 +96,7 @@ export async function publishSnapshot(
   await files.syncDirectory(`${path}/snapshots`);
 }
 
-/** Writes some chunks; true where there are no more. */
+/** Writes chunks until the time slice is used up. Returns true if there are no more chunks. */
 function drawSlice(
   writer: SnapshotFileWriter,
   { slice, chunks }: { readonly slice: TimeSlice; readonly chunks: StateChunks },
@@ -112,7 +111,7 @@ function drawSlice(
   return false;
 }
 
-/** Puts the parts of a snapshot one behind the other. */
+/** Appends the header, the chunks and the trailer of a snapshot to a file. */
 class SnapshotFileWriter {
   readonly #file: File;
   #bytes = 0;
@@ -127,7 +126,7 @@ class SnapshotFileWriter {
     this.#write([header]);
   }
 
-  /** The length of the file. */
+  /** The number of bytes written so far. */
   get bytes(): number {
     return this.#bytes;
   }
@@ -136,7 +135,7 @@ class SnapshotFileWriter {
     return this.#bytes - this.#syncedBytes;
   }
 
-  /** Writes some of the state. */
+  /** Appends state machine data, split into chunks of at most `SNAPSHOT_CHUNK_BYTES_MAX`. */
   put(state: Uint8Array): void {
     for (let at = 0; at < state.length; at += SNAPSHOT_CHUNK_BYTES_MAX) {
       const body = state.subarray(at, at + SNAPSHOT_CHUNK_BYTES_MAX);
@@ -171,48 +170,50 @@ class SnapshotFileWriter {
   }
 }
 
-/** How long one slice takes, but for the last piece of work that was begun in it. */
+/** The target length of a time slice. The last step of a slice can run beyond it. */
 const SLICE_MS = 2;
 
-/** The most bytes of one slice: on a clock that stands still it must end too. */
+/** The maximum bytes per slice, so that a slice ends even if the clock does not advance. */
 const SLICE_BYTES = 1024 * 1024;
 
-/** No timer is set for less. */
+/** The shortest sleep. For less than this, the slice only yields to the event loop. */
 const REST_MS_MIN = 1;
 
-/** A process that stood still has not taken longer because others had work. */
+/**
+ * The longest sleep. A very long slice means that the process was paused, not that the CPU is busy.
+ */
 const REST_MS_MAX = 50;
 
 /**
- * Long work in slices of a few milliseconds, between which other events get their turn: a large
- * state takes seconds to write or to read, and a node must answer meanwhile.
+ * Splits long work into slices of a few milliseconds, and yields to the event loop between them. A
+ * large state takes seconds to write or read, and the node must keep serving requests during that
+ * time.
  */
 export class TimeSlice {
   readonly #clock: Clock;
   #startMs: number;
   #bytes = 0;
 
-  /** Begins the first slice. */
   constructor(clock: Clock) {
     this.#clock = clock;
     this.#startMs = clock.nowMs();
   }
 
-  /** Notes what was done in it; true where it is time for others. */
+  /** Records `bytes` of work. Returns true if the slice is used up and the caller should yield. */
   spend(bytes: number): boolean {
     this.#bytes += bytes;
     return this.#bytes >= SLICE_BYTES || this.#clock.nowMs() >= this.#startMs + SLICE_MS;
   }
 
-  /** Lets others have their turn, and begins the next slice. */
+  /** Yields to the event loop, then starts the next slice. */
   async end(): Promise<void> {
     await nextTurn(this.#clock);
     this.#begin();
   }
 
   /**
-   * The same for work that nobody waits for: leaves the processor alone for twice as long as the
-   * slice took. Where others want it too a slice takes longer, and so does the rest.
+   * Like `end`, but for background work: sleeps for twice as long as the slice took. If the CPU is
+   * busy, slices take longer, so the sleeps get longer too.
    */
   async rest(): Promise<void> {
     const restMs = Math.min(REST_MS_MAX, 2 * (this.#clock.nowMs() - this.#startMs));
