@@ -1,5 +1,5 @@
 /**
- * The requests of a program to the node in its process, as promises.
+ * Promise wrappers for the node's callback-based requests, for an application in the same process.
  *
  * @module
  */
@@ -10,7 +10,7 @@ import { ofCommand } from "../../base/errors.ts";
 import type { Bytes } from "../../base/types.ts";
 import type { QueryFreshness, QueryOutcome } from "../../core/wire/messages/client_messages.ts";
 
-/** Has a node take a command; resolves when it is applied there. */
+/** Proposes a command on the node. Resolves after that node has applied it. */
 export function awaitProposal(
   node: Requests,
   command: Uint8Array,
@@ -27,7 +27,7 @@ export function awaitProposal(
   });
 }
 
-/** Has a node answer a query. */
+/** Runs a query on the node and resolves with the result. */
 export function awaitAnswer(
   node: Requests,
   query: Uint8Array,

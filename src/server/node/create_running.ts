@@ -19,12 +19,12 @@ interface RunningParts {
   readonly birth: Birth;
   readonly gate: CommandGate;
   readonly blackBox: BlackBox | null;
-  /** The position up to which the state machine was restored. */
+  /** The log position up to which the state machine was restored. */
   readonly appliedPosition: AppliedPosition;
   readonly callbacks: DriverNode;
 }
 
-/** The caller starts the driver. */
+/** Creates the core and its driver, but does not start the driver. */
 export function createRunning(
   node: ThisNode,
   { birth, gate, blackBox, appliedPosition, callbacks }: RunningParts,
@@ -53,7 +53,7 @@ export function createRunning(
   const owner = { nodeId, clusterId, instanceId, version, heartbeatMs, electionTimeoutMs };
   const consensus = blackBox?.createCore(coreOptions, owner) ?? new Consensus(coreOptions);
   const driver = new DriverLoop({
-    // The driver picks its settings and its stores from these three.
+    // The driver takes the settings and stores that it needs from these three objects.
     ...options,
     ...timing,
     ...storage,

@@ -1,6 +1,7 @@
 /**
- * A gateway, as a node sees it: a port for programs that speak the protocol of another system.
- * Whoever starts the node hands it in, so the node knows none of them.
+ * The interface between a node and a gateway, which is an extra port for clients that use the
+ * protocol of another system, such as etcd. The code that starts the node passes the gateway in, so
+ * the node does not depend on any implementation.
  *
  * @module
  */
@@ -14,13 +15,13 @@ import type { Port, Service } from "./port/port.ts";
 import type { EtcdOptions } from "./options/node_options.ts";
 import type { ThisNode } from "./this_node.ts";
 
-/** What operators ask of a node through a gateway. */
+/** The administrative operations that a gateway can call on its node. */
 export interface AdministeredNode {
   readings(): NodeReadings;
   transferLeadership(target: NodeId): Promise<unknown>;
 }
 
-/** A node that answers. */
+/** The parts of a node that a gateway needs to serve requests. */
 export interface AnsweringNode {
   readonly node: ThisNode;
   readonly requests: Requests & AdministeredNode;
@@ -28,26 +29,32 @@ export interface AnsweringNode {
   readonly access: AccessControl;
 }
 
-/** It listens from before the node opens its data, and stops with the node's own port. */
+/**
+ * A port for another protocol. It starts to listen before the node opens its data directory, and
+ * stops together with the node's main port.
+ */
 export interface Gateway extends Service {
-  /** Where it listens. */
+  /** The address on which the gateway listens. */
   readonly address: Address;
-  /** Clients that are connected. */
+  /** The number of open client connections. */
   readonly connectionCount: number;
-  /** The calls of all clients so far. */
+  /** The metrics of all client calls since the start. */
   readonly calls: readonly CallReadings[];
-  /** Has this node answer from now on. */
+  /** Starts to serve requests with this node. */
   serve(node: AnsweringNode): void;
-  /** Listens where the node's own port does, if it has the same name. */
+  /**
+   * Listens on the same additional addresses as the node's main port, if both use the same host
+   * name. See `NamedListener`.
+   */
   follow(neighbours: Neighbours): Promise<void>;
   /**
-   * Listens no more and sends its clients elsewhere, while the node still works. Resolves when they
-   * have the answers to all that they have sent.
+   * Stops listening and directs the clients to other nodes, while this node keeps running. Resolves
+   * after the clients have received the responses to all their requests.
    */
   leave(): Promise<void>;
-  /** Listens no more; who is connected gets the answers that there are. */
+  /** Stops listening. Connected clients still receive the responses that are ready. */
   stop(): void;
 }
 
-/** Makes a gateway listen. */
+/** Creates a gateway and starts its listener. */
 export type OpenGateway = (port: Port, listen: EtcdOptions) => Promise<Gateway>;

@@ -1,5 +1,6 @@
 /**
- * The first phase of a graceful stop: transfer leadership and finish the accepted requests.
+ * The first phase of a graceful stop, which transfers leadership and finishes the accepted
+ * requests.
  *
  * @module
  */
@@ -9,10 +10,11 @@ import type { NodeParts } from "./node_parts.ts";
 import type { Running } from "./this_node.ts";
 
 /**
- * Resolves early if no other voter is connected, because nothing can be committed then. That is
- * common: a program often stops all its nodes together.
+ * Transfers leadership, and resolves after the accepted requests have finished. Resolves early if
+ * no other voter is connected, because nothing can be committed then. That is common, because an
+ * application often stops all its nodes together.
  *
- * @param client The node's embedded client, if the application has used it.
+ * @param client The node's embedded client, or null if the application has not used it.
  */
 export function handOverAndDrain(
   parts: NodeParts,
@@ -38,8 +40,9 @@ export function handOverAndDrain(
 }
 
 /**
- * etcd clients do not retry a rejected request, so the driver serves until they have disconnected.
- * Other clients are disconnected after the transfer, when they can find the new leader.
+ * Disconnects the clients and drains the driver. The driver keeps serving until the etcd clients
+ * have disconnected, because they do not retry a rejected request. Other clients are disconnected
+ * after the leadership transfer, so that they can find the new leader.
  */
 async function drain(
   { node, clients, etcd }: NodeParts,

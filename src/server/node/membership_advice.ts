@@ -1,4 +1,7 @@
-/** Advice for a node that cannot form, join, or reach its cluster. */
+/**
+ * Error messages and fix steps for a node that cannot bootstrap, join or reach its cluster. Most
+ * have one wording for the library and one for the CLI.
+ */
 import {
   byCommand,
   commandWords,
@@ -14,7 +17,10 @@ import {
 } from "../../base/advice.ts";
 import type { Address, ClusterId, NodeId } from "../../base/types.ts";
 
-/** How an empty directory joins a cluster, behind what `before` says. */
+/**
+ * Returns the step for joining a cluster with an empty data directory. `before` is the introductory
+ * text.
+ */
 function startJoining(
   before: string,
   { id, data, join, listen = "HOST:PORT" }: {
@@ -32,7 +38,7 @@ function startJoining(
   };
 }
 
-/** The same advice for a node that may be a witness, and is to start as one again. */
+/** Adds the witness option to the start commands in `fix` if the node is a witness. */
 export function keepingKind(
   { isWitness }: { readonly isWitness?: boolean },
   fix: readonly Words[],
@@ -47,12 +53,18 @@ export function keepingKind(
   }));
 }
 
-/** For a voter that is not replaced while others are silent. */
+/**
+ * Returns the fix for a failed voter that cannot be replaced because other voters are also
+ * unreachable.
+ */
 export function silentVotersFix(id: NodeId): string {
   return `start one of the unreachable nodes, or run raft member remove ${id}`;
 }
 
-/** For a node on an empty directory that was not told how its cluster forms. */
+/**
+ * Returns the error message for a node with an empty data directory and no option to bootstrap or
+ * join.
+ */
 export function noFormation(id: NodeId, path: string): Words {
   const what = `Cannot start node ${id}, because the data directory "${path}" does not belong to ` +
     "a cluster yet";
@@ -63,7 +75,10 @@ export function noFormation(id: NodeId, path: string): Words {
   };
 }
 
-/** For such a node, which may have forgotten where its data are. */
+/**
+ * The fix for the `noFormation` error. The node may also have been started with the wrong data
+ * directory.
+ */
 export const FORMATION_FIX: readonly Words[] = [
   {
     program: "if this node was a member before, its data is in another directory: check dataPath",
@@ -76,24 +91,27 @@ export const FORMATION_FIX: readonly Words[] = [
   },
 ];
 
-/** For a node that the members have never heard of. */
+/** The fix for a node that the cluster does not know as a member. */
 export const UNKNOWN_MEMBER_FIX =
   "check its id, and that every node was started with the same --peers; a new node joins " +
   "with raft start --join";
 
-/** For nodes that take each other for members of another cluster. */
+/** The fix for nodes that reject each other because their cluster ids differ. */
 export const WRONG_CLUSTER_FIX: Words = {
   program: "check the addresses, and that clusterName and formation are the same on every node",
   command: "check the addresses, and that the cluster name and --peers are the same on every node",
 };
 
-/** For a node that was sent to another cluster than the one it was started for. */
+/** The fix for a node whose join endpoints belong to a different cluster than the expected one. */
 export const WRONG_JOIN_FIX: Words = {
   program: "check formation.endpoints and clusterName",
   command: "check --join and --cluster",
 };
 
-/** For a node that met members of other clusters only; `whose` says whose members it looks for. */
+/**
+ * Returns the fix for a joining node that reached only members of other clusters. `whose` describes
+ * the cluster that the node should join.
+ */
 export function findMembersFix(id: NodeId, whose: string): Words {
   const what = `use the current addresses of members of ${whose}`;
   return {
@@ -102,7 +120,7 @@ export function findMembersFix(id: NodeId, whose: string): Words {
   };
 }
 
-/** For a node whose cluster knows it no more: how it comes back. */
+/** Returns the steps with which a node that is no longer a member can join again. */
 export function joinAnewFix(id: NodeId, member: Address): Words[] {
   return [
     "keep the old data directory: it may contain data that no other node has",
@@ -114,7 +132,10 @@ export function joinAnewFix(id: NodeId, member: Address): Words[] {
   ];
 }
 
-/** For a node that was started as a witness and added as a server, or the other way round. */
+/**
+ * Returns the fix for a node that was started as a witness but is registered as a server, or the
+ * reverse. `isWitness` is the registered role.
+ */
 export function otherKindFix(id: NodeId, member: Address, isWitness: boolean): readonly Words[] {
   const before = `to join as ${isWitness ? "the witness" : "a server"}, with an empty directory`;
   return [
@@ -123,7 +144,10 @@ export function otherKindFix(id: NodeId, member: Address, isWitness: boolean): r
   ];
 }
 
-/** For a node whose cluster is over, and has a new one in its place; `why` it may matter still. */
+/**
+ * Returns the fix for a node whose cluster was replaced by a new cluster. `why` is the reason to
+ * keep the old data directory.
+ */
 export function joinSuccessorFix(id: NodeId, member: Address, why: string): Words[] {
   return [
     `keep the old data directory: ${why}`,
@@ -135,12 +159,14 @@ export function joinSuccessorFix(id: NodeId, member: Address, why: string): Word
   ];
 }
 
-/** For a node that was removed, and had the address `own`. */
+/** Returns the step for adding a removed node again. `own` is its previous address. */
 export function removedFix(id: NodeId, member: Address, own: Address): Words {
   return startJoining("to add it again", { id, data: "NEW", join: member, listen: own });
 }
 
-/** Where a member is, before anything is done to it. */
+/**
+ * Returns the step that checks a member's address and health before the operator changes anything.
+ */
 function lookFirst(id: NodeId, member: Address): Words {
   const look = `first check where node ${id} runs and whether it is reachable`;
   return {
@@ -149,7 +175,10 @@ function lookFirst(id: NodeId, member: Address): Words {
   };
 }
 
-/** How a node takes the place of one of which nobody knows here whether it runs. */
+/**
+ * Returns the steps for replacing a member. They are conditional, because this node cannot
+ * determine whether that member is still running.
+ */
 function replaceIfLost(id: NodeId, member: Address): Words[] {
   const lost = `only if node ${id} is permanently down and its data directory is lost`;
   return [{
@@ -158,7 +187,10 @@ function replaceIfLost(id: NodeId, member: Address): Words[] {
   }, startJoining("then, with an empty directory", { id: "NEW", data: "DIR", join: member })];
 }
 
-/** For a node whose id is known with another data directory, of which it knows no more. */
+/**
+ * Returns the fix for a node whose id is registered with another data directory, if no details
+ * about that member are available.
+ */
 export function lostDirectoryFix(id: NodeId, member: Address): Words[] {
   return [
     lookFirst(id, member),
@@ -173,7 +205,10 @@ export function lostDirectoryFix(id: NodeId, member: Address): Words[] {
   ];
 }
 
-/** For a node that founded the cluster `clusterId` at `path`, and is a member of another one. */
+/**
+ * Returns the fix for a node that bootstrapped cluster `clusterId` in `path` by mistake, while it
+ * was a member of another cluster.
+ */
 export function mistakenFounderFix(
   id: NodeId,
   { member, path, clusterId }: {
@@ -194,13 +229,16 @@ export function mistakenFounderFix(
   ];
 }
 
-/** A cluster, as people tell it from others. */
+/** The id and name that identify a cluster in messages. */
 interface NamedCluster {
   readonly clusterId: ClusterId;
   readonly clusterName: string;
 }
 
-/** For a node of the cluster `own` that was told to be with those at `addresses`, of `other`. */
+/**
+ * Returns the message for a node in cluster `own` whose start options point to nodes of cluster
+ * `other`.
+ */
 export function twoClusters(
   own: NamedCluster & { readonly nodeId: NodeId; readonly path: string },
   other: NamedCluster & { readonly addresses: readonly Address[] },
@@ -213,14 +251,17 @@ export function twoClusters(
   return { program: say("the formation option"), command: say("--join or --peers") };
 }
 
-/** For such a node whose own cluster is the one that is meant. */
+/** The fix for the `twoClusters` message if the node should stay in its current cluster. */
 export const OWN_CLUSTER_FIX: Words = {
   program: 'to keep this node in its current cluster, start it with formation { kind: "existing" }',
   command: "to keep this node in its current cluster, start it without --join and --peers " +
     "(RAFT_JOIN, RAFT_PEERS)",
 };
 
-/** For a node of the cluster `own` that cannot ask one which it was told to be with, and why. */
+/**
+ * Returns the warning for a node in cluster `own` that cannot check the cluster of a configured
+ * peer. `reason` is the TLS error.
+ */
 export function untrustedNamed(own: NamedCluster, reason: string): Words {
   const say = (by: string, without: string): string =>
     `This node stays in cluster "${own.clusterName}" (${own.clusterId}); ${by} points to a ` +
@@ -232,29 +273,44 @@ export function untrustedNamed(own: NamedCluster, reason: string): Words {
   };
 }
 
-/** For such a node whose member `id` should be where the other cluster answers. */
+/**
+ * Returns the fix for the `twoClusters` message if the other cluster responds at the address of
+ * member `id`.
+ */
 export function strayMemberFix(id: NodeId, address: Address): string {
   return `node ${id} of this cluster is registered at ${address}: if it was started there with ` +
     "the wrong data directory, restart it with its own, and keep both directories";
 }
 
-/** For such a node whose cluster was restored or recovered from the other one. */
+/**
+ * The fix for the `twoClusters` message if this cluster was restored or recovered from the other
+ * cluster.
+ */
 export const FORMER_CLUSTER_FIX = "this cluster was restored or recovered to replace the other " +
   "cluster: let clients write to only one of them; to use this cluster, stop the nodes of the " +
   "other cluster and keep their data directories";
 
-/** How such a node gets into the other cluster. */
+/**
+ * The settings with which a node could leave its cluster and join the other cluster that its
+ * options point to.
+ */
 export interface WayOver {
   readonly start: NewStart;
-  /** A member of the other cluster; all of them, as a list, while that has not formed. */
+  /**
+   * The option and its value: `join` with the address of a member, or `peers` with the full list if
+   * the other cluster is still bootstrapping.
+   */
   readonly how: readonly ["join" | "peers", string];
-  /** Who is known there at the address of this node; null for nobody. */
+  /**
+   * The member that the other cluster has registered at this node's address. Null if there is none.
+   */
   readonly holder: Holder | null;
 }
 
 /**
- * For such a node where the other cluster is meant. `served` is its own cluster where that goes on
- * to serve, and may hold something: nothing of it is deleted or written over.
+ * Returns the fix for the `twoClusters` message if the node should move to the other cluster.
+ * `served` is the node's current cluster if that keeps running and may contain data, and otherwise
+ * null. No step deletes or overwrites that data.
  */
 export function otherClusterMeantFix(
   { start, how, holder }: WayOver,
@@ -285,13 +341,16 @@ export function otherClusterMeantFix(
   ];
 }
 
-/** For a node that the others dial at an address which it has left. */
+/** Returns the fix for a node that has moved while its peers still connect to its old address. */
 export function movedFix(id: NodeId, address: Address): string {
   return `the leader normally updates the address; otherwise run ${setAddress(id, address)}; if ` +
     "there is no leader, restart all nodes with their current addresses in --peers";
 }
 
-/** For a node whose name leads to loopback alone, and that other machines are to reach. */
+/**
+ * Returns the fix for a node that other hosts cannot reach because its host name resolves only to a
+ * loopback address.
+ */
 export function ownNameFix(name: string): string {
   return `map ${name} to this machine's network address in /etc/hosts, and restart the node`;
 }

@@ -36,12 +36,11 @@ import { WitnessWatch } from "./status/witness_watch.ts";
 import { storageService } from "./storage/storage_service.ts";
 import type { ThisNode } from "./this_node.ts";
 
-/** The node that owns the parts. */
+/** The interface of the node that owns the parts. */
 interface PartsOwner extends ServedNode {
   readonly news: NodeNews | null;
 }
 
-/** The parts of one node. */
 export class NodeParts {
   readonly node: ThisNode;
   readonly stateMachine: StateMachine;
@@ -60,9 +59,9 @@ export class NodeParts {
   readonly peers: PeerService;
   readonly forks: ForkWatch;
   readonly backups: BackupService;
-  /** In the order of their hooks and of their status notes. */
+  /** The node calls the hooks and lists the status notes in this order. */
   readonly services: readonly NodeService[];
-  /** The position up to which the state machine was restored at startup. */
+  /** The log position up to which the state machine was restored at startup. */
   startPosition: AppliedPosition = NOTHING_APPLIED;
   /** Null if the flight recorder is disabled. */
   blackBox: BlackBox | null = null;
@@ -142,7 +141,10 @@ export class NodeParts {
     ];
   }
 
-  /** The service for client connections, unless the options replace it. */
+  /**
+   * Returns the service for client connections. The `serveClient` option overrides the default
+   * service.
+   */
   clientService(): Service {
     const { serveClient } = this.node.options;
     if (serveClient !== undefined) return clientService(serveClient);
@@ -151,7 +153,9 @@ export class NodeParts {
     return { ...clientService(serve), stop: () => this.clients.close() };
   }
 
-  /** The known and the configured addresses of the cluster's nodes. */
+  /**
+   * Returns the addresses of the cluster's nodes, from the membership and from the start options.
+   */
   nodeAddresses(): Address[] {
     const { formation, otherAddresses = [] } = this.node.options;
     const members = this.members.all;
@@ -163,14 +167,20 @@ export class NodeParts {
     return [...known.map(({ address }) => address), ...asked].filter((address) => address !== "");
   }
 
-  /** True if the store has never held a key, or another state machine has never had a command. */
+  /**
+   * True if the key-value store has never contained a key, or if the state machine has never
+   * applied a command.
+   */
   get #isBlank(): boolean {
     if (this.store?.hasNeverHadKey) return true;
     return this.startPosition.index === 0 &&
       this.node.running?.driver.applyLoop.hasFedMachine === false;
   }
 
-  /** Called once the node belongs to a cluster. */
+  /**
+   * Creates and starts the Raft core and its driver. Called after the node has bootstrapped, joined
+   * or resumed its cluster.
+   */
   #startDriver(): void {
     const { node, members } = this;
     const running = createRunning(node, {
@@ -187,7 +197,8 @@ export class NodeParts {
           this.#followConfiguration();
           this.#membershipEvents.configurationChanged();
           this.#owner.news?.changed("members");
-          // The format or the version may have been upgraded since the handshakes.
+          // Check the connected peers again, because the format or the state machine version may
+          // have been upgraded since their handshakes.
           node.transport.recheck((id, reply) => members.checkProgram(id, reply));
         },
         applied: () => {

@@ -1,6 +1,6 @@
 /**
- * The lifecycle of the services that run beside the consensus core. A new feature implements the
- * members that it needs, and is added to `services` in node_parts.ts.
+ * The lifecycle hooks of the services that run alongside the consensus core. To add a feature,
+ * implement the hooks that it needs and add it to `services` in node_parts.ts.
  *
  * @module
  */
@@ -8,18 +8,22 @@ import type { RaftStatus } from "../../core/driver/requests/requests.ts";
 import type { Note } from "../../core/wire/messages/note_codes.ts";
 import type { Running } from "./this_node.ts";
 
-/** A service of a node. The node calls each hook at most once, in the order of its services. */
+/**
+ * A background service of a node. The node calls each hook at most once, and calls the services in
+ * list order.
+ */
 export interface NodeService {
   /**
-   * The node listens and knows its address. A node that resumes from its data directory has started
-   * its driver by then; a node that bootstraps or joins has not.
+   * Called after the node has started to listen and has determined its address. A node that resumes
+   * from its data directory has already started its driver. A node that bootstraps or joins has
+   * not.
    */
   onListening?(): void;
-  /** The consensus core exists, and the driver is about to start. */
+  /** Called after the consensus core is created, just before the driver starts. */
   onCoreCreated?(running: Running): void;
-  /** The driver has started. */
+  /** Called after the driver has started. */
   onDriverStarted?(running: Running): void;
-  /** The node is stopping. After a failed start, the other hooks may not have run. */
+  /** Called when the node stops. If the start failed, the other hooks may not have been called. */
   close?(): void;
   /** The problems to show in the status of a running node. */
   readonly notes?: readonly Note[];

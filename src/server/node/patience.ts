@@ -1,5 +1,5 @@
 /**
- * The timeout of a program's requests to the node in its process.
+ * Timeouts and cancellation for an application's requests to the node in its own process.
  *
  * @module
  */
@@ -8,41 +8,52 @@ import { AbortWatch } from "../../client/pending/abort_watch.ts";
 import { AbortedError, ofCommand, type RaftError } from "../../base/errors.ts";
 import type { Clock } from "../../base/runtime/runtime.ts";
 
-/** How long to wait at most. */
+/** Limits how long a call waits. */
 export interface WaitOptions {
-  /** The most milliseconds to wait; as long as the node runs unless given. */
+  /** The timeout, in milliseconds. Default: wait until the node stops. */
   readonly timeoutMs?: number;
-  /** Ends the wait, which rejects with an `AbortedError`; what was asked may be done anyway. */
+  /**
+   * Cancels the wait, so that the call rejects with an `AbortedError`. The operation may still take
+   * effect.
+   */
   readonly signal?: AbortSignal | undefined;
 }
 
-/** What is waited for. */
+/** An operation to wait for. */
 interface Awaited<Result> {
-  /** The options that its call takes, unless that has checked them. */
+  /** The option names that the call accepts. Omitted if the caller has already checked them. */
   readonly known?: KnownOptions;
-  /** Begins it; not called where the signal is aborted already. */
+  /** Starts the operation. Not called if the signal is already aborted. */
   readonly begin: () => Promise<Result>;
-  /** What is known of it when the wait ends early. */
+  /**
+   * The `applied` value of the error if the wait is aborted: "no" if the operation cannot have
+   * taken effect.
+   */
   readonly applied: "no" | "unknown";
-  /** The error where the time is over. */
+  /** Creates the error for a timeout. */
   readonly expired: (timeoutMs: number) => RaftError;
-  /** The id of the command that it is, for the error. */
+  /** The command id to attach to the error, if the operation is a command. */
   readonly commandId?: Uint8Array;
-  /** Called at the end of the wait. */
+  /** Called when a wait with a timeout or a signal ends. */
   readonly end?: () => void;
 }
 
-/** Ends waits in time, or by a signal; leaves neither a timer nor a listener behind. */
+/**
+ * Ends waits on a timeout or an abort signal. Removes the timer and the abort listener after each
+ * wait.
+ */
 export class Patience {
   readonly #clock: Clock;
   readonly #aborts = new AbortWatch();
 
-  /** Nobody waits yet. */
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
-  /** Waits for something for as long as the options say. */
+  /**
+   * Runs an operation, and rejects if the timeout expires or the signal is aborted before it
+   * finishes.
+   */
   within<Result>(
     options: WaitOptions,
     { known, begin, applied, expired, commandId, end = () => {} }: Awaited<Result>,

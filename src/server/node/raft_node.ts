@@ -1,5 +1,5 @@
 /**
- * The life of a node: it opens its storage, starts its parts, serves requests, and closes.
+ * The lifecycle of a node: it opens its storage, starts its parts, serves requests and shuts down.
  * node_parts.ts creates and connects the parts. Applications use the node through {@linkcode Raft}.
  *
  * @module
@@ -81,44 +81,49 @@ import { openBlackBox } from "./storage/open_black_box.ts";
 import { closeStorage, openStorage } from "./storage/open_storage.ts";
 import { type Running, ThisNode } from "./this_node.ts";
 
-/** Why a node stopped: null where it was asked to. */
+/** The reason why a node stopped. */
 export interface StopReason {
-  /** The error that stopped it, or null. */
+  /** The error that stopped the node, or null if it was stopped on request. */
   readonly error: Error | null;
 }
 
-/** How a node is to stop. */
+/** The options for stopping a node. */
 export interface StopOptions {
   /**
-   * Whether a leader first has another node lead, and what was taken is answered before connections
-   * end; true unless given.
+   * If true, the node stops gracefully: a leader first transfers leadership, and accepted requests
+   * finish before the connections close. Default: true.
    */
   readonly handOver?: boolean;
-  /** The most milliseconds for that: then the node stops in any case; 3000 unless given. */
+  /**
+   * The time limit for the graceful stop, in milliseconds. After that, the node stops regardless.
+   * Default: 3000.
+   */
   readonly timeoutMs?: number;
 }
 
-/** One node. */
 export class RaftNode implements ServedNode {
-  /** Resolves when the node has stopped, with the error that stopped it, if any. */
+  /** Resolves after the node has stopped, with the error that stopped it, if any. */
   readonly stopped: Promise<StopReason>;
-  /** Ends the waits of the program. */
+  /** Applies timeouts and abort signals to the application's calls. */
   readonly patience: Patience;
-  /** Tells the program what changes; null for nobody. */
+  /** Notifies the application's listeners of changes. Null if notifications are not set up. */
   news: NodeNews | null = null;
   readonly #node: ThisNode;
   readonly #parts: NodeParts;
-  /** Resolves when leadership is handed over, and what was taken is answered. */
+  /**
+   * Resolves after leadership is transferred and the accepted requests have finished. Null until a
+   * graceful stop begins.
+   */
   #leaving: Promise<void> | null = null;
   #ending: Promise<void> | null = null;
   #isStopAnnounced = false;
-  /** Ends what waits for others as soon as the node ends. */
+  /** Aborted when the shutdown begins, to cancel pending waits and probes. */
   readonly #stopping = new AbortController();
-  /** Why it ends, for those who ask its client. */
+  /** The reason for the shutdown, which the embedded client includes in its errors. */
   #endNote = "";
   #client: RaftClient | null = null;
   #resolveStopped: (reason: StopReason) => void = () => {};
-  /** Lets another node have the state machine. */
+  /** Releases the state machine, so that another node can use it. */
   #endService: () => void = () => {};
 
   private constructor(port: Port, options: NodeOptions, storage: RaftStorage) {
@@ -132,7 +137,8 @@ export class RaftNode implements ServedNode {
       owner: {
         membersChanged: () => {
           this.#parts.waiters.check();
-          // The transport counts a connection as established only after it has reported it.
+          // Defer the check, because the transport marks a connection as established only after
+          // this callback returns.
           this.#node.clock.defer(() => this.#parts.ownAddress.check());
         },
         fail: (error) => void this.#end(error),
@@ -143,7 +149,10 @@ export class RaftNode implements ServedNode {
     port.offer(this.#parts.peers);
   }
 
-  /** Starts a node on a port where others may offer services too; see `Raft.start`. */
+  /**
+   * Starts a node on a port, on which the caller may also register other services. See
+   * `Raft.start`.
+   */
   static async start(
     port: Port,
     options: NodeOptions,
@@ -151,7 +160,7 @@ export class RaftNode implements ServedNode {
   ): Promise<RaftNode> {
     checkNodeOptions(options);
     const { runtime } = port;
-    // One that is not this node's is to leave no trace in the data directory.
+    // Check the certificate first, so that a wrong certificate leaves the data directory untouched.
     await port.certificate?.open();
     const etcd = options.etcd && gateways.etcd ? await gateways.etcd(port, options.etcd) : null;
     const storage = await openStorage(runtime, options).catch((error) => {
@@ -208,48 +217,49 @@ export class RaftNode implements ServedNode {
     return this.#node.options.nodeId;
   }
 
-  /** Where others reach this node. */
+  /** The address at which peers and clients reach this node. */
   get address(): Address {
     return this.#node.address;
   }
 
-  /** Where it answers etcd's API; null for nowhere. */
+  /** The address of the etcd API. Null if it is disabled. */
   get etcdAddress(): Address | null {
     return this.#node.etcdAddress;
   }
 
-  /** The cluster that this node belongs to. */
   get clusterId(): string {
     return this.#node.identity.clusterId;
   }
 
-  /** The log time of this node. */
   get logTimeMs(): LogTimeMs {
     return this.#node.logTimeMs;
   }
 
-  /** An id for a command that has none. */
+  /** Generates an id for a command that was submitted without one. */
   newCommandId(): Uint8Array {
     const random = this.#node.runtime.random.fill(new Uint8Array(REQUEST_ID_RANDOM_BYTES));
     return makeRequestId(this.logTimeMs, random);
   }
 
-  /** Who leads, as this node knows it; null once it stops, for then it hears of nothing. */
+  /**
+   * The leader that this node knows of. Null after the shutdown has begun, because the node
+   * receives no more updates.
+   */
   get leader(): LeaderHint | null {
     return this.#ending === null ? this.#node.leader : null;
   }
 
-  /** The last entry that the state machine has applied. */
+  /** The index of the last entry that the state machine has applied. */
   get appliedIndex(): Index {
     return this.#running?.driver.appliedIndex ?? 0;
   }
 
-  /** Has a function be called whenever entries were applied. */
+  /** Registers a callback that runs after each batch of entries is applied. */
   afterApplied(tell: () => void): void {
     this.#node.afterApplied.add(tell);
   }
 
-  /** Resolves when the node has come so far; see `Raft`. */
+  /** Resolves after the node has reached the given stage of readiness. See `Raft`. */
   ready(readiness: Readiness, options: WaitOptions = {}): Promise<void> {
     const waiter = {};
     return this.patience.within(options, {
@@ -266,8 +276,8 @@ export class RaftNode implements ServedNode {
   }
 
   /**
-   * Takes a command; see {@linkcode Requests}. Four parameters, as one object a request would cost
-   * more than the call.
+   * Submits a command, and delivers the result to `sink`. See {@linkcode Requests}. It takes four
+   * parameters to avoid allocating an object per request.
    */
   proposeTo(
     commandId: Uint8Array,
@@ -279,7 +289,7 @@ export class RaftNode implements ServedNode {
     else this.#running.driver.propose({ commandId, command, sink, requestId });
   }
 
-  /** Takes a query. */
+  /** Submits a query, and delivers the result to `sink`. */
   queryTo(
     query: Uint8Array,
     freshness: QueryFreshness,
@@ -294,7 +304,7 @@ export class RaftNode implements ServedNode {
     this.#running.driver.query({ query, sink, requestId, askedAtMs }, freshness);
   }
 
-  /** Takes a watch. */
+  /** Starts a watch, and delivers its events to `sink`. */
   watchTo(
     watch: Uint8Array,
     freshness: QueryFreshness,
@@ -305,20 +315,22 @@ export class RaftNode implements ServedNode {
     else this.#running.driver.watch(watch, freshness, sink, requestId);
   }
 
-  /** Ends a watch of a sink, or all of them. */
+  /** Cancels one watch of `sink`, or all of its watches if `requestId` is null. */
   cancelWatch(sink: WatchSink, requestId: number | null): void {
     this.#running?.driver.watches.cancel(sink, requestId);
   }
 
-  /** Has the watches of a sink be told how far they are. */
+  /** Requests a progress notification for the watches of `sink`. */
   askProgress(sink: WatchSink): void {
     this.#running?.driver.watches.askProgress(sink);
   }
 
   /**
-   * Changes the members, all at once; resolves when that is committed. Only a leader takes it.
+   * Applies all membership changes atomically, and resolves after they are committed. Only the
+   * leader accepts this request.
    *
-   * @throws {RaftError} Whose `applied` says what is known of the change.
+   * @throws {RaftError} If the request fails. The error's `applied` field shows whether the change
+   *   may have taken effect.
    */
   async changeMembership(
     request: Omit<MembershipRequest, "changes"> & {
@@ -344,21 +356,23 @@ export class RaftNode implements ServedNode {
   }
 
   /**
-   * Takes a snapshot of what is applied at this node, and lets its log forget what it covers.
+   * Takes a snapshot of this node's applied state, which allows the log to be compacted.
    *
-   * @throws {RaftError} If the cluster has not formed, or nothing was applied yet.
-   * @throws {StorageError} If the snapshot could not be written; the node goes on without it.
+   * @throws {RaftError} If the node has not bootstrapped or joined its cluster, or has not applied
+   *   any entry yet.
+   * @throws {StorageError} If the snapshot cannot be written. The node keeps running.
    */
   async triggerSnapshot(): Promise<StoredSnapshot> {
     return await this.#withState().driver.taker.trigger();
   }
 
   /**
-   * Opens a snapshot of what this node has applied, to save it elsewhere; with all that was
-   * acknowledged before, unless `consistency` is stale. The caller closes it.
+   * Opens a snapshot of this node's applied state, so that it can be saved elsewhere. Unless
+   * `consistency` is "stale", it contains every write that was acknowledged before the call. The
+   * caller must close the reader.
    *
-   * @throws {RaftError} If no quorum confirms that, or nothing was applied yet.
-   * @throws {StorageError} If the snapshot could not be written or read; the node goes on.
+   * @throws {RaftError} If no quorum confirms the read, or no entry has been applied yet.
+   * @throws {StorageError} If the snapshot cannot be written or read. The node keeps running.
    */
   async openSnapshot(consistency: Consistency = "linearizable"): Promise<SnapshotReader> {
     checkFreshness({ consistency });
@@ -367,76 +381,92 @@ export class RaftNode implements ServedNode {
     return await driver.trouble.openNewest();
   }
 
-  /** Opens what it keeps, for a rehearsal; see {@linkcode Requests}. */
+  /**
+   * Opens the snapshot and log entries that this node retains for `raft rehearse`. See
+   * {@linkcode Requests}.
+   */
   async openRecording(version: number): Promise<RecordingReader> {
     const { commitIndex } = this.#withState().driver;
     return await openKeptRecording(this.#node.storage, { version, commitIndex });
   }
 
-  /** Pages of its black box, from a stretch on; see {@linkcode Requests}. */
+  /**
+   * Returns pages of the flight recorder, starting at position `fromStretch`. See
+   * {@linkcode Requests}.
+   */
   readBlackBox(fromStretch: number): PagesRead {
     return this.#parts.blackBox?.read(fromStretch) ?? { bytes: new Uint8Array(0), nextStretch: 0 };
   }
 
-  /** What has happened; see {@linkcode Requests}. */
+  /**
+   * Returns the node's events that follow the cursor `after`, waiting up to `waitMs` for new ones.
+   * See {@linkcode Requests}.
+   */
   eventsSince(after: number, waitMs: number): Promise<readonly ToldEvent[]> {
     return this.#node.logger.since(after, waitMs);
   }
 
-  /** Whether one who shows this certificate may read all that there is. */
+  /** Returns true if a client with this certificate is allowed to read all data. */
   mayReadEverything(certificate: PeerCertificate): boolean {
     return this.#parts.access.mayReadEverything(certificate);
   }
 
-  /** How things stand, as this node sees them. */
+  /** Returns the status of this node and its view of the cluster. */
   status(): RaftStatus {
     return nodeStatus(this.#parts);
   }
 
   /**
-   * What it is doing; see {@linkcode Requests}. So far that is what the driver knows. Of a process
-   * `options.usage?.()` has `residentBytes` and `cpuSeconds`, where `raft start` runs the node.
+   * Returns the node's current activity, as reported by the driver. See {@linkcode Requests}. It
+   * does not include process memory or CPU time, which `options.usage` provides under `raft start`.
    */
   activity(): NodeActivity {
     return this.#running?.driver.activity() ?? NO_ACTIVITY;
   }
 
-  /** What it has counted since its start, for metrics. */
+  /** Returns the node's metrics. Counters are cumulative since the node started. */
   readings(): NodeReadings {
     return nodeReadings(this.#parts);
   }
 
-  /** Reads the certificate again; see `Raft`. */
+  /** Reloads the TLS certificate. Returns true if it has changed. See `Raft`. */
   async renewCertificate(): Promise<boolean> {
     return await this.#node.port.certificate?.renew() ?? false;
   }
 
-  /** A client of the cluster in this process; see `Raft`. It is closed with the node. */
+  /** The embedded client, which is created lazily and closed with the node. See `Raft`. */
   get client(): RaftClient {
     if (this.#client?.isClosed === false) return this.#client;
     const { gate } = this.#parts;
     const { patience } = this;
     const versioned = gate.inForce.isTold ? { gate, node: this.#node, patience } : undefined;
     this.#client = createEmbeddedClient(this.#node.runtime, this, { versioned });
-    // It would find the others without this node, and nobody would close it.
+    // Close a client that is created after the shutdown. Otherwise it would connect to the other
+    // nodes and never be closed.
     if (this.#ending !== null) this.#client.close(this.#endNote);
     return this.#client;
   }
 
-  /** Judges the hello of a client, for the part that serves clients. */
+  /**
+   * Returns the reply to a hello, and passes the hello to the fork detection. Used by the client
+   * service and the port.
+   */
   helloReply(hello: Hello): HelloReply {
     this.#parts.forks.met(hello);
     return this.#parts.peers.reply(hello);
   }
 
   /**
-   * Has another node lead; only the leader can, and it takes no commands meanwhile.
+   * Transfers leadership to another voter. Only the leader can do this, and it accepts no commands
+   * during the transfer.
    *
-   * @param target The id of a voter, or null for the one whose log is furthest.
-   * @returns Who leads now; where this node is the target and leads, it is that.
-   * @throws {NotLeaderError} If this node does not lead.
-   * @throws {RefusedError} If `target` is no voter, or did not take over in an election timeout.
-   * @throws {LeadershipLostError} If this node stepped down and heard of no leader in that time.
+   * @param target The id of a voter, or null for the voter with the most up-to-date log.
+   * @returns The new leader. If this node is the target and already the leader, nothing changes.
+   * @throws {NotLeaderError} If this node is not the leader.
+   * @throws {RefusedError} If `target` is not a voter, or did not take over within an election
+   *   timeout.
+   * @throws {LeadershipLostError} If this node stepped down and learned of no new leader within
+   *   that time.
    */
   async transferLeadership(target: NodeId | null = null): Promise<TransferResult> {
     checkTarget(target);
@@ -444,28 +474,33 @@ export class RaftNode implements ServedNode {
     return await this.#running.driver.transferLeadership(target);
   }
 
-  /** Whether this node holds back an upgrade of the format or of the state machine version. */
+  /** True if this node holds back an upgrade of the format or of the state machine version. */
   get holdsUpgrade(): boolean {
     return isHoldingUpgrade(this.#node);
   }
 
-  /** Records the event `stopping`, once. */
+  /** Records the `stopping` event, at most once. */
   announceStop(): void {
     if (this.#isStopAnnounced || this.#ending !== null) return;
     this.#isStopAnnounced = true;
     this.#node.logger.note("stopping", "Stopping");
   }
 
-  /** Stops; see `Raft`. Who calls it again may hurry it. */
+  /**
+   * Stops the node. See `Raft`. A second call can shorten the graceful phase with its own options.
+   */
   async stop({ handOver = true, timeoutMs = STOP_PATIENCE_MS }: StopOptions = {}): Promise<void> {
     checkNumber("timeoutMs", timeoutMs, { min: 0 });
-    // Now, while there are connections to tell it on.
+    // Record the event first, while subscribers are still connected.
     this.announceStop();
     if (handOver && this.#ending === null) await this.#leaveOfficeWithin(timeoutMs);
     await this.#end(null);
   }
 
-  /** Gives up to leave office when the time is over, and where the node stops by itself. */
+  /**
+   * Runs the graceful phase of a stop. Returns early if the timeout expires or the node stops for
+   * another reason.
+   */
   async #leaveOfficeWithin(timeoutMs: number): Promise<void> {
     if (this.#running === null) return;
     const { clock } = this.#node;
@@ -481,7 +516,10 @@ export class RaftNode implements ServedNode {
     return this.#node.running;
   }
 
-  /** What runs, for a request that takes a state; throws where there is none. */
+  /**
+   * Returns the running core for a request that needs the state machine. Throws on a witness or an
+   * uninitialized node.
+   */
   #withState(): Running {
     if (this.#node.identity.isWitness === true) throw witnessHasNoState(this.nodeId);
     if (this.#running === null) throw this.#parts.birth.notFormed();
@@ -508,7 +546,7 @@ export class RaftNode implements ServedNode {
     const { options, port, storage, transport } = this.#node;
     options.stopping?.();
     port.stopServices();
-    // Whoever waits for events here would keep the process alive.
+    // Release pending event subscriptions, because they would keep the process alive.
     this.#node.logger.close();
     this.#client?.close(this.#endNote);
     await this.#parts.members.settled();
@@ -522,7 +560,10 @@ export class RaftNode implements ServedNode {
   }
 }
 
-/** The log fields for the error that stops a node. An assertion's text is only for developers. */
+/**
+ * Returns the log fields for the error that stops a node. A failed assertion gets an explanation,
+ * because its own text is meaningful only to developers.
+ */
 function failureFields(error: Error): Readonly<Record<string, string>> {
   if (!(error instanceof AssertionError)) return { reason: error.message };
   return {

@@ -1,5 +1,5 @@
 /**
- * A node as its own parts see it: what it stands on, and what may be read of it at any time.
+ * The shared context of a node's components: its options, storage, port and current state.
  *
  * @module
  */
@@ -20,22 +20,24 @@ import type { Port } from "./port/port.ts";
 import { type RaftTiming, timingOf } from "./options/derived_options.ts";
 import type { NodeOptions } from "./options/node_options.ts";
 
-/** What follows the changes of a node. */
+/** Callbacks through which the components notify the node that owns them. */
 export interface NodeOwner {
-  /** What the node knows of the members, or of their connections, has changed. */
+  /** Called after the known members or the connections to them have changed. */
   membersChanged(): void;
-  /** The node cannot go on, or must not. */
+  /** Stops the node because of a fatal error. */
   fail(error: Error): void;
 }
 
-/** The core of a node that takes part in a cluster, what drives it, and what it applies to. */
+/**
+ * The components that exist only while a node is running in a cluster: the consensus core, its
+ * driver, and the gate through which commands reach the state machine.
+ */
 export interface Running {
   readonly consensus: Consensus;
   readonly driver: DriverLoop;
   readonly gate: CommandGate;
 }
 
-/** One node, for its parts. */
 export class ThisNode {
   readonly options: NodeOptions;
   readonly storage: RaftStorage;
@@ -47,19 +49,23 @@ export class ThisNode {
   readonly stopped: Promise<unknown>;
   readonly logger: Journal;
   readonly timing: RaftTiming;
-  /** Called when entries were applied. A part is in here for as long as that matters to it. */
+  /**
+   * Callbacks that run after entries are applied. Components add and remove their own callbacks.
+   */
   readonly afterApplied = new Set<() => void>();
   readonly #startedAtMs: number;
-  /** The way to its peers; there from the moment when somebody listens to them. */
+  /** The transport to the peers. Unset until the node starts listening for peers. */
   transport!: TcpTransport;
-  /** The address that it keeps although it was started with another one. */
+  /**
+   * The address at which the cluster knows this node, if it differs from the configured address and
+   * still reaches the node. Otherwise null.
+   */
   keptAddress: Address | null = null;
-  /** Where it listens for clients of etcd; null for nowhere. */
+  /** The listen address for etcd clients, or null if there is no such listener. */
   etcdAddress: Address | null = null;
-  /** Null before the node takes part in a cluster. */
+  /** Null until the node has bootstrapped, joined or resumed a cluster. */
   running: Running | null = null;
 
-  /** Notes what the node stands on. */
   constructor(
     parts: Pick<ThisNode, "options" | "storage" | "port" | "owner" | "stopping" | "stopped">,
   ) {
@@ -75,37 +81,35 @@ export class ThisNode {
     this.#startedAtMs = this.clock.nowMs();
   }
 
-  /** The world around it. */
   get runtime(): Runtime {
     return this.port.runtime;
   }
 
-  /** Its clock. */
   get clock(): Clock {
     return this.port.runtime.clock;
   }
 
-  /** Where it keeps what it is. */
   get directory(): DataDirectory {
     return this.storage.directory;
   }
 
-  /** Who it is. */
   get identity(): Identity {
     return this.storage.directory.identity;
   }
 
-  /** For how long it has run. */
   get uptimeMs(): number {
     return Math.floor(this.clock.nowMs() - this.#startedAtMs);
   }
 
-  /** Where others reach it. */
+  /** The address at which other nodes and clients reach this node. */
   get address(): Address {
     return this.keptAddress ?? this.options.advertise ?? this.port.address;
   }
 
-  /** Where clients of etcd reach it, which may listen on all addresses of the machine. */
+  /**
+   * The URL for etcd clients, or null if there is no etcd listener. A wildcard listen host is
+   * replaced with the node's advertised host.
+   */
   get etcdUrl(): string | null {
     const { etcdAddress } = this;
     const listens = etcdAddress === null ? null : splitAtPort(etcdAddress);
@@ -115,15 +119,15 @@ export class ThisNode {
     return `${scheme}://${joinAddress({ host, port: listens.port })}`;
   }
 
-  /** Its log time. */
   get logTimeMs(): LogTimeMs {
     return this.running?.driver.logTimeMs ?? 1;
   }
 
-  /** Who leads, as it knows. */
+  /** The current leader as far as this node knows, or null. */
   get leader(): LeaderHint | null {
     const leader = this.running?.driver.contact.leader ?? null;
-    // A node that was restored tells the others in a moment where it is.
+    // A node that was just restored from a backup has not registered its address yet, so fill it in
+    // here.
     const isUnknown = leader?.id === this.options.nodeId && leader.address === "";
     return isUnknown ? { ...leader, address: this.address } : leader;
   }

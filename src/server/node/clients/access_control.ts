@@ -1,11 +1,13 @@
 /**
- * Access control at a node. Clients are judged where their request is carried out: a query right
- * before it is answered, so by the rules that hold then, and a command by the leader before it gets
- * into the log. Requests that another node hands on are those of whoever asked there, as that node
- * says; it is believed where it has shown the certificate of a node.
+ * Authorizes the client requests of a node.
  *
- * Who may do everything has no judge. Everybody else has one that looks whether there are rules,
- * and at nothing more where there are none and the certificate names no role.
+ * A request is checked on the node that executes it. A query is checked just before it runs,
+ * against the rules in effect at that moment. A command is checked by the leader before it is
+ * appended to the log. A forwarded request is checked against the original caller that the
+ * forwarding node names. That name is trusted only if the connection has a node certificate.
+ *
+ * Operators may do everything, and have no `ClientJudge`. Every other client has one. It skips the
+ * checks if there are no access rules and the certificate has no role.
  *
  * @module
  */
@@ -34,42 +36,49 @@ import { callerOf, isOfJoiner, isOfNode } from "./caller.ts";
 
 const NO_SESSION = "This client has no such session: it has expired, or another client opened it";
 
-/** Refusals of one kind are logged so often, in milliseconds, with how many there were. */
+/**
+ * Minimum interval between warnings for the same kind of denial, in milliseconds. Each warning
+ * includes a count.
+ */
 const LOG_AGAIN_MS = 60_000;
-/** The most kinds that are told apart. */
+/**
+ * Maximum number of denial kinds (client, role and missing permission) that are tracked for
+ * logging.
+ */
 const KINDS_MAX = 1000;
 
-/** What it is made of. */
 interface AccessControlOptions {
   readonly clock: Clock;
   readonly logger: Logger;
-  /** The rules of the state machine; null where it has none. */
+  /** The state machine's access rules. Null if the state machine does not support rules. */
   readonly machine: MachineAccess | null;
-  /** Whether clients can show certificates here. */
+  /** True if this node uses TLS, so that clients can present certificates. */
   readonly hasTls: boolean;
-  /** Whose session it is, by a digest of the name; null where there is none. */
+  /** Returns the hash of the name of the session's owner, or null if the session does not exist. */
   readonly sessionOwner: (session: Index) => number | null;
-  /** The members of the cluster, as this node knows them. */
+  /** Returns the cluster members that this node currently knows. */
   readonly members: () => readonly { readonly id: NodeId; readonly address: Address }[];
 }
 
 export class AccessControl {
   readonly #options: AccessControlOptions;
-  /** Refusals that were not logged, by who was refused what. */
+  /** Per kind of denial: the time of the last warning, and the number of denials since then. */
   readonly #untold = new Map<string, { atMs: number; count: number }>();
   #deniedCount = 0;
 
-  /** Creates it; nobody was refused anything. */
   constructor(options: AccessControlOptions) {
     this.#options = options;
   }
 
-  /** How many requests were refused. */
+  /** Total number of denied requests. */
   get deniedCount(): number {
     return this.#deniedCount;
   }
 
-  /** Who asks on a connection: a node asks for itself, or for somebody whom it names. */
+  /**
+   * Returns the identity for the requests on a connection, or null if the client is anonymous. A
+   * node counts as an operator, unless it forwards requests for a caller that its handshake names.
+   */
   callerOf(
     certificate: PeerCertificate | null | undefined,
     hello: Pick<Hello, "forwarding" | "caller">,
@@ -79,12 +88,15 @@ export class AccessControl {
     return { name: certificate.commonName, role: "operator" };
   }
 
-  /** Whether it is the certificate of a node. */
+  /** True if the certificate belongs to a node rather than a client. */
   isOfNode(certificate: PeerCertificate): boolean {
     return isOfNode(certificate, this.#options.members());
   }
 
-  /** Judges what somebody asks who shows this certificate; null for one who may do everything. */
+  /**
+   * Creates the authorizer for a caller's requests. Returns null for an operator, who may do
+   * everything.
+   */
   judgeOf(caller: Caller | null, certificate?: PeerCertificate | null): ClientJudge | null {
     if (caller?.role === "operator") return null;
     const { machine, members, sessionOwner } = this.#options;
@@ -95,7 +107,10 @@ export class AccessControl {
     });
   }
 
-  /** Whether one who shows this certificate may read all that there is; nothing is refused. */
+  /**
+   * True if a client with this certificate may read all data. A false result is not counted or
+   * logged as a denial.
+   */
   mayReadEverything(certificate: PeerCertificate): boolean {
     const caller = this.callerOf(certificate, { forwarding: "none" });
     if (caller?.role === "operator") return true;
@@ -121,24 +136,24 @@ export class AccessControl {
   }
 }
 
-/** What a judge has others do. */
+/** Callbacks that a `ClientJudge` needs from the node. */
 interface ClientJudgeHelp {
-  /** Whose session it is, by a digest of the name; null where there is none. */
+  /** Returns the hash of the name of the session's owner, or null if the session does not exist. */
   readonly sessionOwner: (session: Index) => number | null;
-  /** Counts a refusal, and puts it into words. */
+  /** Counts and logs a denial, and returns the error for the client. */
   readonly deny: (missing: Missing) => DeniedError;
-  /** Whether a change takes in the node that asks for it. */
+  /** True if the membership change is a node's request to add itself. */
   readonly isJoining: (change: MemberChange) => boolean;
 }
 
-/** Judges the requests of one who asks. */
+/** Authorizes the requests of one client. */
 export class ClientJudge implements RequestJudge {
   readonly #caller: Caller | null;
   readonly #machine: MachineAccess | null;
   readonly #judge: MachineJudge;
   readonly #help: ClientJudgeHelp;
 
-  /** Creates it for one who is no operator. */
+  /** Only for callers that are not operators. */
   constructor(caller: Caller | null, machine: MachineAccess | null, help: ClientJudgeHelp) {
     this.#caller = caller;
     this.#machine = machine;
@@ -146,9 +161,13 @@ export class ClientJudge implements RequestJudge {
     this.#help = help;
   }
 
-  /** See {@linkcode RequestJudge}, as for the next four. */
+  /**
+   * True if access rules may apply to this client, including rules in entries that are not applied
+   * yet.
+   */
   get isByRules(): boolean {
-    // Where there are certificates the first rule may be among the entries that are not applied.
+    // With a certificate, assume that rules may exist: the first rule could be in an entry that is
+    // not applied yet.
     return this.#machine !== null && (this.#caller !== null || this.#machine.hasRules);
   }
 
@@ -172,28 +191,38 @@ export class ClientJudge implements RequestJudge {
     return this.#isFree ? null : this.#errorOf(this.#judge.watch(watch));
   }
 
-  /** Why this one may not have a snapshot; null where that is allowed. */
+  /** Returns an error if the client may not download a snapshot, and null otherwise. */
   snapshotError(): DeniedError | null {
     return this.#isFree ? null : this.#errorOf(this.#judge.readEverything());
   }
 
-  /** The same for a change of the members. A node may ask to be taken in. */
+  /**
+   * Returns an error if the client may not make these membership changes, and null otherwise. A
+   * node may always request to add itself.
+   */
   membershipError(changes: readonly MemberChange[]): DeniedError | null {
     const isJoining = changes.length > 0 && changes.every(this.#help.isJoining);
     return isJoining ? null : this.operatorError("the membership");
   }
 
-  /** The same for what operators may do. */
+  /**
+   * Returns an error if the client may not perform operator actions on `what`, and null otherwise.
+   */
   operatorError(what: string): DeniedError | null {
     return this.#isFree ? null : this.#errorOf({ may: "operate", what });
   }
 
-  /** Neither a role nor rules forbid anything. */
+  /**
+   * True if the client has no role and there are no access rules, so that nothing is restricted.
+   */
   get #isFree(): boolean {
     return (this.#caller?.role ?? null) === null && !(this.#machine?.hasRules ?? false);
   }
 
-  /** Others could take the answers of its commands, or have theirs taken for them. */
+  /**
+   * False if the command id refers to a session that this client does not own. Without this check,
+   * a client could read another client's cached results, or make that client receive wrong results.
+   */
   #ownsSession(id: Uint8Array): boolean {
     const session = isSessionCommand(id) ? readSessionCommandId(id)?.session ?? 0 : 0;
     if (session === 0 || this.#caller === null) return true;
@@ -205,7 +234,7 @@ export class ClientJudge implements RequestJudge {
   }
 }
 
-/** Judges by the role alone, for state machines that know nothing of rules. */
+/** Authorizes by role only, for state machines that do not support access rules. */
 class RoleJudge implements MachineJudge {
   readonly #isReader: boolean;
 
@@ -234,14 +263,17 @@ class RoleJudge implements MachineJudge {
   }
 }
 
-/** Whether a command opens, keeps or closes a session, and never gets to the state machine. */
+/**
+ * True if the command opens, renews or closes a session. Such commands never reach the state
+ * machine.
+ */
 function isOfSession(id: Uint8Array): boolean {
   if (!isSessionCommand(id)) return false;
   const numbers = readSessionCommandId(id);
   return numbers !== null && (numbers.session === 0 || numbers.sequence === 0);
 }
 
-/** Says what is missing, and how to get it. */
+/** Builds an error that names the missing permission and how to obtain it. */
 function deniedError(
   caller: Caller | null,
   { may, what }: Missing,

@@ -1,7 +1,8 @@
 /**
- * The snapshot that one client saves elsewhere: open for as long as its connection, read in pieces
- * as the client asks for them. So neither side holds more than the pieces that are under way, and a
- * client that is slow slows nobody else. One that rehearses reads entries too.
+ * Serves a snapshot download to one client. The snapshot stays open for the lifetime of the
+ * connection, and the client requests it chunk by chunk. Neither side buffers more than the chunks
+ * in flight, and a slow client does not delay others. For `raft rehearse`, the client can also read
+ * the log entries after the snapshot.
  *
  * @module
  */
@@ -31,35 +32,34 @@ import { snapshotError } from "./error_code.ts";
 
 type BackupNode = Pick<Requests, "nodeId" | "logTimeMs" | "openSnapshot" | "openRecording">;
 
-/** The backup of one connection. */
+/** The snapshot download state of one connection. */
 export class BackupSession {
   readonly #node: BackupNode;
   #reader: SnapshotReader | null = null;
   #recording: RecordingReader | null = null;
   #isReadingEntries = false;
-  /** Reads that were not answered, of any reader. */
+  /** Number of chunk reads in flight, across all readers. */
   #readsCount = 0;
-  /** Readers are closed once nothing is read from them any more. */
+  /** Reads in flight per reader. A replaced reader is closed after its last read completes. */
   #reads = new Map<SnapshotReader, number>();
-  /** Whether the last piece of what is open was asked for. */
+  /** True if the client has requested the last chunk of the open snapshot. */
   #isAtEnd = false;
   #isOpening = false;
   #isClosed = false;
 
-  /** Creates it; nothing is open. */
   constructor(node: BackupNode) {
     this.#node = node;
   }
 
-  /** Whether a snapshot is open of which the client has not asked for everything yet. */
+  /** True if a snapshot is open and the client has not requested its last chunk yet. */
   get isUnderWay(): boolean {
     return this.#reader !== null && !this.#isAtEnd;
   }
 
   /**
-   * Opens a snapshot; what was open before is closed.
+   * Opens a snapshot, and closes the previously opened one.
    *
-   * @throws {RaftError} If there is none to be had.
+   * @throws {RaftError} If the node cannot provide a snapshot.
    */
   async open({ requestId, consistency }: OpenSnapshotRequest): Promise<SnapshotOpenedAnswer> {
     if (this.#isOpening) throw new OverloadedError("A snapshot is being opened on this connection");
@@ -86,9 +86,10 @@ export class BackupSession {
   }
 
   /**
-   * Opens a snapshot that the node has, and the entries behind it; what was open before is closed.
+   * Opens a stored snapshot together with the log entries after it, and closes the previously
+   * opened snapshot.
    *
-   * @throws {RaftError} If the node cannot.
+   * @throws {RaftError} If the node cannot provide them.
    */
   async openRecording(
     { requestId, version }: OpenRecordingRequest,
@@ -110,10 +111,10 @@ export class BackupSession {
   }
 
   /**
-   * Reads some entries.
+   * Reads a batch of log entries, starting at `index`.
    *
-   * @throws {NotFoundError} If they are not open, or not there any more.
-   * @throws {OverloadedError} If others are being read.
+   * @throws {NotFoundError} If `openRecording` was not called, or the entries were compacted.
+   * @throws {OverloadedError} If another read of entries is in progress.
    */
   async readEntries({ requestId, index }: ReadEntriesRequest): Promise<EntriesDataAnswer> {
     if (this.#recording === null) {
@@ -132,10 +133,10 @@ export class BackupSession {
   }
 
   /**
-   * Reads some bytes.
+   * Reads one chunk of the open snapshot.
    *
    * @throws {NotFoundError} If no snapshot is open.
-   * @throws {OverloadedError} If too many reads are under way.
+   * @throws {OverloadedError} If too many reads are in flight.
    */
   async read({ requestId, offset }: ReadSnapshotRequest): Promise<SnapshotDataAnswer> {
     const reader = this.#reader;
@@ -161,7 +162,7 @@ export class BackupSession {
     }
   }
 
-  /** The connection ended. */
+  /** Releases the snapshot. Called when the connection ends. */
   close(): void {
     this.#isClosed = true;
     this.#replace(null);
@@ -186,12 +187,15 @@ export class BackupSession {
     if ((this.#reads.get(reader) ?? 0) > 0) return;
     this.#reads.delete(reader);
     reader.close().catch(() => {
-      // Nothing was to be written: there is nothing to lose.
+      // Ignore the error. The file was only read, so no data can be lost.
     });
   }
 }
 
-/** A file that cannot be read is no defect of the node, and no word of the protocol. */
+/**
+ * Converts file read errors to an `InternalError` for the client. They are not bugs in the node,
+ * and the client protocol has no error code for them. Other `RaftError`s are rethrown unchanged.
+ */
 function rethrow(cause: unknown): never {
   if (
     cause instanceof RaftError && !(cause instanceof StorageError || cause instanceof BadDataError)

@@ -1,7 +1,7 @@
 /**
- * The identity of a client, by the certificate that it has shown. The common name is its name, and
- * a role stands in an organizational unit, or is the name itself: so any authority can make such a
- * certificate.
+ * Derives a client's identity from its certificate. The common name is the client's name. The role
+ * is given as an organizational unit, or as the common name itself. These are standard fields, so
+ * any certificate authority can issue such a certificate.
  *
  * @module
  */
@@ -10,25 +10,29 @@ import { dialerObjection, nodeNamedBy } from "../../../core/transport/node_ident
 import type { Address, MemberChange, NodeId } from "../../../base/types.ts";
 import type { Caller, Role } from "../../../core/wire/messages/hello.ts";
 
-/** Where a certificate names several, the first of these counts. */
+/** The roles in order of precedence, for certificates that name more than one. */
 const ROLES: readonly Role[] = ["operator", "writer", "reader"];
 
-/** The role that a certificate names; null for none. */
+/** Returns the role in a certificate, or null if it has none. */
 export function roleOf(
   { commonName, units }: Pick<PeerCertificate, "commonName" | "units">,
 ): Role | null {
   return ROLES.find((word) => units.includes(word) || commonName === word) ?? null;
 }
 
-/** Who has this certificate; null for nobody, who has none. */
+/** Returns the name and role in a certificate, or null if there is no certificate. */
 export function callerOf(certificate: PeerCertificate | null | undefined): Caller | null {
   if (certificate === null || certificate === undefined) return null;
   return { name: certificate.commonName, role: roleOf(certificate) };
 }
 
 /**
- * Whether it is that of a node: such a one may do everything, and speak for others. Where somebody
- * else has named it, it is valid for the address of a member. One with a role is a client's.
+ * True if the certificate belongs to a node. A node may do everything, and may forward requests on
+ * behalf of clients.
+ *
+ * The certificate must be a server certificate, and its common name must identify a node
+ * (`node-ID`). A certificate with another name also qualifies if it is valid for a member's address
+ * and has no role.
  */
 export function isOfNode(
   certificate: PeerCertificate | null | undefined,
@@ -40,7 +44,10 @@ export function isOfNode(
     members.some((member) => dialerObjection(certificate, member) === null);
 }
 
-/** Whether a change takes in the node whose certificate it is, which no member need know yet. */
+/**
+ * True if the membership change adds, rejoins or suspends the node that owns the certificate. That
+ * node does not have to be a member yet.
+ */
 export function isOfJoiner(
   certificate: PeerCertificate | null | undefined,
   { action, id, address: told }: MemberChange,

@@ -1,12 +1,13 @@
 /**
- * The clients of a node: takes over their connections after the hello, and bounds them.
+ * Manages the client connections of a node after the handshake, and enforces their limits.
  *
- * Whoever listens reads the first message of a connection; a hello with the role `client` and
- * whatever arrived behind it are handed to {@linkcode ClientService.accept}.
+ * The listener reads the first message of each connection. If it is a `Hello` with the role
+ * `client`, the listener passes it to {@linkcode ClientService.accept}, together with any bytes
+ * that followed it.
  *
- * A connection ends with the certificate of its client. That of another node, which hands requests
- * on or asks for its program, stays: certificates that were made on one day would stop the cluster
- * in one second.
+ * A connection is closed when the client's certificate expires. Connections from other nodes, which
+ * carry forwarded requests or the requests of an embedded client, stay open. Node certificates are
+ * often issued together, so their expiry would otherwise stop the whole cluster at once.
  *
  * @module
  */
@@ -39,58 +40,66 @@ import {
 } from "./client_service_connection.ts";
 import { Forwarders } from "./forwarder.ts";
 
-/** How often a client that reads too slowly is looked at, in milliseconds. */
+/**
+ * Polling interval for connections that are paused because the client reads too slowly, in
+ * milliseconds.
+ */
 const SLOW_READER_CHECK_MS = 5;
 
-/** What clients are told from the moment when they are to leave. */
+/** The reason that clients receive during shutdown. */
 const STOPPING = "the node is stopping";
 
-/** A connection whose hello named a client. */
+/** A connection whose `Hello` has the role `client`. */
 export interface AcceptedClient {
-  /** Already started: its handler must pass everything on to what `accept` returns. */
+  /**
+   * The stream is already started. Its current handler must forward all events to the handler that
+   * `accept` returns.
+   */
   readonly stream: ByteStream;
   readonly hello: Hello;
-  /** What arrived behind the hello; may be empty. */
+  /** Bytes that arrived after the `Hello`. May be empty. */
   readonly bufferedBytes: Uint8Array;
 }
 
-/** A node that answers requests, and judges who asks. */
+/** A node that serves requests and validates client handshakes. */
 export interface ServedNode extends Requests {
-  /** Accepts or refuses a client: wrong cluster, no common version, not ready. */
+  /**
+   * Builds the handshake response. Rejects the client if the cluster is wrong, there is no common
+   * protocol version, or the node is not ready.
+   */
   helloReply(hello: Hello): HelloReply;
 }
 
-/** What a {@linkcode ClientService} is made of. */
 export interface ClientServiceOptions {
   readonly node: ServedNode;
-  /** Takes what clients are refused as they meet a limit; nobody hears of it unless given. */
+  /**
+   * Receives a report whenever a client is rejected for exceeding a limit. Default: no reporting.
+   */
   readonly limitReports?: LimitReports;
-  /** Bounds what all clients have the node hold; nobody does unless given. */
+  /** Limits the total memory held for all clients. Default: no limit. */
   readonly memory?: MemoryLimit;
-  /** Called with a line for the log when a client is refused, breaks the protocol or is cut off. */
+  /** Logs a warning if a client is rejected, violates the protocol or is disconnected. */
   readonly warn: (message: string) => void;
-  /** Says who may do what; without it everybody may do everything. */
+  /** Authorizes requests. Default: every client may do everything. */
   readonly access?: AccessControl;
-  /** Retires the node; such requests are refused unless given. */
+  /** Handles a request to retire the node. Default: such requests are rejected. */
   readonly retire?: ClientServiceConnectionOptions["retire"];
 }
 
-/** Answers clients. */
 export class ClientService {
   readonly #clock: Clock;
   readonly #options: ClientServiceOptions;
   readonly #limitReports: LimitReports;
-  /** Answers those who cannot reach the leader. */
+  /** Forward requests for clients that cannot reach the leader directly. */
   readonly #forwarders: Forwarders;
   readonly #connections = new Map<ClientServiceConnection, ByteStream>();
-  /** Connections that are not read from before their client has read. */
+  /** Connections that are paused until their client has read its responses. */
   readonly #paused = new Set<ClientServiceConnection>();
   #isTimerSet = false;
   #isClosed = false;
-  /** Hears that the last client is gone. */
+  /** Called when the last connection closes. */
   #emptied: () => void = () => {};
 
-  /** Creates a service without clients. */
   constructor(runtime: Runtime, options: ClientServiceOptions) {
     this.#clock = runtime.clock;
     this.#options = options;
@@ -98,15 +107,14 @@ export class ClientService {
     this.#forwarders = new Forwarders(runtime, options.node);
   }
 
-  /** Clients that are connected. */
   get connectionCount(): number {
     return this.#connections.size;
   }
 
   /**
-   * Takes over a connection: replies to its hello, then answers its requests.
+   * Takes over a connection: responds to its handshake, and then serves its requests.
    *
-   * @returns The handler that the stream's events go to from now on.
+   * @returns The handler for all further events of the stream.
    */
   accept(client: AcceptedClient): ByteStreamHandler {
     const reply = this.#reply(client.hello);
@@ -114,7 +122,7 @@ export class ClientService {
     writeClientMessage(builder, { type: "helloReply", reply });
     client.stream.write(builder.take());
     if (reply.refusal !== "none") {
-      // One that comes too early is told so, and comes again: nobody has to act.
+      // Do not log "notReady". The client retries automatically, so no operator action is needed.
       if (reply.refusal !== "notReady") {
         this.#options.warn(`Refused client ${client.stream.remoteAddress}: ${reply.reason}`);
       }
@@ -154,9 +162,9 @@ export class ClientService {
   }
 
   /**
-   * Takes no client and no request any more, and closes each connection behind its last answer.
+   * Stops accepting clients and requests, and closes each connection after its last response.
    *
-   * @returns The streams, once all of them are closed from this side.
+   * @returns The streams, after this side has closed all of them.
    */
   async leave(): Promise<readonly ByteStream[]> {
     this.#isClosed = true;
@@ -166,7 +174,9 @@ export class ClientService {
     return streams;
   }
 
-  /** Sends what is answered and closes every connection; what is unanswered stays so. */
+  /**
+   * Flushes the completed responses and closes every connection. Pending requests get no response.
+   */
   close(): void {
     this.#isClosed = true;
     this.#forwarders.close();
@@ -174,7 +184,10 @@ export class ClientService {
     assert(this.#connections.size === 0, () => `${this.#connections.size} connections are left`);
   }
 
-  /** Returns what takes that back. */
+  /**
+   * Schedules the connection to close when the client's certificate expires. Returns a function
+   * that cancels the timer.
+   */
   #endAtExpiry(connection: ClientServiceConnection, { certificate }: ByteStream): () => void {
     if (!certificate) return () => {};
     const expired = (): void => {
@@ -209,7 +222,7 @@ export class ClientService {
     this.#clock.setTimer(() => this.#checkPaused(), SLOW_READER_CHECK_MS);
   }
 
-  /** A stream does not say when it drained, so while one is paused this looks. */
+  /** Polls the paused connections, because a `ByteStream` has no drain event. */
   #checkPaused(): void {
     this.#isTimerSet = false;
     for (const connection of [...this.#paused]) {
@@ -219,5 +232,5 @@ export class ClientService {
   }
 }
 
-/** The handler of a connection that was refused: nothing is read. */
+/** The handler for a rejected connection. It ignores all input. */
 const REFUSED: ByteStreamHandler = { data: () => {}, closed: () => {} };

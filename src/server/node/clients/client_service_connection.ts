@@ -1,24 +1,29 @@
 /**
- * One client on a node: requests in, answers out, in any order.
+ * The server side of one client connection in the native protocol. Responses may be sent in any
+ * order.
  *
- * Nothing is allocated for an answer: it is encoded from an object that the connection reuses,
- * into a buffer that one socket write empties, with the last answer that the client waits for, or
- * else at the end of the turn.
+ * Responses are encoded from reused objects into one buffer, to avoid allocations. The buffer is
+ * flushed with the last response that the client is waiting for, or otherwise in a microtask after
+ * the current event.
  *
- * What a client can cost is bounded. More than CLIENT_REQUESTS_MAX unanswered requests, or what
- * comes behind CLIENT_REQUEST_BYTES_MAX of them, are refused as overload. While more than
- * WATCH_UNREAD_BYTES_MAX wait to be sent, what its watches find stays in the history of the state
- * machine. While more than {@linkcode PAUSE_BYTES} of answers wait to be sent, nothing more is
- * read. Reads that were taken before and would add to more than {@linkcode REFUSE_READS_BYTES} are
- * answered as overload. Beyond WRITE_BUFFER_BYTES_MAX the client is cut off.
+ * The resources per client are bounded:
  *
- * A query of a custom state machine can block the process, which then looks dead to the client. So a
- * query notice is written first: see wire/messages/query_notice.ts.
+ * - Requests are rejected as overloaded beyond CLIENT_REQUESTS_MAX pending requests, or beyond
+ *   CLIENT_REQUEST_BYTES_MAX of pending commands.
+ * - Above WATCH_UNREAD_BYTES_MAX of unsent data, watches pause. Their events stay in the state
+ *   machine's history.
+ * - Above {@linkcode PAUSE_BYTES} of unsent data, no more requests are read.
+ * - A query that was already accepted fails as overloaded if its result would raise the unsent data
+ *   above {@linkcode REFUSE_READS_BYTES}.
+ * - Above WRITE_BUFFER_BYTES_MAX of unsent data, the client is disconnected.
  *
- * A client that is dismissed gets the answers that are under way, and no others. Two errors for
- * request 0 say so, which older clients pass over: after the first, with `applied` unknown, it asks
- * and watches on another connection; the last, with `applied` no, says that what has no answer was
- * not taken.
+ * A query of a custom state machine can block the process, which then looks dead to the client. A
+ * query notice is therefore sent first: see wire/messages/query_notice.ts.
+ *
+ * A graceful close (`dismiss`) completes the requests in flight and rejects new ones. The client is
+ * notified by two errors with request id 0, which older clients ignore. The first has `applied` set
+ * to "unknown", and makes the client move its new requests and watches to another connection. The
+ * last has `applied` set to "no", and means that every request without a response was not accepted.
  *
  * @module
  */
@@ -97,75 +102,103 @@ import { BackupSession } from "./backup_session.ts";
 import { errorCodeOf, snapshotError } from "./error_code.ts";
 import { ForwardedError, type LeaderRequests } from "./forwarder.ts";
 
-/** Above this many bytes of answers that wait to be sent, no requests are read. */
+/** Reading of requests pauses above this many unsent response bytes. */
 export const PAUSE_BYTES: number = WRITE_BUFFER_BYTES_MAX / 4;
 
-/** Below this many bytes, requests are read again. */
+/** Reading of requests resumes below this many unsent response bytes. */
 const RESUME_BYTES: number = WRITE_BUFFER_BYTES_MAX / 8;
 
-/** Above this many bytes, reads that were taken before are refused. */
+/**
+ * Queries that were already accepted fail if their result would raise the unsent response bytes
+ * above this limit.
+ */
 export const REFUSE_READS_BYTES: number = WRITE_BUFFER_BYTES_MAX / 2;
 
-/** The largest answer of a state machine that fits into a frame with what surrounds it. */
+/**
+ * The largest state machine result that fits into a frame together with the other response fields.
+ */
 const RESULT_BYTES_MAX: number = FRAME_BYTES_MAX - 1024;
 
-/** Shorter commands are not weighed: as many as may be unanswered have a few MiB. */
+/**
+ * Smaller commands do not count towards the limit on bytes in flight. Even the maximum number of
+ * them takes only a few MiB.
+ */
 const HEAVY_COMMAND_BYTES = 1024;
 
-/** Answers are written before the end of the turn when so many bytes of them stand ready. */
+/** The output buffer is flushed immediately when it reaches this size. */
 const FLUSH_BYTES = 1024 * 1024;
-/** News of watches sooner: what was written as soon as it came needs no memory of its own. */
+/**
+ * A lower flush threshold for watch events. Writing them early keeps the output buffer from
+ * growing.
+ */
 const FLUSH_NEWS_BYTES = 32 * 1024;
 
-/** A type whose fields can be set. */
 type Mutable<Type> = { -readonly [Key in keyof Type]: Type[Key] };
 
 const NOTHING = new Uint8Array(0);
 
-/** Where so much of a request has come and the rest has not, the client is shown life. */
+/** The node sends keepalives while an incomplete request of at least this size is arriving. */
 const LARGE_REQUEST_BYTES = 64 * 1024;
-/** How often, in milliseconds: a client doubts a node that is silent for a second. */
+/**
+ * Minimum interval between keepalives, in milliseconds. A client suspects a node that sends nothing
+ * for one second.
+ */
 const SHOW_LIFE_MS = 250;
 
-/** How often is looked whether a client that is dismissed has all its answers, in milliseconds. */
+/**
+ * Polling interval during a graceful close, to check whether all responses have been sent, in
+ * milliseconds.
+ */
 const DISMISSED_CHECK_MS = 10;
 
-/** What only operators do, for the error of others. */
+/** The subject of each operator-only request, as named in the "permission denied" error. */
 const MANAGED = { transferLeadership: "leadership", triggerSnapshot: "snapshots" } as const;
 
-/** What a connection is made of. */
 export interface ClientServiceConnectionOptions {
   readonly stream: ByteStream;
   readonly clock: Clock;
   readonly node: Requests;
   /** The node itself, or its forwarder if the client asked for forwarding. */
   readonly leaderRequests: LeaderRequests;
-  /** Takes what the client is refused as it meets a limit. */
+  /** Receives a report whenever the client is rejected for exceeding a limit. */
   readonly limitReports: LimitReports;
-  /** The name in the client's certificate; null for none. */
+  /** The common name in the client's certificate, or null if it has no certificate. */
   readonly callerName: string | null;
-  /** Says what the client may not do; null for one who may do everything. */
+  /** Authorizes the client's requests. Null if the client may do everything. */
   readonly judge: ClientJudge | null;
-  /** Retires the node; such requests are refused unless given. */
+  /** Handles a request to retire the node. Default: such requests are rejected. */
   readonly retire?: ((request: RetireRequest) => Promise<RetireAnswer>) | undefined;
-  /** What the client can read and apply, by its hello. */
+  /**
+   * The data format and the state machine versions that the client supports, from its handshake.
+   */
   readonly program: Pick<Hello, "formatMax" | "machineVersions">;
-  /** Whether the client knows that an answer to request 0 answers nothing. */
+  /**
+   * True if the client's protocol version supports keepalives and notices, which are responses with
+   * request id 0.
+   */
   readonly isShownLife: boolean;
-  /** Whether it knows an answer that is for all of its watches; it does not unless given. */
+  /**
+   * True if the client's protocol version supports one response that addresses all its watches.
+   * Default: false.
+   */
   readonly isToldForAll?: boolean;
-  /** Much of a request has come and not its end, or much of an answer is not read. */
+  /**
+   * Called if the connection buffers a large incomplete request or much unread output, so that the
+   * owner can check the memory limit.
+   */
   readonly holdsMuch: () => void;
-  /** Reading stopped; the owner calls `resumeIfDrained` from time to time. */
+  /** Called when reading is paused. The owner must then call `resumeIfDrained` periodically. */
   readonly paused: (connection: ClientServiceConnection) => void;
-  /** The connection is over, once; `complaint` says what the client did wrong, if anything. */
+  /**
+   * Called once when the connection has ended. `complaint` describes the client's error, or is null
+   * if there was none.
+   */
   readonly closed: (connection: ClientServiceConnection, complaint: string | null) => void;
 }
 
-/** The node's side of one client. */
 export class ClientServiceConnection
   implements ByteStreamHandler, ProposalSink, QuerySink, WatchSink, Holder {
-  /** Asked by the node. */
+  /** The node uses this to authorize the requests of this connection. */
   readonly judge: ClientJudge | null;
   readonly #options: ClientServiceConnectionOptions;
   readonly #stream: ByteStream;
@@ -194,13 +227,19 @@ export class ClientServiceConnection
     this.#isFlushScheduled = false;
     this.#flush();
   };
-  /** Whose share of what all clients have its requests count for; see {@linkcode WatchSink}. */
+  /**
+   * The client's certificate name or host. Per-client limits are accounted under this name. See
+   * {@linkcode WatchSink}.
+   */
   readonly clientName: string | undefined;
   #unansweredCount = 0;
-  /** The bytes of long commands that are unanswered, by request. */
+  /** The sizes of the pending large commands in bytes, by request id. */
   readonly #heavy = new Map<number, number>();
   #heavyBytes = 0;
-  /** Requests are being taken: those that are answered at once share a write. */
+  /**
+   * True while incoming requests are being processed. Synchronous responses are then batched into
+   * one write.
+   */
   #isTaking = false;
   #isFlushScheduled = false;
   #isPaused = false;
@@ -208,20 +247,23 @@ export class ClientServiceConnection
   #shownLifeAtMs = -Infinity;
   /** True if the last message written to the stream is a query notice. */
   #isNoticeLast = false;
-  /** What requests are refused with once the client is dismissed; null before. */
+  /** The error for new requests after `dismiss` has been called. Null before that. */
   #dismissal: ShutdownError | null = null;
   #dismissedTimer: TimerHandle | null = null;
-  /** How many of the unanswered requests wait for events: those are not under way. */
+  /**
+   * Number of pending requests that are long polls for events. A graceful close does not wait for
+   * them.
+   */
   #eventWaitsCount = 0;
 
-  /** Creates the connection of a client whose hello was accepted. */
+  /** Created after the client's handshake has been accepted. */
   constructor(options: ClientServiceConnectionOptions) {
     this.judge = options.judge;
     this.#options = options;
     this.#stream = options.stream;
     this.#node = options.node;
     this.#leader = options.leaderRequests;
-    // A program that asks its own node has no address.
+    // An embedded client has no `HOST:PORT` address, so its name is undefined.
     this.clientName = options.callerName || splitAtPort(options.stream.remoteAddress)?.host;
     this.#backup = new BackupSession(options.node);
   }
@@ -231,7 +273,6 @@ export class ClientServiceConnection
     return this.#stream.remoteAddress;
   }
 
-  /** Bytes arrived. */
   data(chunk: Uint8Array): void {
     if (this.#isClosed) return;
     this.#decoder.push(chunk);
@@ -241,9 +282,9 @@ export class ClientServiceConnection
     this.#showLife();
   }
 
-  /** See {@linkcode Holder}, as for the next one. */
+  /** Approximate memory use of this connection in bytes. See {@linkcode Holder}. */
   get heldBytes(): number {
-    // A frame that goes on has up to twice the room that it needs so far.
+    // An incomplete frame counts twice, because its buffer grows by doubling.
     const { partialBytes } = this.#decoder;
     return 2 * partialBytes + this.#heavyBytes + this.#stream.writeBufferedBytes;
   }
@@ -253,12 +294,12 @@ export class ClientServiceConnection
     this.#stream.destroy();
   }
 
-  /** The client is gone; answers that are still to come are dropped. */
+  /** Called when the client has disconnected. Responses to pending requests are dropped. */
   closed(_error: Error | null): void {
     this.#end(null);
   }
 
-  /** Sends what is answered, then closes. */
+  /** Flushes the completed responses and closes the connection. */
   close(): void {
     if (this.#isClosed) return;
     this.#flush();
@@ -267,8 +308,8 @@ export class ClientServiceConnection
   }
 
   /**
-   * Takes no further request, ends the watches, and closes once all answers are sent. Without a
-   * `complaint` it is for no fault of the client's.
+   * Closes the connection gracefully: rejects new requests, ends the watches, and closes after all
+   * responses have been sent. Pass null as `complaint` if the client is not at fault.
    */
   dismiss(reason: string, complaint: string | null = reason): void {
     if (this.#isClosed || this.#dismissal !== null) return;
@@ -298,7 +339,9 @@ export class ClientServiceConnection
     this.#flushSoon();
   }
 
-  /** Reads again if the client has read enough; otherwise reports `paused` again. */
+  /**
+   * Resumes reading if the client has read enough of its responses. Otherwise calls `paused` again.
+   */
   resumeIfDrained(): void {
     if (this.#isClosed || !this.#isPaused) return;
     if (this.#stream.writeBufferedBytes > RESUME_BYTES) {
@@ -307,11 +350,11 @@ export class ClientServiceConnection
     }
     this.#isPaused = false;
     this.#handleFrames();
-    // Requests that were held back may have filled the buffer again.
+    // Handling the buffered requests may have filled the write buffer again.
     if (!this.#isPaused && !this.#isClosed) this.#stream.resume();
   }
 
-  /** A command of this client was applied: its answer goes out with the next write. */
+  /** Buffers the response to an applied command for the next write. */
   proposalApplied(requestId: number, outcome: ProposalOutcome): void {
     this.#unansweredCount--;
     if (this.#heavyBytes > 0) this.#forgetHeavy(requestId);
@@ -331,14 +374,20 @@ export class ClientServiceConnection
     this.#scheduleFlush();
   }
 
-  /** A command has no normal answer: the client is told what is known of it. */
+  /**
+   * Sends the error for a failed command. The error includes whether the command may have been
+   * applied.
+   */
   proposalFailed(requestId: number, error: RaftError): void {
     this.#unansweredCount--;
     if (this.#heavyBytes > 0) this.#forgetHeavy(requestId);
     this.#writeError(requestId, error);
   }
 
-  /** Sends a query notice. Queries that run back to back share one. */
+  /**
+   * Sends a query notice, which announces a query that may block the process. Consecutive queries
+   * share one notice. Returns false if the connection is closed.
+   */
   beforeBlockingQuery(): boolean {
     if (this.#options.isShownLife && !this.#isNoticeLast && !this.#isClosed) {
       writeClientMessage(this.#builder, queryNotice(this.#node.nodeId));
@@ -348,7 +397,9 @@ export class ClientServiceConnection
     return !this.#isClosed;
   }
 
-  /** A query was answered. A client that does not read gets large answers as overload. */
+  /**
+   * Sends a query result. Sends an overload error instead if the client has too much unread data.
+   */
   queryAnswered(requestId: number, outcome: QueryOutcome<Uint8Array>): void {
     this.#unansweredCount--;
     if (this.#isClosed) return;
@@ -379,28 +430,25 @@ export class ClientServiceConnection
     this.#scheduleFlush();
   }
 
-  /** A query was not answered. */
   queryFailed(requestId: number, error: RaftError): void {
     this.#unansweredCount--;
     this.#writeError(requestId, error);
   }
 
-  /** Whether the client reads what its watches find. */
+  /** Backpressure for watches: false if the client has too much unread data. */
   get takesMore(): boolean {
     return this.unreadBytes < WATCH_UNREAD_BYTES_MAX;
   }
 
-  /** See {@linkcode WatchSink}. */
   get line(): WatchLine {
     return this;
   }
 
-  /** See {@linkcode WatchLine}. */
   get unreadBytes(): number {
     return this.#isClosed ? 0 : this.#stream.writeBufferedBytes + this.#builder.length;
   }
 
-  /** Some watches of this client have something to tell. */
+  /** Sends one watch result, addressed to all the given watches. */
   watchTold(watches: readonly NamedWatch[], result: Uint8Array): void {
     const [first, ...others] = watches;
     if (this.#isClosed || first === undefined) return;
@@ -415,21 +463,24 @@ export class ClientServiceConnection
     else this.#flushSoon();
   }
 
-  /** All watches are told how far they are. */
+  /**
+   * Sends a progress update to all watches in one message. Returns false if the client does not
+   * support that.
+   */
   watchesTold(result: Uint8Array): boolean {
     if (this.#options.isToldForAll !== true) return false;
     this.watchTold([{ requestId: EVERY_WATCH }], result);
     return true;
   }
 
-  /** A watch has ended. */
   watchFailed(requestId: number, error: RaftError): void {
     this.#writeError(requestId, error);
   }
 
   /**
-   * A large request takes long on a slow line, and so does whatever its client asks behind it to
-   * see whether this node is there: an answer to nothing tells that it is.
+   * Sends a keepalive, which is an empty response with request id 0. A large request takes a long
+   * time on a slow link, and the client's liveness probes are queued behind it. Without keepalives
+   * the client would consider this node unreachable.
    */
   #showLife(): void {
     const { clock, isShownLife } = this.#options;
@@ -461,7 +512,8 @@ export class ClientServiceConnection
   #handle(message: ClientMessage): void {
     if (this.#dismissal !== null && "requestId" in message) {
       if (message.type === "cancelWatch") return;
-      // The pieces of a snapshot that was opened are one answer.
+      // Let a snapshot download that has started finish. All its chunks count as one request in
+      // flight.
       const isUnderWay = message.type === "readSnapshot" && this.#backup.isUnderWay;
       if (!isUnderWay) return this.#writeError(message.requestId, this.#dismissal);
     }
@@ -553,8 +605,8 @@ export class ClientServiceConnection
   }
 
   /**
-   * Does what the client may do unless there is an error for it. What operators ask for is rare:
-   * here a promise a request costs nothing that counts.
+   * Runs an administrative request and sends its response, or sends `denied` if it is set. These
+   * requests are rare, so a promise per request is acceptable.
    */
   #administer(
     requestId: number,
@@ -571,7 +623,8 @@ export class ClientServiceConnection
     }, (error) => {
       this.#unansweredCount--;
       if (error instanceof RaftError) return this.#writeError(requestId, error);
-      // A defect: the client is told, and it must not go unnoticed here.
+      // Any other error is a bug. Report it to the client, and rethrow it so that it is also
+      // visible on the node.
       this.#writeError(requestId, new InternalError(String(error), "unknown"));
       throw error;
     });
@@ -603,7 +656,10 @@ export class ClientServiceConnection
     }
   }
 
-  /** Answered at once, so that a client which asks much and reads nothing is paused in time. */
+  /**
+   * Sends flight recorder data. It responds synchronously, so that backpressure takes effect in
+   * time for a client that sends many requests without reading.
+   */
   #tellBlackBox({ requestId, fromStretch }: ReadBlackBoxRequest): void {
     const { bytes, nextStretch } = this.#node.readBlackBox(fromStretch);
     if (bytes.length > RESULT_BYTES_MAX) {
@@ -618,7 +674,8 @@ export class ClientServiceConnection
     const { requestId } = request;
     switch (request.type) {
       case "changeMembership": {
-        // Only a node that joins names its data directory: the leader must know what it can read.
+        // Only a joining node sets `instanceId`. The leader needs to know which formats and
+        // versions that node supports.
         const isJoining = request.changes.some(({ instanceId }) => instanceId !== "");
         const { formatMax, machineVersions } = this.#options.program;
         const outcome = await this.#leader.changeMembership(
@@ -683,13 +740,17 @@ export class ClientServiceConnection
 
   #scheduleFlush(): void {
     assert(this.#unansweredCount >= 0, "{} requests are unanswered", this.#unansweredCount);
-    // Nothing more can come into this write: the client goes on while others are answered.
+    // If no other response is pending, nothing more can be batched. Flush now, so that the client
+    // can continue while other clients are served.
     const isLast = this.#unansweredCount === 0 && !this.#isTaking;
     if (isLast || this.#builder.length >= FLUSH_BYTES) this.#flush();
     else this.#flushSoon();
   }
 
-  /** Writes what stands ready at the end of the turn. */
+  /**
+   * Schedules a flush in a microtask, so that the responses of the current event are written
+   * together.
+   */
   #flushSoon(): void {
     if (this.#isFlushScheduled) return;
     this.#isFlushScheduled = true;

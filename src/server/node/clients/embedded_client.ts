@@ -1,7 +1,7 @@
 /**
- * A client of the cluster in the process of a node. It asks its own node without a socket, and goes
- * to the leader over the network where only that one can answer: so it finds what a client from
- * outside finds, with the same outcomes and errors.
+ * A cluster client that runs in a node's process. It connects to its own node through an in-memory
+ * pipe, and to the leader over the network if a request needs the leader. It uses the normal client
+ * protocol, so results and errors are the same as for a remote client.
  *
  * @module
  */
@@ -19,13 +19,13 @@ import { decodeHelloFrame } from "../../../core/wire/messages/hello_codec.ts";
 import { ClientService, type ServedNode } from "./client_service.ts";
 import { VersionedClient, type VersionedNode } from "./versioned_client.ts";
 
-/** A node as its own client sees it. */
+/** The interface that an embedded client needs from its node. */
 export interface EmbeddingNode extends ServedNode {
   readonly address: Address;
   readonly clusterId: ClusterId | "";
 }
 
-/** Creates a client of the cluster of this node; whoever asks for it closes it. */
+/** Creates a client for this node's cluster. The caller must close it. */
 export function createEmbeddedClient(
   runtime: Runtime,
   node: EmbeddingNode,
@@ -54,7 +54,7 @@ export function createEmbeddedClient(
     : new VersionedClient(options, versioned);
 }
 
-/** A connection to a service in this process. */
+/** Opens an in-memory connection to the client service. */
 function connectInside(clock: Clock, service: ClientService): ByteStream {
   const [here, there] = PipeEnd.pair(clock);
   const decoder = new FrameDecoder();
@@ -73,19 +73,20 @@ function connectInside(clock: Clock, service: ClientService): ByteStream {
   return here;
 }
 
-/** One end of a connection that never leaves the process: what is written here arrives there. */
+/** One end of an in-memory connection. Bytes written to one end arrive at the other end. */
 class PipeEnd implements ByteStream {
   readonly remoteAddress = "this process";
   readonly #clock: Clock;
-  /** Where bytes go. */
   #other: PipeEnd = this;
   #handler: ByteStreamHandler | null = null;
-  /** What has arrived and was not taken. */
+  /** Received chunks that have not been delivered to the handler yet. */
   #arrived: Uint8Array[] = [];
   #arrivedBytes = 0;
   #isPaused = false;
   #isScheduled = false;
-  /** The other end is closed: nothing follows what has arrived. */
+  /**
+   * True if the other end has closed. This end closes after it has delivered the remaining chunks.
+   */
   #isEnding = false;
   #isClosed = false;
 
@@ -111,7 +112,7 @@ class PipeEnd implements ByteStream {
 
   write(bytes: Uint8Array): boolean {
     if (!this.#isClosed) this.#other.#arrive(bytes);
-    // The other end has them now.
+    // The other end keeps the buffer, so the caller must not reuse it.
     return false;
   }
 
@@ -127,7 +128,7 @@ class PipeEnd implements ByteStream {
   close(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
-    // Nobody takes it any more: the other end is not to wait until somebody has.
+    // Drop the undelivered data, so that the other end does not wait for its write buffer to drain.
     this.#arrived = [];
     this.#arrivedBytes = 0;
     this.#schedule();
@@ -150,7 +151,7 @@ class PipeEnd implements ByteStream {
     this.#schedule();
   }
 
-  /** Hands over behind the events that are ready now, as a socket does. */
+  /** Schedules delivery after the events that are already pending, as a real socket would. */
   #schedule(): void {
     if (this.#isScheduled || this.#handler === null) return;
     this.#isScheduled = true;

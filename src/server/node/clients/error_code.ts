@@ -1,6 +1,6 @@
 /**
- * The error codes that clients are told: the words of the wire for those of the library, to which
- * client/connections/answer_error.ts has the way back, and a word for what else can go wrong.
+ * Maps the library's error codes to the error codes of the client protocol. Errors without a
+ * mapping are sent as `internal`. The reverse mapping is in client/connections/answer_error.ts.
  *
  * @module
  */
@@ -14,7 +14,7 @@ import type { ErrorCode } from "../../../core/wire/messages/client_messages.ts";
 const ERROR_CODES: ReadonlyMap<string, ErrorCode> = new Map([
   ["not_leader", "notLeader"],
   ["overloaded", "overloaded"],
-  // A client tries again at the same node, as it does after an overload.
+  // The client should retry on the same node, as it does after an overload.
   ["transfer_under_way", "overloaded"],
   ["no_quorum", "noQuorum"],
   ["leadership_lost", "leadershipLost"],
@@ -24,7 +24,8 @@ const ERROR_CODES: ReadonlyMap<string, ErrorCode> = new Map([
   ["shutdown", "shutdown"],
   ["too_stale", "tooStale"],
   ["refused", "refused"],
-  // With a mark, for a released client ends its connection at a word that it does not know.
+  // Sent as "refused" with the `isDenied` flag, because released clients close the connection if
+  // they receive an unknown code.
   ["denied", "refused"],
   ["change_in_progress", "changeInProgress"],
   ["answer_forgotten", "answerForgotten"],
@@ -32,12 +33,15 @@ const ERROR_CODES: ReadonlyMap<string, ErrorCode> = new Map([
   ["session_expired", "sessionExpired"],
 ]);
 
-/** The word for an error; `internal` for one that clients have no word for. */
+/** Returns the protocol's error code for an error, or `internal` if it has none. */
 export function errorCodeOf(error: RaftError): ErrorCode {
   return ERROR_CODES.get(error.code) ?? "internal";
 }
 
-/** What a client is told where a snapshot of a node cannot be had; the node goes on without. */
+/**
+ * Converts a snapshot failure to the error for the client. The node keeps running after such a
+ * failure.
+ */
 export function snapshotError(error: unknown, nodeId: NodeId): RaftError {
   if (error instanceof StorageError && isDiskFull(error.cause)) {
     return new RefusedError(

@@ -1,18 +1,18 @@
 /**
- * The forwarder of requests that only the leader can answer, for clients that reach this node and
- * not the leader: those behind a load balancer, say, or at the end of a forwarded port. They ask
- * for it in their hello, so nobody else pays for it.
+ * Forwards leader-only requests for clients that can reach this node but not the leader, for
+ * example through a load balancer or a forwarded port. A client opts in during its handshake, so
+ * other clients have no overhead.
  *
- * Each request goes on once, over one connection to the leader that is kept, and its answer comes
- * back as it is. Nothing is sent again from here, where nobody knows how long the client waits:
- * where an answer is lost the client is told so, and repeats its command under the same id. The
- * hello of that connection says that its requests were handed on, so that they go no further, and
- * by whose certificate they are to be judged: there is one for each client that has another. A
- * leader that does not know what that means refuses the connection, and the client is named the
- * leader as if it had asked for nothing.
+ * Each request is forwarded once over a persistent connection to the leader, and the response is
+ * returned unchanged. The forwarder never retries, because it does not know the client's deadline.
+ * If a response is lost, the client receives an error and retries with the same command id. A
+ * response also counts as lost if it is overdue and this node now knows a different leader, which
+ * may be itself.
  *
- * The answer to a command is lost as well where the leader is overdue with it, and this node
- * follows another one by now, or leads.
+ * The handshake with the leader marks the requests as forwarded, so that they are not forwarded
+ * again. It also names the original caller for access control, so there is one connection per
+ * caller identity. A leader that does not support this handshake rejects the connection. The client
+ * is then redirected to the leader, as if it had not requested forwarding.
  *
  * @module
  */
@@ -44,24 +44,29 @@ import type { Address, NodeId } from "../../../base/types.ts";
 import type { ClientAnswer, ErrorAnswer } from "../../../core/wire/messages/client_messages.ts";
 import type { Caller } from "../../../core/wire/messages/hello.ts";
 
-/** How long a leader that refuses such connections is not asked again, in milliseconds. */
+/**
+ * How long to wait before reconnecting to a leader that rejected a forwarding connection, in
+ * milliseconds.
+ */
 const REFUSED_MS = 10_000;
 
-/** While a leader is overdue, it is looked so often whether another one leads, in milliseconds. */
+/**
+ * Interval for checking whether the leader has changed while a response is overdue, in
+ * milliseconds.
+ */
 const LOOK_MS = 20;
 
-/** What the leader answered in place of a result, for the client word by word. */
+/** Wraps an error response from the leader, so that it can be passed to the client unchanged. */
 export class ForwardedError extends RaftError {
   /** The class name, stable under minification. */
   override readonly name = "ForwardedError";
-  /** The word for programs. */
+  /** The machine-readable error code from the leader. */
   override readonly code: string;
-  /** What the leader said. */
+  /** Whether the request was applied, as reported by the leader. */
   override readonly applied: Applied;
-  /** The answer. */
+  /** The leader's original error response. */
   readonly answer: ErrorAnswer;
 
-  /** Creates the error around the answer. */
   constructor(answer: ErrorAnswer) {
     super(answer.message);
     this.code = answer.code;
@@ -70,13 +75,13 @@ export class ForwardedError extends RaftError {
   }
 }
 
-/** The connection to one leader. */
+/** A forwarding connection to one leader. */
 interface Line {
   readonly leader: { readonly id: NodeId; readonly address: Address };
   readonly connection: ClientConnection;
-  /** When the leader refused it, in the clock's milliseconds; null where it did not. */
+  /** The time at which the leader rejected the connection, or null if it did not. */
   refusedAtMs: number | null;
-  /** Requests that were handed on and have no answer. */
+  /** Number of forwarded requests that are waiting for a response. */
   waitingCount: number;
 }
 
@@ -86,26 +91,31 @@ export type LeaderRequests = Pick<
   "proposeTo" | "changeMembership" | "transferLeadership"
 >;
 
-/** Sends requests to the leader, or to this node if no other node is known to lead. */
+/**
+ * Forwards requests to the leader. Handles them on this node if it is the leader or knows no
+ * leader.
+ */
 class Forwarder implements LeaderRequests {
   readonly #runtime: Runtime;
   readonly #node: Requests;
   readonly #caller: Caller | null;
   #line: Line | null = null;
-  /** Those that live: the one to the leader, and to former ones that still owe answers. */
+  /** All open connections: to the current leader, and to former leaders with pending responses. */
   readonly #connections = new Set<ClientConnection>();
-  /** Commands that are under way, in bytes. */
+  /** Total size of the forwarded commands in flight, in bytes. */
   #bytes = 0;
   #isClosed = false;
 
-  /** Creates it without a connection, for requests of `caller`: null where nobody knows whose. */
+  /**
+   * `caller` is the identity for all forwarded requests, or null for anonymous clients. The
+   * connection is opened lazily.
+   */
   constructor(runtime: Runtime, node: Requests, caller: Caller | null) {
     this.#runtime = runtime;
     this.#node = node;
     this.#caller = caller;
   }
 
-  /** Takes a command here, or hands it on. */
   proposeTo(
     commandId: Uint8Array,
     command: Uint8Array,
@@ -122,11 +132,11 @@ class Forwarder implements LeaderRequests {
     });
   }
 
-  /** Changes the members, here or at the leader. */
   async changeMembership(
     request: MembershipRequest,
   ): Promise<MembershipOutcome> {
-    // A node that joins says in its own hello what it reads: the leader has to hear that from it.
+    // Do not forward the request of a joining node. The leader must learn the node's supported
+    // formats from that node's own handshake.
     const line = request.formatMax === undefined ? this.#lineToLeader() : null;
     if (line === null) return await this.#node.changeMembership(request);
     const answer = await this.#ask(line, { ...request, type: "changeMembership", requestId: 0 });
@@ -134,7 +144,6 @@ class Forwarder implements LeaderRequests {
     return { configurationIndex: answer.configurationIndex };
   }
 
-  /** Has another voter lead. */
   async transferLeadership(target: NodeId | null): Promise<TransferResult> {
     const line = this.#lineToLeader();
     if (line === null) return await this.#node.transferLeadership(target);
@@ -145,8 +154,9 @@ class Forwarder implements LeaderRequests {
   }
 
   /**
-   * Ends every connection; whoever waits for an answer is told that it is lost. What is asked for
-   * later, to tidy up behind a client that is gone, has a connection until it is answered.
+   * Closes all connections. Pending requests fail with an unknown outcome. Later requests, which
+   * clean up after a disconnected client, still work: they open a connection that closes after the
+   * response.
    */
   close(): void {
     this.#isClosed = true;
@@ -154,7 +164,11 @@ class Forwarder implements LeaderRequests {
     for (const connection of [...this.#connections]) connection.close();
   }
 
-  /** The way to the leader; null where this node leads, or there is no such way. */
+  /**
+   * Returns the connection to the current leader, and opens it if necessary. Returns null if this
+   * node is the leader, the leader's address is unknown, or the leader recently rejected
+   * forwarding.
+   */
   #lineToLeader(): Line | null {
     const { leader, nodeId } = this.#node;
     if (leader === null || leader.id === nodeId || leader.address === "") return null;
@@ -211,7 +225,7 @@ class Forwarder implements LeaderRequests {
     });
   }
 
-  /** Sends a request, once; `settle` gets the answer, or why there is none. */
+  /** Sends a request without retries. `settle` receives the response or the error. */
   #send(
     line: Line,
     message: OutgoingRequest,
@@ -222,7 +236,8 @@ class Forwarder implements LeaderRequests {
       this.#bytes -= bytes;
       line.waitingCount -= 1;
       settle(answer);
-      // Another one leads by now, or nobody asks any more, and this was the last one to wait for.
+      // If the leader has changed or the forwarder is closed, close the connection after its last
+      // response.
       if (line !== this.#line || this.#isClosed) endIdle(line);
     };
     const request: ConnectionRequest = {
@@ -245,19 +260,18 @@ class Forwarder implements LeaderRequests {
   }
 }
 
-/** The forwarders of one node, each for those who have the same certificate. */
+/** The forwarders of a node. Clients with the same name and role share one forwarder. */
 export class Forwarders {
   readonly #runtime: Runtime;
   readonly #node: Requests;
   readonly #inUse = new Map<string, { readonly forwarder: Forwarder; count: number }>();
 
-  /** Creates it without any. */
   constructor(runtime: Runtime, node: Requests) {
     this.#runtime = runtime;
     this.#node = node;
   }
 
-  /** That of a client, which calls `release` when it is gone. */
+  /** Returns the forwarder for a caller. Call `release` when the client disconnects. */
   take(caller: Caller | null): { readonly node: LeaderRequests; readonly release: () => void } {
     const key = JSON.stringify(caller);
     const used = this.#inUse.get(key) ??
@@ -273,7 +287,7 @@ export class Forwarders {
     return { node: used.forwarder, release };
   }
 
-  /** Whoever waits for an answer of a leader is told that it is lost. */
+  /** Closes all forwarders. Pending requests fail with an unknown outcome. */
   close(): void {
     for (const { forwarder } of this.#inUse.values()) forwarder.close();
   }
@@ -283,7 +297,7 @@ function endIdle({ connection, waitingCount }: Line): void {
   if (waitingCount === 0) connection.close();
 }
 
-/** Why the leader did not answer. */
+/** Converts a failure to reach the leader into the error for the client. */
 function failureError({ id, address }: Line["leader"], failure: SendFailure): RaftError {
   const { kind, sent, reason } = failure;
   if (sent) {

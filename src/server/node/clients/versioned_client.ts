@@ -1,7 +1,7 @@
 /**
- * The client in the process of a node whose state machine says its versions. It sends no command
- * that is too early for the version in force: a leader with an older machine would not know that,
- * and take it.
+ * The embedded client for a node whose state machine declares versions. It holds back a command
+ * until the cluster has upgraded to the version that the command needs. A leader with an older
+ * state machine could not detect that the command is too new, and would accept it.
  *
  * @module
  */
@@ -26,13 +26,13 @@ import type { MachineVersion } from "../../../base/types.ts";
 import type { Patience } from "../patience.ts";
 import type { ThisNode } from "../this_node.ts";
 
-/** Stands for an id that the client is yet to make. */
+/** Placeholder for a command id that the client has not generated yet. */
 const NEW_ID = new Uint8Array(COMMAND_ID_BYTES);
 
-/** How often a command that waits for a raise looks for it, in milliseconds. */
+/** Polling interval while a command waits for a version upgrade, in milliseconds. */
 const LOOK_EVERY_MS = 10;
 
-/** What such a client needs of its node. */
+/** The interface that a `VersionedClient` needs from its node. */
 export interface VersionedNode {
   readonly gate: CommandGate;
   readonly node: Pick<ThisNode, "running" | "leader" | "clock">;
@@ -42,27 +42,31 @@ export interface VersionedNode {
 export class VersionedClient extends RaftClient {
   readonly #own: VersionedNode;
 
-  /** Creates the client of a node. */
   constructor(options: RaftClientOptions, own: VersionedNode) {
     super(options);
     this.#own = own;
   }
 
-  /** See {@linkcode RaftClient.propose}. */
+  /**
+   * Like {@linkcode RaftClient.propose}, but first waits for the state machine version that the
+   * command needs.
+   */
   override propose(command: Uint8Array, options: ProposeOptions = {}): Promise<ProposeOutcome> {
     const { gate, patience } = this.#own;
-    // What is no command, and a client that is closed, have errors of their own.
+    // Let the base class report the error for an invalid command or a closed client.
     if (!isBytes(command) || this.isClosed) return super.propose(command, options);
     const commandId = options?.commandId;
     const needed = gate.versionOf(isBytes(commandId) ? commandId : NEW_ID, command);
-    // For the version that a new cluster begins with its leader lets a command wait.
+    // There is no need to wait for the oldest version here. In a new cluster, the leader delays
+    // commands until the initial version is in effect.
     const { version, versions } = gate.inForce;
     if (needed <= Math.max(version, versions.oldest)) return super.propose(command, options);
     const copy = new Uint8Array(command);
     const { timeoutMs = CLIENT_TIMEOUT_MS, signal } = options;
     const wait = { isOver: false };
     return patience.within({ timeoutMs, signal }, {
-      // What needs more than the machine has is for the leader to refuse.
+      // Wait at most for the newest version that this state machine supports. The leader rejects a
+      // command that needs a later one.
       begin: () => this.#reach(Math.min(needed, versions.newest), wait),
       applied: "no",
       expired: () =>
@@ -79,15 +83,17 @@ export class VersionedClient extends RaftClient {
   }
 
   /**
-   * Resolves once this node has applied the raise. That all members are ready is not enough: one
-   * may go back and lead, or have joined without this node's knowing.
+   * Resolves after this node has applied the upgrade to version `needed`. It is not enough that all
+   * members support the version. A member could be rolled back and become the leader, or an older
+   * member could have joined that this node does not know yet.
    *
-   * @throws {RefusedError} If a member keeps the cluster from that version.
+   * @throws {RefusedError} If a member prevents the upgrade to that version.
    */
   async #reach(needed: MachineVersion, wait: { readonly isOver: boolean }): Promise<void> {
     const { gate, node } = this.#own;
     while (gate.inForce.version < needed && !this.isClosed && !wait.isOver) {
-      // Just after its start it has met nobody yet.
+      // Skip the check while there is no leader. Just after startup, this node does not know the
+      // versions of its peers yet.
       const error = node.leader === null ? null : versionError(node.running!.consensus, needed);
       if (error !== null) throw error;
       await sleep(node.clock, LOOK_EVERY_MS);

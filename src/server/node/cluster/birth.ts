@@ -1,6 +1,7 @@
 /**
- * The birth of a node, by which it comes to take part: it is known to its cluster already, forms
- * one with the others of a list, or joins one that runs.
+ * The initialization of a node, which ends when the node can run Raft. A node that is already a
+ * member starts immediately. Any other node either bootstraps a cluster with the other initial
+ * members, or joins a running cluster.
  *
  * @module
  */
@@ -18,7 +19,7 @@ import type { Members } from "./members.ts";
 import { namedNodes } from "./named_nodes.ts";
 import { startupAction } from "./startup_action.ts";
 
-/** The way of one node into its cluster. */
+/** Makes one node a member of its cluster, by bootstrapping or joining if necessary. */
 export class Birth {
   readonly #node: ThisNode;
   readonly #members: Members;
@@ -28,14 +29,17 @@ export class Birth {
   #patience: TimerHandle | null = null;
   #isClosed = false;
 
-  /** Creates a way that is taken with {@linkcode Birth.begin}; `done` lets the node take part. */
+  /** The `done` callback is called when the node is ready to start its Raft core. */
   constructor(node: ThisNode, members: Members, done: () => void) {
     this.#node = node;
     this.#members = members;
     this.#done = done;
   }
 
-  /** Takes part: at once, if the node is known to its cluster, or when that has come to be. */
+  /**
+   * Calls `done` immediately if the node is already a member. Otherwise starts to bootstrap or
+   * join, and calls `done` after that succeeds.
+   */
   begin(): void {
     const { formation } = this.#node.options;
     const { born, members, nodeId } = this.#node.identity;
@@ -52,35 +56,40 @@ export class Birth {
     }
   }
 
-  /** Does nothing more. */
   close(): void {
     this.#isClosed = true;
     this.#joiner?.close();
     if (this.#patience !== null) this.#node.clock.clearTimer(this.#patience);
   }
 
-  /** Whether the cluster was formed in this life of the node: nothing was promised before. */
+  /**
+   * True if this process bootstraps the cluster. In that case no earlier process of this node has
+   * made a promise to a leader.
+   */
   get hasFormed(): boolean {
     return this.#formation !== null;
   }
 
-  /** Whether it asks a cluster to be taken in, which may give it a vote later. */
+  /** True if this process has sent a join request. The cluster may make the node a voter later. */
   get isJoining(): boolean {
     return this.#joiner !== null;
   }
 
-  /** What a node that does not take part yet waits for, for people. */
+  /** The status note that explains what an uninitialized node is waiting for. */
   get notes(): Note[] {
     return [{ code: "not_formed", message: this.notFormed().message }];
   }
 
-  /** The nodes that form the cluster together: this one alone, unless there is a list. */
+  /**
+   * The initial members of the cluster: the configured peer list, or only this node if there is no
+   * list.
+   */
   get members(): readonly PeerAddress[] {
     const { options: { formation, nodeId }, address } = this.#node;
     return formation.kind === "peers" ? formation.peers : [{ id: nodeId, address }];
   }
 
-  /** What a core starts from. */
+  /** Returns the summary of the log from which the Raft core starts. */
   contents(): LogContents {
     if (this.#formation !== null) return this.#formation.contents();
     const { storage: { log, snapshots }, identity, options } = this.#node;
@@ -91,12 +100,15 @@ export class Birth {
     });
   }
 
-  /** A peer accepted the hello of this node, while it does not take part yet. */
+  /** Records that a peer accepted this node's handshake during bootstrap. */
   accepted(peer: NodeId, instanceId: InstanceId): void {
     this.#formation?.accepted(peer, instanceId);
   }
 
-  /** Why a node that does not take part yet cannot serve. */
+  /**
+   * Returns the error for requests that arrive before the node has bootstrapped or joined its
+   * cluster.
+   */
   notFormed(): NoQuorumError {
     if (this.#joiner !== null) {
       return new NoQuorumError(`This node has not joined its cluster yet: ${this.#joiner.reason}`);
@@ -127,19 +139,25 @@ export class Birth {
   }
 
   #join(formation: JoinFormation): void {
-    // A crash came before the birth was stored: by now others may be unable to answer without it.
+    // If the log already lists this node as a member, the node crashed before it stored the `born`
+    // flag. Start without a join request, because the other members may need this node for a
+    // quorum.
     if (knowsMember(this.contents(), this.#node.identity)) this.#done();
     else this.#ask(formation);
   }
 
-  /** Asks to be taken in; also where the node takes part already and hears nobody. */
+  /**
+   * Sends the join request. Also called on a running node that has had no contact with a leader
+   * since it joined.
+   */
   #ask(formation: JoinFormation): void {
     const members = this.#members;
     const joiner = new Joiner(this.#node, formation);
     this.#joiner = joiner;
     members.joining();
     joiner.joined.then(async (outcome) => {
-      // A configuration with this node has come meanwhile: its log knows better from now on.
+      // Ignore the response if the node has stopped, or if its log has meanwhile received a
+      // configuration that includes the node. From that point on, the log is authoritative.
       if (this.#isClosed || !members.isUnborn) return;
       if (outcome === null) {
         return members.leave("reported by the leader in response to the join request");
@@ -156,8 +174,9 @@ export class Birth {
   }
 
   /**
-   * Asks again where nobody has led this node for a while: whoever removes a node that was never
-   * reached cannot tell it, and it knows nobody to dial.
+   * Repeats the join request if no leader contacts this node for three election timeouts. The
+   * leader may have removed the node without ever reaching it. The node would not find out
+   * otherwise, because it knows no peers to connect to.
    */
   #watch(formation: JoinFormation): void {
     const { clock, timing } = this.#node;

@@ -1,9 +1,10 @@
 /**
- * The warnings of a node whose state machine says no versions, and whose code is another than that
- * which wrote its log, or than a peer runs. Nobody knows then whether the rules are the same; if
- * they are not, the node comes to another state.
+ * Warns if a state machine that declares no versions runs different code than a peer, or than the
+ * code that wrote this node's log. Without versions, the node cannot check that the logic is the
+ * same. If the logic differs, the node's state diverges.
  *
- * They are no more than warnings: most releases leave the rules alone, and must go on as they did.
+ * These are only warnings, because most releases of an application do not change the logic and must
+ * still be able to start.
  *
  * @module
  */
@@ -24,7 +25,10 @@ import {
 import type { NodeOptions } from "../options/node_options.ts";
 import type { ThisNode } from "../this_node.ts";
 
-/** The code of a node with these options; undefined for the key-value store, or where unknown. */
+/**
+ * Returns the fingerprint of the state machine code. Returns undefined for a witness, for the
+ * key-value store, or if the options give no fingerprint.
+ */
 export function codeOf({ stateMachine, code, version, witness }: NodeOptions): Code | undefined {
   if (witness === true) return undefined;
   if (stateMachine === undefined || stateMachine.constructor === KeyValueStore) return undefined;
@@ -37,34 +41,38 @@ function codeOfVersion(version = ""): Code | undefined {
   return `version ${sum} ${version.slice(0, CODE_NAME_LENGTH_MAX)}`;
 }
 
-/** Whether two codes are known to differ. */
+/**
+ * Returns true if two fingerprints were computed by the same method and have different checksums.
+ */
 export function isOther(one: Code, other: Code): boolean {
   const [way, sum] = one.split(" ");
   const [otherWay, otherSum] = other.split(" ");
   return way === otherWay && sum !== otherSum;
 }
 
-/** What people call it, in quotes. */
+/** Returns the display name in a code fingerprint, in quotes. */
 export function nameOf(code: Code): string {
   return `"${code.split(" ").slice(2).join(" ")}"`;
 }
 
 export class CodeWarnings {
   readonly #node: ThisNode;
-  /** Undefined where there is nothing to warn of. */
+  /**
+   * The fingerprint of this node's code. Undefined if the state machine declares versions or has no
+   * fingerprint, which disables the warnings.
+   */
   readonly #own: Code | undefined;
-  /** The stretches of the log with commands that other code has applied. */
+  /** The log ranges whose commands were first applied by different state machine code. */
   readonly #earlier: { readonly code: Code; readonly lastIndex: Index }[] = [];
-  /** The peers that have said another code. */
+  /** The code fingerprints of the peers that run different code than this node. */
   readonly #peers = new Map<NodeId, Code>();
 
-  /** Knows of nothing yet. */
   constructor(node: ThisNode) {
     this.#node = node;
     this.#own = versionsOf(node.options.stateMachine) === null ? codeOf(node.options) : undefined;
   }
 
-  /** What holds now, for people. */
+  /** The current warnings, joined into one status note. Empty if there is no warning. */
   get notes(): string[] {
     const peers = [...this.#peers].filter(([id]) => this.#node.transport.isConnected(id));
     const codes = [...new Set(peers.map(([, code]) => code))];
@@ -76,7 +84,10 @@ export class CodeWarnings {
     return warnings.length === 0 ? [] : [`${warnings.join("; ")}; ${OTHER_CODE_FIX}`];
   }
 
-  /** Before anything is applied: looks at who wrote the log, and notes who writes from now on. */
+  /**
+   * Warns if different code wrote part of the log, and records in the identity file that the
+   * current code writes the next entries. Call this before any entry is applied.
+   */
   async begin(): Promise<void> {
     const own = this.#own;
     if (own === undefined) return;
@@ -87,7 +98,8 @@ export class CodeWarnings {
     for (const [at, run] of runs.entries()) {
       const firstIndex = Math.max(run.firstIndex, this.#snapshotIndex + 1, log.firstIndex);
       const lastIndex = Math.min(log.lastIndex, (runs[at + 1]?.firstIndex ?? Infinity) - 1);
-      // Code that was given nothing has done nothing, as where a release was taken back at once.
+      // Skip code that has no commands in the log, such as a release that was rolled back
+      // immediately.
       if (await firstForMachine(log, { firstIndex, lastIndex }) === null) continue;
       kept.push(run);
       if (isOther(run.code, own)) this.#earlier.push({ code: run.code, lastIndex });
@@ -101,15 +113,22 @@ export class CodeWarnings {
     });
   }
 
-  /** A peer has greeted or answered, and is accepted. */
+  /**
+   * Compares a peer's code with this node's code. Called with the peer's hello or hello reply after
+   * the handshake is accepted.
+   */
   heard(peer: NodeId, word: MachineWord & Partial<Pick<HelloReply, "protocol" | "version">>): void {
     if (this.#own === undefined) return;
-    // An older library says its `version` alone; that of an older binary is of the file's text.
+    // A peer with an older protocol sends no fingerprint. An older library sends only its
+    // `version`, and an older binary derives that `version` from the text of the state machine
+    // file.
     const isOlder = (word.protocol ?? Infinity) < STUCK_PROTOCOL;
     const code = isOlder ? codeOfVersion(word.version) : word.code;
-    // One that says its versions is admitted only with the rules of this one.
+    // A peer that declares versions needs no warning, because it is admitted only if it supports
+    // this node's version.
     if (code === undefined || word.machineVersions !== undefined || !isOther(code, this.#own)) {
-      // The hello of an older node tells nothing, and its answer may have come before.
+      // The hello of an older peer has no code information. It must not erase the code from that
+      // peer's hello reply, which may have arrived first.
       if (word.protocol !== undefined) this.#peers.delete(peer);
       return;
     }

@@ -1,12 +1,15 @@
 /**
- * The detection of a fork: another running cluster with the same name and a different id.
+ * Detects a fork (split brain): another running cluster with the same name and a different id.
  *
- * A handshake or the backup destination only suggests an address. The status of the node at that
- * address decides. Each probe also introduces this cluster, so that both sides raise the alarm.
+ * A handshake or a record at the backup destination only suggests an address. The watch probes that
+ * address, and the status of the node there decides whether a fork exists. A probe also sends an
+ * "introduction", which is a handshake with this node's cluster id and address. The other cluster
+ * then probes this node, so both sides raise the alarm.
  *
  * The alarm lasts while something links the clusters: discovery, a member's address or the backup
- * destination. An introduction is not answered with another one. Otherwise two installations that
- * met once through a stale address would keep each other's alarm raised for ever.
+ * destination. A node does not respond to an introduction with its own introduction. Otherwise two
+ * installations that connected once through a stale address would keep each other's alarm raised
+ * forever.
  *
  * @module
  */
@@ -26,17 +29,21 @@ import { askStatus } from "./new_start.ts";
 import type { RaftStatus } from "../../../core/driver/requests/requests.ts";
 import type { NodeService } from "../node_service.ts";
 
-/** A link is renewed every few seconds, and has ended if it is older than this. */
+/**
+ * A link to another cluster expires after this many milliseconds. An active link is renewed every
+ * few seconds.
+ */
 const LINK_MEMORY_MS = 10_000;
 
-/** What the watch needs from its node. */
 interface ForkWatchParts {
   readonly atDestination: () => readonly ClusterAtDestination[];
-  /** Called with a cluster that an operator has recovered or restored from this one. */
+  /**
+   * Called with the id of a cluster that an operator has recovered or restored from this cluster.
+   */
   readonly succeededBy: (clusterId: ClusterId) => void;
 }
 
-/** The forks that one node sees. */
+/** Tracks the forks that one node has detected. */
 export class ForkWatch implements NodeService {
   readonly #node: ThisNode;
   readonly #parts: ForkWatchParts;
@@ -45,7 +52,10 @@ export class ForkWatch implements NodeService {
   #forks = new Map<ClusterId, ForkSide>();
   /** The clusters in `#forks` that the last round of probes did not reach. */
   #missed = new Set<ClusterId>();
-  /** When each cluster was last met, and when that was not through its introduction. */
+  /**
+   * For each other cluster, the time of the last contact (`metMs`), and of the last contact that
+   * was not an introduction from that cluster (`directMs`).
+   */
   readonly #links = new Map<ClusterId, { readonly metMs: number; readonly directMs: number }>();
   #isWatching = false;
 
@@ -61,8 +71,8 @@ export class ForkWatch implements NodeService {
   }
 
   /**
-   * One status note for each fork, in the order of `forkedClusterIds`. A note makes the cluster
-   * unhealthy, also for older clients.
+   * One status note for each fork, in the order of `forkedClusterIds`. Clients report a cluster
+   * with such a note as unhealthy, including older clients.
    */
   get notes(): Note[] {
     return [...this.#forks.keys()].map((id) => ({
@@ -71,7 +81,10 @@ export class ForkWatch implements NodeService {
     }));
   }
 
-  /** Takes the other side of a handshake, in either direction. */
+  /**
+   * Checks the remote side of an incoming or outgoing handshake. If it belongs to another cluster
+   * with the same name, schedules a probe of its address.
+   */
   met(other: Hello | HelloReply): void {
     if (!this.#isRival(other)) return;
     const isIntroduction = "role" in other && other.dialedAddress === undefined;
@@ -80,7 +93,7 @@ export class ForkWatch implements NodeService {
     void this.watch();
   }
 
-  /** Probes until the node stops. */
+  /** Runs rounds of probes until the node stops. Does nothing if the loop is already running. */
   async watch(): Promise<void> {
     if (this.#isWatching) return;
     this.#isWatching = true;
@@ -159,11 +172,13 @@ export class ForkWatch implements NodeService {
     if (isBetterEvidence(last, forks.get(clusterId)?.last)) {
       forks.set(clusterId, { clusterId, addresses: [address], seen: "node", last });
     }
-    // The other members keep the alarm raised if this one fails.
+    // Probe the other members of that cluster too, so that the alarm stays raised if the probed
+    // node fails.
     this.#suspect(address);
     for (const member of status.members) this.#suspect(member.address);
     if (node.clock.nowMs() - link.directMs > LINK_MEMORY_MS) return;
-    // The other node refuses this handshake, and then probes the address in it.
+    // Send the introduction. The other node rejects this handshake, and then probes the address
+    // that it contains.
     const introduced = await askNode(node.runtime, {
       address,
       signal,
@@ -192,7 +207,11 @@ export class ForkWatch implements NodeService {
   }
 }
 
-/** The highest index counts. Of nodes that have the same, the first to apply it knows the time. */
+/**
+ * Returns true if `last` is a better record of a cluster's last write than `known`. The higher
+ * index wins. For equal indexes the earlier time wins, because it comes from the node that applied
+ * the write first.
+ */
 function isBetterEvidence(last: ForkSide["last"], known: ForkSide["last"]): boolean {
   if (last === undefined || known === undefined) return known === undefined;
   return last.index === known.index ? last.timeMs < known.timeMs : last.index > known.index;

@@ -1,22 +1,27 @@
 /**
- * The birth of a cluster from a list of nodes. A node without identity takes part in nothing before
- * it has exchanged hellos with every listed peer once, and has stored which data directory holds
- * each id. From then on another directory under a known id is refused: a node that was wiped would
- * come back as a voter that forgot its votes.
+ * Bootstraps a cluster from a list of initial members.
  *
- * "Exchanged" means both ways: this node knows every peer, and every peer has accepted this node. A
- * peer accepts only when it has stored whom it accepts. So whoever was born is known to all others
- * for good, and an empty directory in its place is accepted by none of them and never born. The
- * price is that the first start waits for everybody; where one node founds the cluster and others
- * join, nobody waits. Nor do founders that have found each other, and each written down all of
- * them.
+ * An uninitialized node does not run Raft until it has completed a handshake with every listed
+ * peer, and has stored the instance id (data directory) of each one. After that, it rejects a known
+ * node id that appears with a different data directory. Otherwise a wiped node could return as a
+ * voter that has forgotten its votes.
  *
- * Each node then writes the same first entry: the configuration, with the data directory of every
- * member. It needs no leader, for all nodes know the same of each other.
+ * The handshakes must succeed in both directions: this node has stored every peer, and every peer
+ * has accepted this node. A peer accepts a node only after storing its instance id. So all other
+ * members have a durable record of every initialized node. They all reject an empty directory with
+ * the same node id, and that directory is never initialized.
  *
- * A crash at any time before `born` is stored starts formation again; what is stored of the others
- * stays. A first entry that was written by then is removed when the storage is opened, for the node
- * may be started with another list now; nothing can have been acknowledged behind it.
+ * The cost is that the first start waits for all listed nodes. There is no wait if one node
+ * bootstraps the cluster and the others join. There is also no wait after discovery, if every
+ * initial member has already stored the agreed member list.
+ *
+ * Each node then writes the same first log entry: the configuration, with the instance id of every
+ * member. This needs no leader, because all nodes have the same information.
+ *
+ * If the node crashes before the `born` flag is stored, the bootstrap starts again and keeps the
+ * stored instance ids. A first entry that was already written is removed when the storage is
+ * opened, because the node may be restarted with a different list. This is safe because no later
+ * entry can have been acknowledged.
  *
  * @module
  */
@@ -45,27 +50,30 @@ import { syncLog } from "../../../core/storage/log/log.ts";
 /** The log time of the first entry. */
 const FIRST_LOG_TIME_MS = 1;
 
-/** The term of the first entry, and of every node when the cluster is born. */
+/** The term of the first entry, which is also the initial term of every node. */
 const FIRST_TERM = 1;
 
-/** Learns who holds which id, until everybody is known. */
+/** Collects the instance id of every initial member, and then writes the first log entry. */
 export class Formation {
   readonly #node: ThisNode;
-  /** Every node of the cluster, this one included. */
+  /** The initial members, including this node. */
   readonly #listed: readonly PeerAddress[];
   readonly #instances = new Map<NodeId, InstanceId>();
-  /** Those of #instances that a crash cannot take back. */
+  /** The node ids in `#instances` whose instance id is durably stored. */
   readonly #stored: Set<NodeId>;
-  /** The nodes that know this one for good. */
+  /** The nodes that have durably stored this node's instance id. */
   readonly #acceptedBy = new Set<NodeId>();
-  /** One write to the identity at a time. */
+  /** Serializes the writes to the identity file. */
   #saving: Promise<void> = Promise.resolve();
   #resolve: () => void = () => {};
   #reject: (error: unknown) => void = () => {};
-  /** Resolves when everybody is known durably, and knows this node. */
+  /**
+   * Resolves after this node has stored every listed node, and every listed node has accepted this
+   * node.
+   */
   readonly complete: Promise<void>;
 
-  /** Starts from what the identity holds already. */
+  /** Resumes from the members that are already stored in the identity file. */
   constructor(node: ThisNode, listed: readonly PeerAddress[]) {
     this.#node = node;
     this.#listed = listed;
@@ -82,36 +90,37 @@ export class Formation {
     this.#check();
   }
 
-  /** The ids of the nodes with which hellos were not exchanged both ways. */
+  /** The ids of the nodes with which the handshake has not yet succeeded in both directions. */
   get missing(): NodeId[] {
     const ids = this.#listed.map(({ id }) => id);
     return ids.filter((id) => !this.#instances.has(id) || !this.#acceptedBy.has(id));
   }
 
-  /** Whether `id` is one of the nodes that form the cluster. */
+  /** Returns true if `id` is an initial member. */
   lists(id: NodeId): boolean {
     return this.#listed.some((member) => member.id === id);
   }
 
-  /** The nodes of the list but this one. */
+  /** The ids of the initial members other than this node. */
   get others(): NodeId[] {
     return this.#listed.map(({ id }) => id).filter((id) => id !== this.#node.identity.nodeId);
   }
 
-  /** Where the list has a node; empty where it does not. */
+  /** Returns the listed address of a node, or an empty string if the node is not listed. */
   addressOf(id: NodeId): Address | "" {
     return this.#listed.find((member) => member.id === id)?.address ?? "";
   }
 
-  /** The directory that holds `id`, or null where that is not known. */
+  /** Returns the instance id of node `id`, or null if it is not known yet. */
   instanceOf(id: NodeId): InstanceId | null {
     return this.#instances.get(id) ?? null;
   }
 
   /**
-   * A hello told that `instanceId` holds `id`.
+   * Records the instance id that node `id` sent in a handshake.
    *
-   * @returns When that is stored, or null where it is already.
+   * @returns A promise that resolves after the instance id is stored. Null if it is already stored,
+   *   or if the node is not listed.
    */
   heard(id: NodeId, instanceId: InstanceId): Promise<void> | null {
     if (!this.lists(id)) return null;
@@ -128,14 +137,20 @@ export class Formation {
     return this.#stored.has(id) ? null : this.#saving;
   }
 
-  /** Node `id`, which `instanceId` holds, accepted the hello of this node: it knows it for good. */
+  /**
+   * Records that node `id` accepted this node's handshake, which means that it has durably stored
+   * this node's instance id.
+   */
   accepted(id: NodeId, instanceId: InstanceId): void {
     this.#acceptedBy.add(id);
     this.heard(id, instanceId)?.catch(() => {});
     this.#check();
   }
 
-  /** Writes the first entry, the first term and, last, that the node has an identity. */
+  /**
+   * Writes the first log entry, then the first term, and finally marks the identity file as
+   * initialized.
+   */
   async giveBirth(): Promise<void> {
     await this.#saving;
     const { directory, log, hardState } = this.#node.storage;
@@ -158,7 +173,10 @@ export class Formation {
     });
   }
 
-  /** What a core starts from: the entry that {@linkcode giveBirth} writes. */
+  /**
+   * Returns the log summary from which the Raft core starts. It describes the entry that
+   * {@linkcode giveBirth} writes.
+   */
   contents(): LogContents {
     return {
       baseIndex: 0,
@@ -177,13 +195,14 @@ export class Formation {
   }
 
   /**
-   * The first configuration: the same on every node, to the byte. So it has the first format and
-   * version where there are others, who may be started anew by an older program before they are
-   * born: their leader raises them.
+   * Returns the first configuration, which must be byte-identical on every node. With several
+   * initial members it therefore uses the oldest format and state machine version, because a member
+   * may be restarted with an older binary before it is initialized. The leader upgrades both later.
    *
-   * Founders that have found each other all read the format in which ids are given, and begin with
-   * that, whatever else they read or hold: no format is raised while a member is away, so one that
-   * is destroyed early could never be replaced.
+   * Initial members that used discovery all support `SPARE_FORMAT`, the format in which the cluster
+   * assigns node ids. They start with that format, even if they support a newer one or hold
+   * upgrades. The format is never upgraded while a member is unreachable, so with an older format a
+   * member that is destroyed early could never be replaced.
    */
   #first(): Configuration {
     const voters = this.#members();

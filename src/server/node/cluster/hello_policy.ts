@@ -1,15 +1,19 @@
 /**
- * The policy for hellos, which decides who may connect to this node.
+ * Decides which peers and clients may connect to this node, based on their hello (the first message
+ * of the handshake).
  *
- * Nodes learn late of changes of the members, so a peer tells the index of its latest
- * configuration:
+ * A node may learn about membership changes late, so each peer sends the index of its latest
+ * configuration. The rules for peers are:
  *
- * - A member on the data directory that is known is accepted. So is one on another directory whose
- *   configuration is newer than what is known here, for it may have joined anew; without that its
- *   directory was wiped, and it is refused.
- * - Who is no member is accepted, and dialed back, with a configuration newer than the committed
- *   one, told that it was removed with that one or an older one, and refused without any. So is who
- *   comes under an id whose place no data directory has taken yet.
+ * - A member with its registered data directory is accepted.
+ * - A member with a different data directory is accepted if its configuration is newer than this
+ *   node's, because it may have joined again. Otherwise its directory was wiped, and it is
+ *   rejected.
+ * - A non-member is accepted if its configuration is newer than this node's committed
+ *   configuration, and this node connects back to it. If its configuration is not newer, it is
+ *   rejected as a removed member. If it has no configuration, it is rejected as unknown.
+ * - A peer that uses the id of a reserved member slot is treated as a non-member. A slot is
+ *   reserved if no data directory is registered for it yet.
  *
  * @module
  */
@@ -32,53 +36,61 @@ import {
   PROTOCOL_VERSION_MIN,
 } from "../../../core/wire/messages/hello.ts";
 
-/** How far a node's knowledge of the members goes. */
+/** How up to date a node's view of the membership is. */
 export interface Standing {
-  /** By what it knows its peers: a list, nothing yet, or the configurations of its log. */
+  /**
+   * The source of the node's peers: the list of initial members (`forming`), none yet (`joining`),
+   * or the configurations in its log (`running`).
+   */
   readonly phase: "forming" | "joining" | "running";
-  /** The latest configuration that it knows of; 0 for none. */
+  /** The index of the latest known configuration; 0 if there is none. */
   readonly latestIndex: Index;
-  /** The latest one that it knows to be committed, or null. */
+  /** The index of the latest configuration that is known to be committed; null if there is none. */
   readonly committedIndex: Index | null;
 }
 
-/** What a hello is judged by. */
+/** The facts about this node that a hello is checked against. */
 export interface HelloPolicy {
   readonly nodeId: NodeId;
-  /** Empty while the node has not learned it. */
+  /** Empty until a joining node has learned the cluster id. */
   readonly clusterId: ClusterId | "";
   readonly clusterName: string;
   readonly instanceId: InstanceId;
-  /** The clusters that this one took the place of: their quorum was lost, or it was restored. */
+  /** The clusters that this cluster replaced through a recovery or a restore. */
   readonly formerClusterIds: readonly ClusterId[];
-  /** The one of them that no operator has given up. It is refused like any other cluster. */
+  /**
+   * The id in `formerClusterIds` whose backup was restored automatically. No operator has declared
+   * that cluster dead, so its nodes are rejected like those of an unrelated cluster.
+   */
   readonly automaticOriginId?: ClusterId;
   /**
-   * The data directory that holds `id`, as far as this node knows: "" for a place that none has
-   * taken yet, null for an unknown id.
+   * Returns the instance id that is registered for node `id`. Returns "" for a reserved member
+   * slot, and null for an unknown id.
    */
   readonly instanceOf: (id: NodeId) => InstanceId | "" | null;
-  /** Whether `id` is a member of the cluster, or one of the nodes that form it. */
+  /** Returns true if `id` is a member or, during bootstrap, an initial member. */
   readonly isMember: (id: NodeId) => boolean;
   readonly standing: Standing;
-  /** The format of the cluster. */
+  /** The data format that the cluster currently uses. */
   readonly format: Format;
-  /** The version of its state machine; the first one unless given. */
+  /** The state machine version that the cluster currently uses. Default: the first version. */
   readonly machineVersion?: MachineVersion;
 }
 
-/** The verdict: `none` accepts. */
+/** The result of checking a hello. The connection is accepted if `refusal` is `none`. */
 export interface HelloVerdict {
   readonly refusal: HelloRefusal;
-  /** For people: what is wrong and how to mend it. */
+  /** A human-readable description of the problem and its fix. */
   readonly reason: string;
-  /** Of a removed member: the committed configuration that it is not part of; else 0. */
+  /**
+   * For a removed member, the index of the committed configuration that excludes it. Otherwise 0.
+   */
   readonly configurationIndex: Index;
 }
 
 const ACCEPTED: HelloVerdict = { refusal: "none", reason: "", configurationIndex: 0 };
 
-/** Judges the hello of a peer or a client. */
+/** Decides whether to accept the hello of a peer or a client. */
 export function judgeHello(hello: Hello, policy: HelloPolicy): HelloVerdict {
   if (hello.protocolMin > PROTOCOL_VERSION_MAX || hello.protocolMax < PROTOCOL_VERSION_MIN) {
     return refuse(
@@ -94,7 +106,7 @@ export function judgeHello(hello: Hello, policy: HelloPolicy): HelloVerdict {
   const isFormer = policy.formerClusterIds.includes(hello.clusterId);
   if (isFormer && hello.clusterId !== policy.automaticOriginId) return refuseFormer(hello, policy);
   const isOther = hello.clusterId !== policy.clusterId;
-  // A client need not know which cluster it asks; a peer must.
+  // A client may leave the cluster id empty, but a peer must send the correct id.
   if (isOther && (hello.role !== "client" || hello.clusterId !== "")) {
     return refuse(
       "wrongCluster",
@@ -112,7 +124,7 @@ export function judgeHello(hello: Hello, policy: HelloPolicy): HelloVerdict {
   return hello.role === "client" ? ACCEPTED : judgePeer(hello, policy);
 }
 
-/** An operator has put this cluster, or a node of it, in the place of the dialer's. */
+/** Rejects a node or client of a cluster that an operator has replaced with this cluster. */
 function refuseFormer(hello: Hello, policy: HelloPolicy): HelloVerdict {
   return refuse(
     "formerCluster",
@@ -122,14 +134,17 @@ function refuseFormer(hello: Hello, policy: HelloPolicy): HelloVerdict {
   );
 }
 
-/** The newest protocol version that both sides speak; call it for an accepted hello only. */
+/**
+ * Returns the newest protocol version that both sides support. Call it only for an accepted hello.
+ */
 export function commonProtocol(hello: Hello): number {
   return Math.min(hello.protocolMax, PROTOCOL_VERSION_MAX);
 }
 
 function judgePeer(hello: Hello, policy: HelloPolicy): HelloVerdict {
   const verdict = judgeMember(hello, policy);
-  // One that was removed has to hear that, and not that it is to be upgraded.
+  // Check the membership first, so that a removed node learns of its removal and is not advised to
+  // upgrade.
   const older = verdict.refusal === "none" ? olderProgramMessage(hello, policy) : null;
   return older === null ? verdict : refuse("noCommonVersion", older);
 }
@@ -143,19 +158,22 @@ function judgeMember(hello: Hello, policy: HelloPolicy): HelloVerdict {
   }
   const { phase, latestIndex } = policy.standing;
   if (phase === "joining") {
-    // Who goes by an older configuration than the one that took this node in may take it for the
-    // one that had its id before, and count on promises of that one.
+    // Accept only peers that have the configuration that added this node. A peer with an older
+    // configuration could mistake this node for the previous owner of its id, and rely on that
+    // node's promises.
     return latestIndex > 0 && hello.configurationIndex >= latestIndex ? ACCEPTED : refuse(
       "notReady",
       `Node ${policy.nodeId} is joining, and accepts only peers that have ` +
         "the current membership",
     );
   }
-  // A newer configuration than what is known here may have added or replaced the dialer.
+  // A configuration that this node has not received yet may have added or replaced the connecting
+  // peer.
   const isAhead = phase === "running" && hello.configurationIndex > latestIndex;
   if (!policy.isMember(hello.nodeId)) return isAhead ? ACCEPTED : judgeStranger(hello, policy);
   const known = policy.instanceOf(hello.nodeId);
-  // A directory that held the id before: a new one takes the place by joining, never by a hello.
+  // The slot is reserved, so the peer has a data directory that used this id earlier. A new
+  // directory can take the slot only through a join request, never through a handshake.
   if (known === "" && !isAhead) return judgeStranger(hello, policy);
   if (known === null || known === hello.instanceId || isAhead) return ACCEPTED;
   return refuse(
@@ -165,7 +183,10 @@ function judgeMember(hello: Hello, policy: HelloPolicy): HelloVerdict {
   );
 }
 
-/** Why a node cannot be a peer any more, and the way out; null where it can. */
+/**
+ * Returns an error message, with the fix, if a node's release is too old for the cluster's format
+ * or state machine version. Otherwise returns null.
+ */
 export function olderProgramMessage(
   program: Pick<Hello, "nodeId" | "formatMax" | "machineVersions">,
   { format, machineVersion = MACHINE_VERSION_MIN }: Pick<HelloPolicy, "format" | "machineVersion">,
@@ -182,7 +203,7 @@ export function olderProgramMessage(
     `${machineVersion}; start node ${nodeId} with the release that the other nodes run`;
 }
 
-/** A dialer that neither the latest nor the latest committed configuration names. */
+/** Checks a connecting peer that is in neither the latest nor the committed configuration. */
 function judgeStranger(hello: Hello, policy: HelloPolicy): HelloVerdict {
   const { nodeId, configurationIndex } = hello;
   const { phase, committedIndex } = policy.standing;
@@ -192,7 +213,8 @@ function judgeStranger(hello: Hello, policy: HelloPolicy): HelloVerdict {
       `Node ${nodeId} is not a member of this cluster: ${UNKNOWN_MEMBER_FIX}`,
     );
   }
-  // Nothing says that it was removed; if it was, the next commitment shows it.
+  // There is no evidence yet that the peer was removed. If it was, a later committed configuration
+  // will show that.
   if (committedIndex === null || configurationIndex > committedIndex) return ACCEPTED;
   return {
     ...refuse("removedMember", `Node ${nodeId} was removed from this cluster`),

@@ -1,23 +1,26 @@
 /**
- * The messages about --hold-format and --hold-version.
+ * The messages about --hold-format and --hold-version, the flags that postpone an upgrade.
  *
  * @module
  */
 import type { Format, MachineVersion, NodeId } from "../../../base/types.ts";
 
-/** The fields of a warning. */
+/** The log fields of a warning. */
 interface Advice {
   readonly reason: string;
   readonly fix: string;
 }
 
-/** For a witness that was started with --hold-version. */
+/** The warning for a witness that was started with --hold-version. */
 export const WITNESS_VERSION_HOLD: Advice = {
   reason: "--hold-version is ignored on a witness, because a witness has no state machine",
   fix: "set the flag on a server",
 };
 
-/** For a node that holds the format, and supports no later one than the cluster uses. */
+/**
+ * Returns the warning for a node that has --hold-format but supports no newer format than the
+ * cluster uses.
+ */
 export function idleFormatHold(format: Format): Advice {
   return {
     reason: `--hold-format has no effect: the cluster already uses format ${format}, the newest ` +
@@ -27,7 +30,10 @@ export function idleFormatHold(format: Format): Advice {
   };
 }
 
-/** The same for the version. `newest` is null if the state machine declares no versions. */
+/**
+ * Returns the warning for a --hold-version flag that has no effect. `newest` is null if the state
+ * machine declares no versions.
+ */
 export function idleVersionHold(newest: MachineVersion | null): Advice {
   const why = newest === null
     ? "the state machine declares no versions; for an upgrade of raft itself, use --hold-format"
@@ -39,14 +45,20 @@ export function idleVersionHold(newest: MachineVersion | null): Advice {
   };
 }
 
-/** Why an unreachable member is not removed, and how an operator releases its hold. */
+/**
+ * Returns the note that explains why an unreachable member is not removed, and how to allow the
+ * upgrade that it may be blocking.
+ */
 export function keptHolderNote(id: NodeId): string {
   return `node ${id} is unreachable and remains a member, because it may have been started ` +
     "with --hold-version or --hold-format to block an upgrade: start it, or allow the upgrade " +
     `with raft member remove ${id}`;
 }
 
-/** Why a node with --leave-on-stop remains a member. */
+/**
+ * Returns the warning for a node that has --leave-on-stop but remains a member because it blocks an
+ * upgrade.
+ */
 export function stoppedHolderAdvice(id: NodeId): Advice {
   return {
     reason: "it stays a member because --hold-version or --hold-format must keep blocking the " +

@@ -1,6 +1,6 @@
 /**
- * The writer of the identity file, which keeps what a running node must not forget of its cluster:
- * who belongs to it, its format, and what this node has promised.
+ * Updates the identity file of a running node. The file stores what must survive a restart: the
+ * members, the data format and the node's promises to leaders.
  *
  * @module
  */
@@ -11,40 +11,44 @@ import type { Identity } from "../../../core/wire/messages/storage_codec.ts";
 import type { ThisNode } from "../this_node.ts";
 
 /**
- * Writes the identity of a running node, one change after the other. Where there is no room for it,
- * the old one stays, and the change waits until there is some: a full disk does not end the node.
+ * Serializes the changes to the identity file. If the disk is full, the old file stays in place and
+ * the write is retried until there is free space. A full disk does not stop the node.
  */
 export class IdentityWriter {
   readonly #node: ThisNode;
-  /** One change at a time. */
+  /** The end of the queue of pending writes. */
   #saving: Promise<void> = Promise.resolve();
   #isClosed = false;
   #close: () => void = () => {};
   readonly #closed = new Promise<void>((resolve) => this.#close = resolve);
 
-  /** Writes nothing yet. */
   constructor(node: ThisNode) {
     this.#node = node;
   }
 
-  /** Whether the node is stopping: nothing new is to be written. */
+  /** True if the node is stopping. Callers should then queue no further changes. */
   get isClosed(): boolean {
     return this.#isClosed;
   }
 
-  /** Has the changes that follow wait for something, unless the node stops before. */
+  /**
+   * Delays all later changes until the promise returned by `what` resolves. If the node stops
+   * first, those changes fail.
+   */
   waitFor(what: () => Promise<void>): void {
     this.#saving = this.#saving.then(() => Promise.race([what(), this.#closed.then(stopping)]));
   }
 
-  /** Makes a change durable. */
+  /** Queues a change, and resolves after it is durable. A failed write stops the node. */
   save(change: (identity: Identity) => Identity): Promise<void> {
     this.#saving = this.#saving.then(() => this.#save(change));
     this.#saving.catch((error) => this.#node.owner.fail(error));
     return this.#saving;
   }
 
-  /** Waits no longer for room; resolves when nothing is being written. */
+  /**
+   * Stops retrying on a full disk, and resolves after the pending writes have finished or failed.
+   */
   async settled(): Promise<void> {
     this.#isClosed = true;
     this.#close();

@@ -1,13 +1,16 @@
 /**
- * The join of a node without identity to a running cluster: it asks a member as a client would,
- * follows the hint to the leader, and repeats itself until it is taken in or refused. The request
- * may be carried out more than once to the same effect, so a crash or a lost answer harms nothing:
- * the node asks again, as the same data directory. A request of one that was taken in before says
- * so: if an operator has removed it since, it is told, and not added again. One that was removed
- * before it stored that it was taken in cannot be told from a new one, and is added again.
+ * Joins an uninitialized node to a running cluster. The node connects to a member as a client,
+ * follows the redirect to the leader, and retries until it is accepted or permanently rejected.
  *
- * Where another cluster answers, a member may have left that address to anybody: the node asks the
- * others, and gives up only where nobody else has answered for a while.
+ * The join request is idempotent, so a crash or a lost response is harmless: the node repeats the
+ * request with the same instance id. A node that was accepted earlier includes its `joinIndex` in
+ * the request. If an operator has removed the node since then, the leader reports the removal and
+ * does not add it again. A node that was removed before it stored its `joinIndex` looks like a new
+ * node, and is added again.
+ *
+ * If another cluster responds at an endpoint, the address of a former member may have been reused.
+ * The node then tries the other endpoints. It gives up only after it has received responses from
+ * other clusters alone for `FOREIGN_PATIENCE_MS`.
  *
  * @module
  */
@@ -47,58 +50,72 @@ import { idInUseError } from "./new_start.ts";
 import { RemovedError } from "./removed_error.ts";
 import { probeEndpoints, startupAction } from "./startup_action.ts";
 
-/** The first and the longest pause between two attempts, in milliseconds. */
+/** The initial and maximum backoff between two attempts, in milliseconds. */
 const RETRY_FIRST_MS = 100;
 const RETRY_MAX_MS = 1_000;
 
-/** After so many questions, some 10 seconds, a person should look: nobody is merely early then. */
+/**
+ * The number of attempts (about 10 seconds) after which the node logs a warning. By then, the
+ * failures are unlikely to be caused by nodes that are still starting.
+ */
 const QUESTIONS_IN_PEACE = 16;
 
-/** How long one attempt may take; a change of the members that waits for a quorum takes long. */
+/**
+ * The timeout of one attempt. It is long because a membership change may have to wait for a quorum.
+ */
 const ATTEMPT_TIMEOUT_MS = 10_000;
 
-/** Errors that no other attempt will mend. */
+/** The error codes that a retry cannot fix. */
 const FINAL_CODES: ReadonlySet<ErrorCode> = new Set(["refused", "invalidRequest", "notFound"]);
 
-/** Whom a node asks to be taken in, and whether it stays a learner. */
+/** The join options: the endpoints to contact, and whether the node stays a learner. */
 export type JoinFormation = ClusterFormation & { readonly kind: "join" };
 
-/** The cluster that took the node in. */
+/** The result of a successful join. */
 export interface JoinOutcome {
   readonly clusterId: ClusterId;
   readonly clusterName: string;
-  /** The configuration that the node is a member of. */
+  /** The index of the configuration that includes the node as a member. */
   readonly configurationIndex: Index;
 }
 
-/** What an attempt came to: an outcome, or why to try again, perhaps elsewhere. */
+/**
+ * The result of one attempt: either a final outcome, or the reason to retry with an optional leader
+ * address (`hint`).
+ */
 type Attempt =
   | { readonly outcome: JoinOutcome | null }
   | { readonly reason: string; readonly hint: Address | "" };
 
-/** Asks until it is answered. */
+/** Retries the join request until the cluster accepts or permanently rejects it. */
 export class Joiner {
   /**
-   * Resolves when the node was taken in, with null where it was before and was removed since;
-   * rejects with a DeniedError where it never will be.
+   * Resolves after the cluster has accepted the node. Resolves with null if the node was accepted
+   * earlier and has since been removed. Rejects with a DeniedError if the node can never join.
    */
   readonly joined: Promise<JoinOutcome | null>;
-  /** What the node waits for, for people. */
+  /** A human-readable reason why the node has not joined yet. */
   reason = "the join request is pending";
   readonly #node: ThisNode;
-  /** Who asks; its cluster id is empty where it never got that far before. */
+  /**
+   * The identity of the joining node. Its cluster id is empty if no cluster has accepted the node
+   * before.
+   */
   readonly #identity: Identity;
   readonly #formation: JoinFormation;
-  /** What each endpoint answered last. */
+  /** The last failure reason of each endpoint. */
   readonly #reasons = new Map<Address, string>();
   readonly #foreign: ForeignAnswers;
   readonly #backoff: Backoff;
-  /** The cluster that the endpoints have led to in this round. */
+  /**
+   * The cluster that the endpoints belong to, as determined in the current round. Null if not yet
+   * known.
+   */
   #chosenClusterId: ClusterId | null = null;
   #pause: TimerHandle | null = null;
   readonly #closing = new AbortController();
 
-  /** Starts to ask. */
+  /** Starts the first attempt immediately. */
   constructor(node: ThisNode, formation: JoinFormation) {
     this.#node = node;
     this.#identity = node.identity;
@@ -111,7 +128,7 @@ export class Joiner {
     this.joined = this.#run();
   }
 
-  /** Asks no more; `joined` stays as it is. */
+  /** Stops retrying. Does not settle `joined`. */
   close(): void {
     this.#closing.abort();
     if (this.#pause !== null) this.#node.clock.clearTimer(this.#pause);
@@ -129,9 +146,9 @@ export class Joiner {
       if ("outcome" in attempt) return attempt.outcome;
       const { reason } = attempt;
       this.reason = reason;
-      // Each endpoint says its own again and again.
+      // Log an endpoint's reason only when it changes, because every retry repeats it.
       if (this.#reasons.get(endpoint) !== reason) {
-        // To be sent on to the leader is the usual way.
+        // A redirect to the leader is normal, so log it at debug level.
         const level = attempt.hint === "" ? "info" : "debug";
         this.#node.logger[level]("Join request not accepted yet", { endpoint, reason });
       }
@@ -143,14 +160,17 @@ export class Joiner {
       }
       if (this.#reasons.size >= MEMBERS_MAX) this.#reasons.clear();
       this.#reasons.set(endpoint, reason);
-      // A hint is followed at once, and once: it may lead in circles.
+      // Follow a redirect immediately, but never two in a row, because redirects can form a loop.
       const isNews = attempt.hint !== "" && attempt.hint !== endpoint && hint === "";
       hint = isNews ? attempt.hint : "";
       if (!isNews) await this.#wait();
     }
   }
 
-  /** A node that has no cluster yet asks no endpoint while its endpoints lead to two clusters. */
+  /**
+   * Returns a failed attempt if the node has no cluster id yet and its endpoints belong to two
+   * different clusters. No join request is sent in that case.
+   */
   async #findConflict(): Promise<Attempt | null> {
     const formation = this.#formation;
     const { endpoints } = formation;
@@ -173,9 +193,12 @@ export class Joiner {
     });
   }
 
-  /** Asks one node; every way in which that can fail but a refusal is a reason to try again. */
+  /**
+   * Sends the join request to one node. Throws on a permanent rejection, and returns any other
+   * failure as a reason to retry.
+   */
   async #attempt(endpoint: Address): Promise<Attempt> {
-    // Its own address stands in while no other is found.
+    // With discovery, the node's own address is a placeholder until a member is discovered.
     if (this.#node.options.found !== undefined && endpoint === this.#node.address) {
       return { reason: "discovery has not found a reachable member", hint: "" };
     }
@@ -213,12 +236,15 @@ export class Joiner {
     }
   }
 
-  /** Why whoever answers so is not to be asked; empty where it is. */
+  /**
+   * Returns the reason not to send the join request to the node that sent `reply`, or an empty
+   * string if there is no such reason.
+   */
   #objection(endpoint: Address, reply: HelloReply): string {
     const foreign = this.#foreign.answered(endpoint, reply, this.#node.clock.nowMs());
     if (foreign !== null) return foreign;
     if (reply.refusal !== "none") return reply.reason;
-    // The leader's address, which an endpoint has named, may have passed to another cluster.
+    // The leader address in a redirect may since have been reused by another cluster.
     if ((this.#chosenClusterId ??= reply.clusterId) !== reply.clusterId) {
       return `${endpoint} belongs to cluster ${reply.clusterId}, not ${this.#chosenClusterId}`;
     }
@@ -273,32 +299,41 @@ export class Joiner {
   }
 }
 
-/** How long other clusters alone must have answered, in milliseconds. */
+/** How long only other clusters must have responded before the join fails, in milliseconds. */
 export const FOREIGN_PATIENCE_MS = 3_000;
 
-/** Follows the answers that one node gets. */
+/**
+ * Tracks the responses that a joining node receives from other clusters, and decides when to give
+ * up.
+ */
 export class ForeignAnswers {
   readonly #identity: Identity;
   readonly #endpoints: readonly Address[];
-  /** When another cluster answered, and nobody else since; null for never. */
+  /**
+   * The start of the period in which only other clusters have responded. Null if there is no such
+   * period.
+   */
   #sinceMs: number | null = null;
-  /** Whom it has asked since then. */
+  /** The endpoints that were tried since `#sinceMs`. */
   readonly #asked = new Set<Address>();
-  /** Its own cluster was met in this life: who is away now comes back. */
+  /**
+   * True if the node's own cluster has responded to this process. Unreachable members are then
+   * expected to return.
+   */
   #hasMetOwn = false;
-  /** Where the cluster answers that took the place of its own. */
+  /** The endpoint of a cluster that has replaced the node's own cluster, if one has responded. */
   #successor: { readonly address: Address; readonly reason: string } | null = null;
 
-  /** Creates it for a node that has asked nobody. */
   constructor(identity: Identity, endpoints: readonly Address[]) {
     this.#identity = identity;
     this.#endpoints = endpoints;
   }
 
   /**
-   * Somebody answers at an endpoint. Returns why it is not to be asked, or null where it is.
+   * Records a hello reply. Returns the reason not to send the join request to this endpoint, or
+   * null if the request may be sent.
    *
-   * @throws {DeniedError} Where others alone have answered for long enough.
+   * @throws {DeniedError} If only other clusters have responded for `FOREIGN_PATIENCE_MS`.
    */
   answered(endpoint: Address, reply: HelloReply, nowMs: number): string | null {
     const what = this.#foreign(endpoint, reply);
@@ -318,10 +353,11 @@ export class ForeignAnswers {
   }
 
   /**
-   * There is no connection with whoever is there for the sake of a certificate. Where that is for
-   * its dates it may be the own cluster, and time or a renewal mends it.
+   * Records a connection that failed because of a certificate. This counts as a response from
+   * another cluster, unless the certificate has expired or is not yet valid. In that case the
+   * endpoint may belong to the right cluster, and waiting or a renewal fixes the problem.
    *
-   * @throws {DeniedError} As for another cluster.
+   * @throws {DeniedError} If only other clusters have responded for `FOREIGN_PATIENCE_MS`.
    */
   untrusted(
     endpoint: Address,
@@ -344,12 +380,15 @@ export class ForeignAnswers {
     }
   }
 
-  /** An endpoint was asked, whatever came of it. */
+  /** Records that an endpoint was tried, regardless of the result. */
   asked(endpoint: Address): void {
     if (this.#sinceMs !== null && this.#endpoints.includes(endpoint)) this.#asked.add(endpoint);
   }
 
-  /** A node that was promised to one cluster, by name or by id, joins no other. */
+  /**
+   * Returns an error message if the reply comes from another cluster, and otherwise null. A node
+   * that already has a cluster name or id joins only that cluster.
+   */
   #foreign(endpoint: Address, reply: HelloReply): string | null {
     const { clusterId, clusterName } = this.#identity;
     if (reply.refusal === "wrongCertificate") return `Cannot join at ${endpoint}: ${reply.reason}`;
@@ -362,7 +401,10 @@ export class ForeignAnswers {
       `${clusterId === "" ? "" : ` (${clusterId})`}`;
   }
 
-  /** Where its own cluster went, only an operator knows, unless another one has its place. */
+  /**
+   * Returns the error that ends the join. It gives an address to join only if a cluster has
+   * replaced the node's own. Otherwise the operator must find the right endpoints.
+   */
   #error(what: string, fix: readonly Words[]): DeniedError {
     const { nodeId, clusterId } = this.#identity;
     if (this.#successor !== null) {

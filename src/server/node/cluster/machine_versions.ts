@@ -1,6 +1,6 @@
 /**
- * The versions of the state machine at a node that takes part: what it says of them, and whom it
- * cannot take in for their sake.
+ * Reports the state machine versions of a running node, and rejects joining nodes that lack a
+ * required version.
  *
  * @module
  */
@@ -21,7 +21,10 @@ import type { MachineStatus } from "../../../core/wire/messages/node_status.ts";
 import type { Running, ThisNode } from "../this_node.ts";
 import { describeWait } from "../../../core/driver/requests/upgrade_advice.ts";
 
-/** The versions as this node sees them; null where no member is known to say any. */
+/**
+ * Returns the state machine versions for the node's status. Returns null on a witness, or if no
+ * member is known to declare versions.
+ */
 export function machineStatus(node: ThisNode, running: Running): MachineStatus | null {
   if (running.consensus.isWitness) return null;
   const { isTold, version, versions } = running.gate.inForce;
@@ -31,13 +34,15 @@ export function machineStatus(node: ThisNode, running: Running): MachineStatus |
 }
 
 /**
- * At a leader: refuses a node that asks to join, and lacks a version of what it would be sent.
+ * Checks on the leader that a joining node supports every state machine version that is needed for
+ * the snapshot and log it would receive.
  *
- * @throws {RefusedError} If it does.
+ * @throws {RefusedError} If the node lacks one of these versions.
  */
 export function checkJoiner(node: ThisNode, running: Running, request: MembershipRequest): void {
   const { configuration, isLeader, nodeId } = running.consensus;
-  // One that cannot read the format is told that.
+  // A node that does not support the cluster's format is rejected elsewhere, with an error about
+  // the format.
   if (!isLeader || (request.formatMax ?? 0) < configuration.format) return;
   const own = request.machineVersions ?? ONE_MACHINE_VERSION;
   const needed = { oldest: neededVersion(node, running), newest: machineVersionOf(configuration) };
@@ -56,7 +61,10 @@ export function checkJoiner(node: ThisNode, running: Running, request: Membershi
   );
 }
 
-/** The oldest version that its snapshot or its log needs: see `lastUnsentIndex`. */
+/**
+ * Returns the oldest state machine version that is needed to load this node's snapshot and replay
+ * its log. See `lastUnsentIndex`.
+ */
 function neededVersion({ storage }: ThisNode, { gate }: Running): MachineVersion {
   const { latest } = storage.snapshots;
   return latest === null ? gate.inForce.first : machineVersionOf(latest.meta.configuration);

@@ -1,11 +1,12 @@
 /**
- * The members of the cluster, as one node knows them: by the list while the cluster forms, by its
- * leader's word while it joins, and by the configurations of its log from then on. By them it
- * judges who may connect, says whom to dial, and notices when this node itself is a member no more.
+ * One node's view of the cluster membership. The view comes from the list of initial members during
+ * bootstrap, from the leader's response during a join, and from the configurations in the log after
+ * that. The node uses it to decide who may connect and which peers to dial, and to detect its own
+ * removal.
  *
- * A node that lags must not lock out members which its log does not know yet, the leader among
- * them. So a peer of the same cluster is accepted, and dialed back, if it goes by a configuration
- * that is newer than what is known here: a _stranger_, until the log says who it is.
+ * A lagging node must not reject members that are not in its log yet, because one of them may be
+ * the leader. So it accepts a peer of the same cluster whose configuration is newer than its own,
+ * and connects back to that peer. Such a peer is "provisional" until the local log lists it.
  *
  * @module
  */
@@ -47,32 +48,40 @@ import { UntrustedPeers } from "./untrusted_peers.ts";
 
 interface Stranger extends PeerAddress {
   readonly instanceId: InstanceId | "";
-  /** The latest configuration that it goes by. */
+  /** The index of the latest configuration that the peer reported in its handshake. */
   readonly configurationIndex: Index;
 }
 
-/** The members, and this node among them. */
+/** Tracks the members of the cluster and this node's own membership. */
 export class Members {
   readonly #node: ThisNode;
   readonly #strangers = new Map<NodeId, Stranger>();
-  /** Strangers under the id of a member, to whom this node's own connection has ended. */
+  /**
+   * Provisional peers that have the id of a member but a different data directory, and to which the
+   * outgoing connection has closed.
+   */
   readonly #lostStrangers = new Map<NodeId, Stranger>();
   readonly #supersededCluster: SupersededCluster;
-  /** Who knows this node with another data directory, by its last word. */
+  /**
+   * The peers whose last reply rejected this node because they have a different data directory
+   * registered for it.
+   */
   readonly #refusing = new Set<NodeId>();
   readonly #untrusted: UntrustedPeers;
   #formation: Formation | null = null;
   #isJoining = false;
-  /** It asks to be taken in, for the first time or again. */
+  /** True while a join request is in progress, including a repeated one. */
   #isAsking = false;
   #isLeaving = false;
   readonly #writer: IdentityWriter;
-  /** Where they are dialed. */
+  /** The addresses at which the peers are dialed. */
   readonly addresses: PeerAddresses;
-  /** The address of this node that its cluster was last found to know instead of its own. */
+  /**
+   * The outdated registered address of this node that was last logged. Empty if the registered
+   * address is correct.
+   */
   #wrongAddress: Address = "";
 
-  /** Creates the members of a node that knows what its identity says. */
   constructor(node: ThisNode) {
     this.#node = node;
     this.#supersededCluster = new SupersededCluster(node);
@@ -81,74 +90,85 @@ export class Members {
     this.#untrusted = new UntrustedPeers(node.options.nodeId);
   }
 
-  /** The cluster forms from a list. */
+  /** Called when the node starts to bootstrap a cluster. */
   forming(formation: Formation): void {
     this.#formation = formation;
   }
 
-  /** The node asks to be taken in: it can accept nobody before that is done. */
+  /**
+   * Called when the node sends a join request. The node accepts no peers until the request
+   * succeeds.
+   */
   joining(): void {
     this.#isJoining = true;
     this.#isAsking = true;
   }
 
-  /** The node was taken in: resolves when that is durable, and it listens from then on. */
+  /**
+   * Stores the result of an accepted join request. Resolves after it is durable. The node accepts
+   * peers from then on.
+   */
   async joined({ clusterId, clusterName, configurationIndex }: JoinOutcome): Promise<void> {
     const joinIndex = configurationIndex;
     await this.#writer.save((before) => ({ ...before, clusterId, clusterName, joinIndex }));
     this.#isAsking = false;
   }
 
-  /** Whether this node waits for the first configuration in its log that includes it. */
+  /** True if this node is joining and its log has no configuration that includes it yet. */
   get isUnborn(): boolean {
     return this.#isJoining && !(this.membership?.hasJoined ?? false);
   }
 
-  /** What the log says of the members; null before the node takes part. */
+  /** The membership according to the log. Null until the Raft core has started. */
   get membership(): MembershipView | null {
     return this.#node.running?.consensus.membership ?? null;
   }
 
-  /** The members that the log knows; none before the node takes part. */
+  /** The members in the latest configuration. Empty until the Raft core has started. */
   get all(): readonly Member[] {
     const view = this.membership;
     return view === null ? [] : allMembers(view.latest.configuration);
   }
 
-  /** Whether this node is a member, as far as it knows. */
+  /** True if the latest configuration in the local log includes this node. */
   get isMember(): boolean {
     const view = this.membership;
-    // The log of one that rejoins may know its predecessor.
+    // The log of a rejoining node may list the same id with its previous data directory, which does
+    // not count.
     return view !== null && !this.isUnborn &&
       memberOf(view.latest.configuration, this.#node.options.nodeId) !== null;
   }
 
-  /** The data directory that holds `id`: "" for a place that none has taken, null for no place. */
+  /**
+   * Returns the instance id that is registered for node `id`. Returns "" for a reserved member
+   * slot, and null for an unknown id.
+   */
   instanceOf(id: NodeId): InstanceId | "" | null {
     if (this.membership === null && this.#formation !== null) return this.#formation.instanceOf(id);
     return this.#find(id)?.instanceId ?? null;
   }
 
-  /** Whether `id` is a member, or one of the nodes that form the cluster. */
+  /** Returns true if `id` is a member or, during bootstrap, an initial member. */
   isKnown(id: NodeId): boolean {
     if (this.membership === null && this.#formation !== null) return this.#formation.lists(id);
     return this.#find(id) !== null;
   }
 
-  /** Where the cluster has a node; empty where it does not know it. */
+  /** Returns the registered address of a node, or an empty string if the node is unknown. */
   addressOf(id: NodeId): Address | "" {
     const isForming = this.membership === null && this.#formation !== null;
     return isForming ? this.#formation!.addressOf(id) : this.#find(id)?.address ?? "";
   }
 
-  /** How far this node's knowledge goes, to judge hellos by. */
+  /** How up to date this node's view of the membership is. Used to check incoming handshakes. */
   get standing(): Standing {
     const view = this.membership;
     const { isUnborn } = this;
-    // The log may not have come so far as the configuration that took this node in.
+    // The log may not have reached the configuration that added this node yet.
     const { joinIndex } = this.#node.directory.identity;
     const phase = isUnborn ? "joining" : view === null ? "forming" : "running";
-    // While it asks, its membership may become one that starts later than what it knows.
+    // Report no configuration during a join request, because the response may contain a later
+    // `joinIndex` than the stored one.
     const isNobody = isUnborn && this.#isAsking;
     return {
       phase,
@@ -158,16 +178,18 @@ export class Members {
   }
 
   /**
-   * A peer's hello is to be accepted.
+   * Records a peer whose hello has passed the checks.
    *
-   * @returns When that may be told, or null for at once.
+   * @returns A promise that must resolve before the reply is sent, or null if the reply can be sent
+   *   immediately.
    */
   accepted(hello: Hello): Promise<void> | null {
     const { nodeId: id, instanceId, address, configurationIndex } = hello;
     const view = this.membership;
     if (view === null) return this.#formation?.heard(id, instanceId) ?? null;
     const known = this.#find(id);
-    // A member that moved, which the log here does not know yet, must be answered where it is.
+    // If a member's address changed in a configuration that is not in the local log yet, connect
+    // back to its new address.
     const hasMoved = known?.address !== address && configurationIndex > view.latest.index;
     if (known?.instanceId === instanceId && splitAddress(address) !== null) {
       this.addresses.told(id, address);
@@ -180,9 +202,13 @@ export class Members {
     return null;
   }
 
-  /** Who answers under a known id must be who it was: anybody else is not to be talked to. */
+  /**
+   * Throws a DeniedError if a peer responded with a different data directory than the one that is
+   * known for its id.
+   */
   checkInstance(peer: NodeId, instanceId: InstanceId | ""): void {
-    // The connection that it dialed may still stand: then it says no second hello.
+    // Restore a provisional peer after a reconnect. Its own connection to this node may still be
+    // open, in which case it sends no new hello.
     const lost = this.#strangers.has(peer) ? undefined : this.#lostStrangers.get(peer);
     if (lost?.instanceId === instanceId && lost.configurationIndex > this.standing.latestIndex) {
       this.#strangers.set(peer, lost);
@@ -196,25 +222,31 @@ export class Members {
     );
   }
 
-  /** The format of the cluster and the version of its state machine, as far as this node knows. */
+  /** The format and the state machine version in this node's latest configuration. */
   get inForce(): { readonly format: Format; readonly machineVersion: MachineVersion } {
     const configuration = this.membership?.latest.configuration ?? configurationOf([], FORMAT_MIN);
     return { format: configuration.format, machineVersion: machineVersionOf(configuration) };
   }
 
-  /** Whoever cannot read or apply what the log holds is not to be sent any of it. */
+  /**
+   * Throws a DeniedError if a peer's release is too old to read or apply the log. Such a peer must
+   * not receive entries.
+   */
   checkProgram(peer: NodeId, reply: HelloReply): void {
     const older = olderProgramMessage({ ...reply, nodeId: peer }, this.inForce);
     if (older !== null) throw new DeniedError(older);
   }
 
-  /** The log is about to hold something of `format`: resolves when the directory says so. */
+  /**
+   * Durably upgrades the format in the identity file. Call this before writing data of that format
+   * to the log.
+   */
   async saveFormat(format: Format): Promise<void> {
     if (this.#node.directory.identity.formatVersion >= format) return;
     await this.#writer.save((before) => ({ ...before, formatVersion: format }));
   }
 
-  /** A peer takes this node for one of its cluster. */
+  /** Called after a peer has accepted this node's handshake. */
   connected(peer: NodeId): void {
     this.addresses.reached(peer);
     this.#node.owner.membersChanged();
@@ -223,7 +255,10 @@ export class Members {
     this.#untrusted.reached(peer);
   }
 
-  /** A connection with a peer did not come about. */
+  /**
+   * Called after a connection attempt has failed. Stops the node if certificate errors show that it
+   * can never connect.
+   */
   failed(peer: NodeId, error: Error): void {
     const formation = this.membership === null ? this.#formation : null;
     const { nodeId } = this.#node.options;
@@ -235,7 +270,10 @@ export class Members {
     if (failure !== null) this.#node.owner.fail(failure);
   }
 
-  /** The connection to a peer ended or failed: a stranger that is still there will dial again. */
+  /**
+   * Called after the connection to a peer has closed or failed. A provisional peer is dropped,
+   * because it reconnects if it is still running.
+   */
   lost(peer: NodeId): void {
     this.addresses.lost(peer);
     const stranger = this.#strangers.get(peer);
@@ -246,10 +284,14 @@ export class Members {
     this.follow();
   }
 
-  /** Some refusals mean that this node must not go on: going on could harm the cluster. */
+  /**
+   * Handles a peer's rejection of this node's handshake. Stops the node if the rejection shows that
+   * continuing could harm the cluster.
+   */
   refused(peer: NodeId, reply: HelloReply): void {
     if (reply.refusal === "removedMember") {
-      // Its place may be reserved anew: it asks when it hears nobody, and the leader knows.
+      // A joining node ignores this rejection, because its member slot may have been reserved
+      // again. If no leader contacts the node, it repeats the join request, and the leader decides.
       if (this.isUnborn) return;
       if (!this.#knowsBetter(reply.configurationIndex)) this.leave(`reported by node ${peer}`);
       return;
@@ -257,7 +299,8 @@ export class Members {
     const isUncertified = reply.refusal === "wrongCertificate";
     const isWrongCluster = reply.refusal === "wrongCluster" || reply.refusal === "formerCluster";
     if (reply.refusal !== "wrongInstance" && !isWrongCluster && !isUncertified) return;
-    // Its old address may be in use by others, and so may those where it is looked for.
+    // Ignore rejections from an address that another node may be using: the peer's old address, or
+    // an alternative address that is being tried.
     if (!this.addresses.isAtHome(peer)) return;
     if (
       ["wrongCluster", "wrongCertificate"].includes(reply.refusal) && this.addresses.hasOthers(peer)
@@ -276,7 +319,8 @@ export class Members {
       const fix = [WRONG_CLUSTER_FIX, ...(isUncertified ? [certificateFix(nodeId)] : [])];
       owner.fail(new DeniedError(`${what}: ${reason}`, { fix }));
     } else if (!this.#isLeaving) {
-      // Without this peer the cluster never forms, so there is time to ask it who has the id.
+      // The cluster cannot bootstrap without this peer, so it is safe to delay the stop. First ask
+      // the peer which node has this id, for a better error message.
       this.#isLeaving = true;
       const member = this.addressOf(peer) || reply.address;
       const refusal = { what, reason, member, isOtherCluster: isWrongCluster };
@@ -284,7 +328,7 @@ export class Members {
     }
   }
 
-  /** What is the matter with the members, for people. */
+  /** Status notes about members that reject this node or have certificate problems. */
   get notes(): Note[] {
     const refusing = [...this.#refusing].map((id) =>
       [
@@ -300,13 +344,17 @@ export class Members {
       .map(([, message]) => ({ code: "peer_refused", message }));
   }
 
-  /** Acts on what the log knows now. */
+  /**
+   * Applies the current membership from the log: updates the transport's peers, stores the members,
+   * and stops the node if it was removed.
+   */
   follow(): void {
     const view = this.membership;
     if (view === null || this.#isLeaving) return;
     const { options: { nodeId }, transport, owner } = this.#node;
     const peers = new Map<NodeId, PeerAddress>();
-    // Whoever is at a place that no data directory has taken yet is not the member.
+    // Do not dial a reserved member slot (empty instance id). Any node at that address is not the
+    // member yet.
     for (const { id, address, instanceId } of this.#node.running!.consensus.peers) {
       if (instanceId === "" || id === nodeId) continue;
       peers.set(id, { id, address: this.addresses.of(id, address) });
@@ -327,7 +375,10 @@ export class Members {
     owner.membersChanged();
   }
 
-  /** What is latest or committed, and what the identity remembers while there is no log yet. */
+  /**
+   * Looks up a member in the latest configuration, then in the committed one. Uses the identity
+   * file until the Raft core has started.
+   */
   #find(id: NodeId): Member | null {
     const view = this.membership;
     if (view === null) {
@@ -339,14 +390,20 @@ export class Members {
       (committed === null ? null : memberOf(committed.configuration, id));
   }
 
-  /** Whether this node knows of a configuration with it that is newer than one without it. */
+  /**
+   * Returns true if this node is a member in a configuration that is newer than
+   * `configurationIndex`. A removal at that index is then outdated.
+   */
   #knowsBetter(configurationIndex: Index): boolean {
     const view = this.membership;
     if (view === null || !view.hasJoined) return false;
     return this.isMember && view.latest.index > configurationIndex;
   }
 
-  /** Remembers the members in the identity; with the first that include it, this node is born. */
+  /**
+   * Stores the members in the identity file. The first configuration that includes this node also
+   * marks the node as initialized (`born`).
+   */
   #saveMembers({ committed, latest, hasJoined }: MembershipView): void {
     const { identity } = this.#node.directory;
     if (!hasJoined) return;
@@ -354,30 +411,41 @@ export class Members {
     const members = allMembers(configuration);
     if (identity.born && isSameMembers(identity.members, members)) return;
     if (memberOf(configuration, identity.nodeId) === null) return;
-    // A crash that leaves a born node without that configuration would look like its removal.
+    // Sync the log before storing `born`. After a crash, an initialized node whose log lacks this
+    // configuration would appear to have been removed.
     if (!identity.born) this.#writer.waitFor(() => syncLog(this.#node.storage.log));
     this.#writer.save((before) => ({ ...before, members, born: true, replaces: [] }));
   }
 
-  /** The state of this node was found to be wrong since the entry `index`: it is remembered. */
+  /** Records in the identity file that this node's state has diverged since entry `index`. */
   deviates(index: Index): void {
     if (this.#node.directory.identity.deviatesSince > 0) return;
     this.#writer.save((before) => ({ ...before, deviatesSince: index })).catch(() => {});
   }
 
-  /** No leader counts on more than that from now on, nor after the next start: it is remembered. */
+  /**
+   * Records in the identity file the longest promise of this node that a leader may still rely on,
+   * including after a restart. A promise is a period in which the node does not vote for another
+   * leader.
+   */
   promisesAtMost(promiseMs: number): void {
     if (this.#writer.isClosed) return;
     this.#writer.save((before) => ({ ...before, promiseMs })).catch(() => {});
   }
 
-  /** Resolves when nothing is being written. */
+  /**
+   * Stops the address rotation, and resolves after the pending writes to the identity file have
+   * ended.
+   */
   settled(): Promise<void> {
     this.addresses.close();
     return this.#writer.settled();
   }
 
-  /** One peer is more likely to be wrong than the others: people are to look at it first. */
+  /**
+   * Warns once that a peer has a different data directory registered for this node. The advice is
+   * to check that peer first, because one peer is more likely to be wrong than all the others.
+   */
   #warnOf(peer: NodeId, { reason }: HelloReply): void {
     if (this.#refusing.has(peer)) return;
     this.#refusing.add(peer);
@@ -405,7 +473,10 @@ export class Members {
     }
   }
 
-  /** This node was removed, as it was told in this way: stores that, and stops it. */
+  /**
+   * Records that this node was removed, and stops the node. `how` tells the log reader how the
+   * removal was detected.
+   */
   leave(how: string): void {
     if (this.#isLeaving) return;
     const level = this.#node.options.isLeaving?.() ? "info" : "error";
@@ -413,13 +484,19 @@ export class Members {
     this.#end({ removed: true });
   }
 
-  /** This node is a member of another cluster, and founded this one by mistake: the same. */
+  /**
+   * Records that this node bootstrapped a cluster by mistake while it was a member of
+   * `earlierCluster`, and stops the node.
+   */
   belongsTo(earlierCluster: EarlierCluster): void {
-    // What another build starts in this directory must not serve either.
+    // Also set `removed`, so that an older build refuses to start on this directory too.
     if (!this.#isLeaving) this.#end({ removed: true, earlierCluster });
   }
 
-  /** A node of that cluster has reported that an operator made it from this one. */
+  /**
+   * Records that cluster `clusterId` has reported that an operator recovered or restored it from
+   * this cluster.
+   */
   succeededBy(clusterId: ClusterId): void {
     this.#supersededCluster.successorId = clusterId;
   }
@@ -438,7 +515,10 @@ export class Members {
   }
 }
 
-/** Whether the log knows a stranger by now, where it is. */
+/**
+ * Returns true if the log now lists a provisional peer with its data directory, and with an address
+ * that is not outdated.
+ */
 function isCaughtUp({ latest }: MembershipView, stranger: Stranger): boolean {
   const known = memberOf(latest.configuration, stranger.id);
   if (known === null || known.instanceId !== stranger.instanceId) return false;

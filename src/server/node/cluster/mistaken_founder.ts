@@ -1,17 +1,18 @@
 /**
- * The detection of a cluster that this node founded by mistake: its unit still says `--bootstrap`,
- * and its data directory was lost or not mounted, so it began anew in an empty one, at the address
- * where clients look for the cluster that it is a member of. What they write to it would be lost.
+ * Detects a cluster that this node bootstrapped by mistake. This happens if the service definition
+ * still has `--bootstrap` and the data directory was lost or is not mounted. The node then creates
+ * a new, empty cluster at an address where clients expect its real cluster. Their writes to the new
+ * cluster would be lost.
  *
- * The other members tell it: they dial it under its id, for their cluster. That counts only where
- * nothing has happened to the new cluster but its founding, not long ago; one that was grown,
- * restored or recovered is meant, and so is one that has served for long: then a node of a cluster
- * that had this address before may come back, and must not stop it.
+ * The mistake shows when members of the real cluster connect to this node under its node id. The
+ * check applies only to a recently bootstrapped cluster whose membership has never changed. A
+ * cluster that was extended, restored or recovered, or that has run for a long time, is assumed to
+ * be intended. A returning node of an earlier cluster at this address must not stop such a cluster.
  *
- * Whoever dials may lag, and not know yet that this node was removed; or it looks for a member
- * where that one may have moved. So it is asked who its members are and where, and its leader, if
- * it has one. Where nobody leads, which is so in a cluster of two without this node, that must last
- * for some election timeouts.
+ * The connecting member may lag and not know yet that this node was removed. It may also be trying
+ * this address for a member that has moved. So this node requests the member list from that member,
+ * and from its leader if there is one. If no leader confirms the list, as in a two-node cluster
+ * that lacks this node, the connection attempts must continue for an election timeout.
  *
  * @module
  */
@@ -26,27 +27,33 @@ import type { ThisNode } from "../this_node.ts";
 import type { Members } from "./members.ts";
 import { isReachedAt } from "./own_address.ts";
 
-/** A cluster that has served for longer is meant as it is, in milliseconds of log time. */
+/**
+ * A cluster that has run for longer than this is assumed to be intended. In milliseconds of log
+ * time.
+ */
 export const FOUNDED_LATELY_MS = 60 * 60 * 1000;
 
-/** A node that may have founded its cluster by mistake. */
+/** Stops the node if it has bootstrapped its cluster by mistake. */
 export class MistakenFounder {
   readonly #node: ThisNode;
   readonly #members: Members;
   #isAsking = false;
-  /** When a member of a cluster without a leader dialed first, by cluster. */
+  /**
+   * For each cluster without a confirmed leader, the time at which one of its members first
+   * connected.
+   */
   readonly #firstMs = new Map<string, number>();
 
-  /** Nobody has dialed it yet. */
   constructor(node: ThisNode, members: Members) {
     this.#node = node;
     this.#members = members;
   }
 
-  /** Another cluster dials this node, and was refused. */
+  /** Called after this node has rejected a connection from another cluster. */
   dialed(hello: Hello): void {
     const isMeant = hello.targetNodeId === this.#node.identity.nodeId;
-    // Who forms a cluster has a list, which may be wrong; who has formed one has met its members.
+    // Ignore a node that is still bootstrapping (configuration index 0), because its peer list may
+    // be wrong. An initialized node has verified its members.
     if (!isMeant || hello.configurationIndex === 0 || this.#isAsking || !this.#isNew) return;
     this.#isAsking = true;
     this.#judge(hello).then((member) => {
@@ -56,7 +63,10 @@ export class MistakenFounder {
     }, () => this.#isAsking = false);
   }
 
-  /** Whether nothing has happened to this cluster but its founding, by this node alone. */
+  /**
+   * True if this node recently bootstrapped the cluster alone, and the membership has not changed
+   * since.
+   */
   get #isNew(): boolean {
     const view = this.#members.membership;
     const { born, formerClusterIds, joinIndex, replaces } = this.#node.identity;
@@ -67,7 +77,10 @@ export class MistakenFounder {
     return view.latest.index === 1 && allMembers(view.latest.configuration).length === 1;
   }
 
-  /** Where a member of the dialer's cluster is reached, if this node is one; else null. */
+  /**
+   * Checks whether this node is a member of the cluster that sent `hello`. Returns the address of
+   * the sender if so, and otherwise null.
+   */
   async #judge(hello: Hello): Promise<Address | null> {
     const { nodeId } = this.#node.identity;
     const said = await this.#ask(hello, hello.nodeId, hello.address);
@@ -86,12 +99,18 @@ export class MistakenFounder {
     return clock.nowMs() - firstMs >= timing.electionTimeoutMs ? member : null;
   }
 
-  /** Whether an address leads to this node: members are also looked for where they may be. */
+  /**
+   * Returns true if `address` leads to this node. This check is needed because peers also try
+   * alternative addresses for a member.
+   */
   async #isAt(address: Address): Promise<boolean> {
     return address === this.#node.address || await isReachedAt(this.#node, address);
   }
 
-  /** What a node of the dialer's cluster says of it; null where it cannot be asked. */
+  /**
+   * Requests the status of a node in the cluster that sent `hello`. Returns null if the request
+   * fails.
+   */
   async #ask(hello: Hello, id: NodeId, address: Address | ""): Promise<StatusAnswer | null> {
     if (address === "") return null;
     try {

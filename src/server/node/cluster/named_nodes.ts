@@ -1,15 +1,18 @@
 /**
- * The nodes that a start names although the data directory has a cluster already. They decide
- * nothing, and nobody waits for them; but where they belong to another cluster, somebody believes
- * in one cluster and has two. The log and the status say so for as long as that is answered.
+ * Checks the peer and join addresses in the start options of a node that already belongs to a
+ * cluster. These addresses do not affect the membership, and startup does not wait for them. But if
+ * one of them belongs to another cluster, the operator has two clusters and probably expects one.
+ * The log and the status report this for as long as the other cluster responds.
  *
- * Members are dialed anyway, so their answers are merely heard. Any other address is asked as a
- * client asks that wants no cluster in particular: every version answers that, and nobody is
- * refused, added or counted by it. It is asked until it answers for this cluster.
+ * The transport connects to members anyway, so for them this module only observes the replies. It
+ * probes every other address until a node of this cluster responds there. A probe is a client
+ * handshake without a cluster id. Every release accepts such a handshake, and it has no effect on
+ * the other cluster.
  *
- * One node ends instead: the only member of a cluster that has never had a key, which nobody can
- * miss. Nothing of that is stored, so it starts again once it is told otherwise. A cluster that was
- * restored or recovered is meant whatever it holds.
+ * In one case the node stops instead of warning: it is the only member of a cluster that has never
+ * stored a key, so no data can be lost. This is not recorded on disk, so the node starts again
+ * after its options are corrected. A restored or recovered cluster is never stopped, even if it is
+ * empty.
  *
  * @module
  */
@@ -36,17 +39,22 @@ import type { Members } from "./members.ts";
 import { askAnybody, askStatus, holderOf, newStart } from "./new_start.ts";
 import type { NodeService } from "../node_service.ts";
 
-/** What has answered at an address for another cluster. */
+/** A response from another cluster at a configured address. */
 interface Sighting {
   readonly address: Address;
   readonly clusterId: ClusterId;
   readonly clusterName: string;
   readonly atMs: number;
-  /** Null where a member of this cluster belongs there: nobody is advised to follow that one. */
+  /**
+   * How this node could join the other cluster. Null if the address belongs to a member of this
+   * cluster, because joining is not advised in that case.
+   */
   readonly way: WayOver | null;
 }
 
-/** The nodes that a start names; with an id those of a list. */
+/**
+ * Returns the node addresses in the start options. Entries from a peer list also have a node id.
+ */
 export function namedNodes(
   { formation, commandLine }: NodeOptions,
 ): NonNullable<NodeOptions["otherAddresses"]> {
@@ -55,24 +63,33 @@ export function namedNodes(
   return formation.kind === "join" ? formation.endpoints.map((address) => ({ address })) : [];
 }
 
-/** Those of one node. */
+/** Reports configured addresses that belong to another cluster. */
 export class NamedNodes implements NodeService {
   readonly #node: ThisNode;
   readonly #members: Members;
   readonly #isBlank: () => boolean;
-  /** None for a node that gets its cluster in this life: then they do decide. */
+  /**
+   * The addresses to check. Empty if the node is uninitialized at startup, because it then uses
+   * these addresses to bootstrap or join.
+   */
   readonly #addresses: readonly Address[];
-  /** Where a list has this node itself: it may have left that to anybody, which never ends it. */
+  /**
+   * This node's own address in the peer list. Another cluster at that address never stops the node,
+   * because the node may have moved and the address may have been reused.
+   */
   readonly #ownEntry: Address | null;
   readonly #sightings = new Map<Address, Sighting>();
-  /** Where certificates keep it from asking: two clusters seldom have one authority. */
+  /**
+   * The addresses that cannot be probed because of a TLS error. This suggests another cluster,
+   * because two clusters rarely share a certificate authority.
+   */
   readonly #untrusted = new Map<Address, { readonly reason: string; readonly atMs: number }>();
-  /** It has had no other member since it started. */
+  /** True if the cluster had no other member when this node started. */
   #isAlone = true;
   readonly #pauses = new Set<TimerHandle>();
   readonly #closing = new AbortController();
 
-  /** Asks nobody yet; `isBlank` says whether the state, as it is applied, has never had a key. */
+  /** `isBlank` returns true if the applied state has never contained a key. */
   constructor(
     node: ThisNode,
     { members, isBlank }: { readonly members: Members; readonly isBlank: () => boolean },
@@ -86,7 +103,7 @@ export class NamedNodes implements NodeService {
     this.#ownEntry = named.find(({ id }) => id === node.options.nodeId)?.address ?? null;
   }
 
-  /** Begins to ask, and returns at once. */
+  /** Starts the probes in the background. */
   onListening(): void {
     const { identity, address: own } = this.#node;
     const known = [...identity.members, ...this.#members.all];
@@ -97,20 +114,20 @@ export class NamedNodes implements NodeService {
     }
   }
 
-  /** Asks and says nothing more. */
+  /** Stops the probes and the warnings. */
   close(): void {
     this.#closing.abort();
     for (const pause of this.#pauses) this.#node.clock.clearTimer(pause);
   }
 
-  /** This is answered where a member is dialed. */
+  /** Checks the hello reply that the transport received from a member's address. */
   memberAnswered(peer: NodeId, reply: HelloReply): void {
     const address = this.#members.addressOf(peer);
     if (!this.#addresses.includes(address) || !this.#members.addresses.isAtHome(peer)) return;
     this.#heard(address, { reply, way: null });
   }
 
-  /** Both clusters and the way out, for the status. */
+  /** Status notes that name both clusters and give the steps to fix the problem. */
   get notes(): Note[] {
     const sinceMs = this.#node.clock.nowMs() - NAMED_NODE_MEMORY_MS;
     const untrusted = [...this.#untrusted.values()].filter(({ atMs }) => atMs > sinceMs);
@@ -125,7 +142,7 @@ export class NamedNodes implements NodeService {
     ];
   }
 
-  /** What counts still, cluster by cluster. */
+  /** The probe results that have not expired, grouped by cluster. */
   get #others(): Sighting[][] {
     const sinceMs = this.#node.clock.nowMs() - NAMED_NODE_MEMORY_MS;
     const fresh = [...this.#sightings.values()].filter(({ atMs }) => atMs > sinceMs);
@@ -147,7 +164,10 @@ export class NamedNodes implements NodeService {
     this.#pauses.add(pause);
   }
 
-  /** Who is at an address, which also a refusal says; null for nobody. */
+  /**
+   * Performs a handshake with an address, and returns the reply. A rejection also identifies the
+   * remote node. Returns null if the connection fails.
+   */
   async #greet(address: Address): Promise<HelloReply | null> {
     const { clock, logger } = this.#node;
     const { signal } = this.#closing;
@@ -172,7 +192,7 @@ export class NamedNodes implements NodeService {
     return clusterId !== "" && clusterId !== this.#node.identity.clusterId;
   }
 
-  /** How this node would get into the cluster that answers at `address`. */
+  /** Returns the advice on how this node could join the cluster at `address`. */
   async #wayOver(address: Address, { clusterName, refusal }: HelloReply): Promise<WayOver> {
     const node = this.#node;
     const { nodeId } = node.identity;
@@ -186,7 +206,8 @@ export class NamedNodes implements NodeService {
       const start = await newStart(node, { id: here.id, clusterName });
       return { start, how: ["peers", list], holder: null };
     }
-    // A place that waits for a new node is a learner's that has never been reached.
+    // A reserved member slot appears in the status as a learner that has never acknowledged an
+    // entry.
     const isReserved = here !== undefined && !here.voter && here.matchIndex === 0;
     const free = ids.includes(nodeId) ? freeId(ids) : nodeId;
     const id = status === null ? "NEW" : isReserved ? here.id : free;
@@ -208,13 +229,15 @@ export class NamedNodes implements NodeService {
     if (isNews) this.#tell();
   }
 
-  /** Ends the node, or warns. */
+  /**
+   * Stops the node if its own cluster is empty and has no other member. Otherwise logs a warning.
+   */
   readonly #tell = (): void => {
     const { afterApplied, identity, logger, owner, running } = this.#node;
     if (this.#closing.signal.aborted) return;
     const isEmpty = this.#isAlone && this.#members.all.length === 1 &&
       identity.formerClusterIds.length === 0 && this.#isBlank();
-    // The first key may be in what is not applied yet.
+    // Wait until the whole log is applied, because an unapplied entry may write the first key.
     if (isEmpty && running!.driver.appliedIndex < running!.consensus.status().lastIndex) {
       return void afterApplied.add(this.#tell);
     }
@@ -241,7 +264,7 @@ export class NamedNodes implements NodeService {
     return twoClusters({ ...identity, path }, { ...sightings[0]!, addresses });
   }
 
-  /** The harmless way comes first. */
+  /** Returns the steps that fix the problem, with the harmless option first. */
   #fix(sightings: readonly Sighting[], goesOn: boolean): Words[] {
     const { clusterId, formerClusterIds } = this.#node.identity;
     const { clusterId: otherId, way } = sightings.find(({ way }) => way !== null) ?? sightings[0]!;
@@ -255,7 +278,7 @@ export class NamedNodes implements NodeService {
     return [...strays, OWN_CLUSTER_FIX, ...otherClusterMeantFix(way, served)];
   }
 
-  /** In the words of whoever has started this node. */
+  /** Formats a message for the CLI or for the library, depending on how this node was started. */
   #say(words: Words): string {
     return this.#node.options.commandLine === undefined ? programWords(words) : commandWords(words);
   }

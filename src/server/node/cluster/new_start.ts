@@ -1,7 +1,7 @@
 /**
- * The advice to start anew, for a node that cannot get into a cluster as it is: under an id that is
- * free there, on a path that is free here. The node asks for the facts itself, so the advice is the
- * same whichever version the cluster runs.
+ * Builds the advice for a node that cannot join a cluster with its current id or data directory.
+ * The advice is to start again with an unused id and an unused path. The node collects the facts
+ * itself, so the advice does not depend on the release that the cluster runs.
  *
  * @module
  */
@@ -24,10 +24,9 @@ import type { StatusAnswer } from "../../../core/wire/messages/client_messages.t
 import type { StatusMember } from "../../../core/wire/messages/node_status.ts";
 import type { ThisNode } from "../this_node.ts";
 
-/** Where to ask. */
 type Where = Pick<Question, "address" | "signal">;
 
-/** Asks as a client that wants no cluster in particular, which every version takes. */
+/** Sends a request as a client without a cluster id. Every release accepts such a client. */
 export function askAnybody(
   { runtime, identity: { clusterName } }: ThisNode,
   question: Where & Pick<Question, "ask">,
@@ -40,7 +39,7 @@ export function askAnybody(
   });
 }
 
-/** The status of whoever is at an address; null where none is told. */
+/** Returns the status of the node at an address, or null if the request fails. */
 export async function askStatus(node: ThisNode, where: Where): Promise<StatusAnswer | null> {
   const said = await askAnybody(node, {
     ...where,
@@ -49,7 +48,10 @@ export async function askStatus(node: ThisNode, where: Where): Promise<StatusAns
   return said?.answer?.type === "statusAnswer" ? said.answer : null;
 }
 
-/** A member by the word of another, unless this node itself answers in its place by now. */
+/**
+ * Describes a member from another node's status. The member counts as down if this node itself now
+ * responds at the member's address.
+ */
 export async function holderOf(
   node: ThisNode,
   { id, address, reachable }: StatusMember,
@@ -59,7 +61,9 @@ export async function holderOf(
   return { id, address, isUp: said?.reply.instanceId !== node.identity.instanceId };
 }
 
-/** How this node would be started under `id`, in the cluster of that name. */
+/**
+ * Returns the settings with which this node could be started as node `id` of cluster `clusterName`.
+ */
 export async function newStart(
   node: ThisNode,
   { id, clusterName }: Pick<NewStart, "id" | "clusterName">,
@@ -76,17 +80,23 @@ export async function newStart(
   };
 }
 
-/** What a node was refused with. */
+/** The details of a peer's rejection of this node. */
 interface Refusal {
   readonly what: string;
   readonly reason: string;
-  /** Where the node is that refuses. */
+  /** The address of the node that rejected this node. */
   readonly member: Address;
-  /** It has said that its cluster is another one than the list of this node would found. */
+  /**
+   * True if the peer belongs to a different cluster than the one that this node's peer list would
+   * bootstrap.
+   */
   readonly isOtherCluster?: boolean;
 }
 
-/** Why a node ends that was refused, and whose id another data directory may hold. */
+/**
+ * Returns the error that stops a rejected node whose id may be registered with another data
+ * directory. Requests the peer's status to make the advice specific.
+ */
 export async function idInUseError(
   node: ThisNode,
   { what, reason, member, isOtherCluster = false }: Refusal,
@@ -113,7 +123,10 @@ export async function idInUseError(
   );
 }
 
-/** A path beside the data directory at which there is nothing, named after `id`. */
+/**
+ * Returns an unused path next to the data directory, with `id` in its name. Returns a placeholder
+ * if it finds none.
+ */
 async function freePath({ runtime, options }: ThisNode, id: NewStart["id"]): Promise<string> {
   const own = options.dataPath.replace(/[/\\]+$/, "");
   const stem = new RegExp(`^(.*\\D|)${options.nodeId}$`).exec(own)?.[1] ?? `${own}-`;

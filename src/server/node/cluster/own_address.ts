@@ -1,13 +1,17 @@
 /**
- * A node's own address in the configuration, kept right where nobody else could do it: a node that
- * is its cluster's only member says itself where it is reached. A node that was restored from a
- * backup learns its address that way, at its first start, and one that moved may go on.
+ * Keeps the member addresses in the configuration up to date.
  *
- * With other members the leader does it, for those that are reached elsewhere than where they are
- * known, and for itself where it is not reached there any more: a fleet that was started with new
- * addresses finds itself by them, and needs no operator. It dials the new address before, as for
- * any such change: a wrong one costs a vote, and two of them the quorum, without which no address
- * can be mended. Whoever is still reached where it is known stays there (`raft member set`).
+ * The only member of a cluster updates its own address. This lets a node that has moved keep
+ * working. It also gives a node that was restored from a backup its address at the first start.
+ *
+ * In a larger cluster, the leader updates the address of each member that it reaches at a different
+ * address than the registered one. It also updates its own address if it is no longer reachable at
+ * the registered one. So a cluster that is restarted on new addresses needs no operator.
+ *
+ * As for any address change, the leader first connects to the new address. One wrong address costs
+ * a vote, two can cost the quorum, and no address can be corrected without a quorum. A member that
+ * is still reachable at its registered address keeps that address until an operator runs `raft
+ * member set`.
  *
  * @module
  */
@@ -22,24 +26,29 @@ import type { HelloReply } from "../../../core/wire/messages/hello.ts";
 import type { Running, ThisNode } from "../this_node.ts";
 import type { Members } from "./members.ts";
 
-/** The pause before a member that could not be given its address has another try. */
+/** The delay before a failed update of a member's address is retried. */
 const MOVE_RETRY_MS = 5_000;
 
-/** The addresses of one node and, where it leads, of the others. */
+/**
+ * Updates the registered addresses of this node and of the other members while this node is the
+ * leader.
+ */
 export class OwnAddress {
   readonly #node: ThisNode;
   readonly #members: Members;
   #isAsking = false;
-  /** Who could not be given which address just now. */
+  /** The address updates that failed recently and are waiting for a retry. */
   readonly #refused = new Map<NodeId, Address>();
 
-  /** Creates it; nothing happens before {@linkcode OwnAddress.check}. */
   constructor(node: ThisNode, members: Members) {
     this.#node = node;
     this.#members = members;
   }
 
-  /** Role, leader or members changed: sets an address that is wrong, if that is for this node. */
+  /**
+   * On the leader, starts the update of one outdated address. Called after the role, the leader or
+   * the membership has changed.
+   */
   check(): void {
     const { running, address } = this.#node;
     if (this.#isAsking || running === null || !running.consensus.isLeader) return;
@@ -55,23 +64,24 @@ export class OwnAddress {
       logger.info("Updated this node's address in the membership", { address });
     }, (error) => {
       this.#isAsking = false;
-      // The leader has committed nothing yet. Whatever else it is, the next election tries again.
+      // ChangeInProgressError means that the new leader has not committed an entry yet, so retry
+      // soon. After any other error, the next election triggers the retry.
       if (!(error instanceof ChangeInProgressError)) return;
       clock.setTimer(() => this.check(), timing.heartbeatMs);
     });
   }
 
   /**
-   * Dials each member that `changes` give another address, there.
+   * Connects to each new address in `changes`, to verify that the right member responds there.
    *
-   * @throws {RefusedError} Where it does not answer, or another node does.
+   * @throws {RefusedError} If there is no response, or if a different node responds.
    */
   async checkNew(changes: readonly MemberChange[]): Promise<void> {
     for (const { action, id, address } of changes) {
       const current = this.#members.membership?.latest.configuration;
       const known = current === undefined ? null : memberOf(current, id);
       if (action !== "setAddress" || known === null || known.address === address) continue;
-      // What is no address is refused with all that is invalid.
+      // Skip a malformed address. The validation of the membership change rejects it later.
       if (splitAddress(address) === null) continue;
       try {
         const reply = await askWhoIsThere(this.#node, { id, address });
@@ -112,7 +122,10 @@ export class OwnAddress {
     });
   }
 
-  /** Who is not where the configuration has it, and where it says that it is. */
+  /**
+   * Returns the members whose address differs from the registered one, each with the address that
+   * it advertises.
+   */
   #moved({ consensus: { nodeId, configuration } }: Running): { id: NodeId; address: Address }[] {
     const { address: own, transport } = this.#node;
     const { elsewhere } = this.#members.addresses;
@@ -123,7 +136,10 @@ export class OwnAddress {
     });
   }
 
-  /** Has the cluster know a member at another address, if it has left the one that is known. */
+  /**
+   * Registers a member's new address. Refuses to change the leader's own address while the leader
+   * is still reachable at the old one.
+   */
   async #move({ consensus, driver }: Running, change: MemberChange): Promise<void> {
     const { nodeId } = consensus;
     const known = memberOf(consensus.configuration, nodeId)?.address ?? "";
@@ -143,7 +159,10 @@ export class OwnAddress {
   }
 }
 
-/** Keeps the address by which the cluster knows this node, if others still reach it there. */
+/**
+ * Makes the node keep its registered address if it is still reachable there. Otherwise logs a
+ * warning.
+ */
 export async function chooseAddress(node: ThisNode): Promise<void> {
   const { options: { knownAs }, address } = node;
   if (knownAs === undefined || knownAs === address) return;
@@ -162,10 +181,12 @@ export async function chooseAddress(node: ThisNode): Promise<void> {
 }
 
 /**
- * Warns where others are told another port than that of this node, and do not find it there. Behind
- * a proxy that does not lead back it may be right, so the node goes on.
+ * Logs a warning if the advertised port differs from the listening port and the node cannot reach
+ * itself at the advertised address. The node keeps running, because the address may belong to a
+ * proxy that only other hosts can reach.
  *
- * @param stopping Ends the look: a node that stops answers nowhere, and does not wait for it.
+ * The check is cancelled when the node stops, so that it neither delays the shutdown nor logs a
+ * false warning.
  */
 export async function checkAdvertised(node: ThisNode): Promise<void> {
   const { address, port: { address: listens }, logger, stopping } = node;
@@ -178,7 +199,10 @@ export async function checkAdvertised(node: ThisNode): Promise<void> {
   });
 }
 
-/** Whether this node answers at an address: this process, or one before it. */
+/**
+ * Returns true if a process with this node's instance id responds at `address`. That can be this
+ * process or an earlier one.
+ */
 export async function isReachedAt(
   node: ThisNode,
   address: Address,
@@ -192,7 +216,7 @@ export async function isReachedAt(
   }
 }
 
-/** Says hello as a client does, and returns what is answered. */
+/** Performs a client handshake with node `id` at an address, and returns the reply. */
 async function askWhoIsThere(
   { runtime, identity }: ThisNode,
   { id, ...where }: Pick<Question, "address" | "signal"> & { readonly id: NodeId },

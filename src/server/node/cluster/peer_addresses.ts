@@ -1,10 +1,16 @@
 /**
- * The addresses at which the members are dialed. The configuration names them; but nodes that moved
- * cannot change that before they have a quorum, and have none before they find each other. So where
- * a member is not reached, other addresses have their turns: the one that it says of itself when it
- * dials this node, those that this node was started with, and where it has found it. Whoever
- * answers there is the member only if it is of its cluster and on its data directory; anybody else
- * counts for nothing.
+ * Chooses the address at which each member is dialed.
+ *
+ * Normally this is the address in the configuration. But nodes that have moved need a quorum to
+ * change the configuration, and they must connect to each other to have a quorum. So while a member
+ * is unreachable, this node rotates through alternative addresses:
+ *
+ * - the address that the member advertised when it connected to this node;
+ * - the address that discovery reported;
+ * - the addresses in this node's start options.
+ *
+ * A node at such an address is accepted as the member only if its cluster id and instance id match.
+ * Any other node there is ignored.
  *
  * @module
  */
@@ -12,36 +18,40 @@ import type { TimerHandle } from "../../../base/runtime/runtime.ts";
 import type { Address, NodeId } from "../../../base/types.ts";
 import type { ThisNode } from "../this_node.ts";
 
-/** How long an address has its turn: short at first, later as long as a dial may take. */
+/**
+ * The minimum and maximum time for which one address is tried. The time doubles after each round,
+ * up to the time that a connection attempt may take.
+ */
 const TURN_MS_MIN = 500;
 const TURN_MS_MAX = 5_000;
 
 interface Way {
   configured: Address;
-  /** What the member says of itself; empty before it did. */
+  /** The address that the member advertised in its hello. Empty if it has sent none. */
   told: Address | "";
-  /** The address in use. */
+  /** The address that is currently dialed. */
   address: Address;
-  /** Where it was reached last; empty before. */
+  /** The address of the last successful connection. Empty if there was none. */
   reached: Address | "";
   turnMs: number;
   timer: TimerHandle | null;
 }
 
-/** The addresses of the peers of one node. */
 export class PeerAddresses {
   readonly #node: ThisNode;
   readonly #changed: () => void;
   readonly #ways = new Map<NodeId, Way>();
   #isClosed = false;
 
-  /** Knows nobody yet; `changed` hears that a member is to be dialed elsewhere from now on. */
+  /** `changed` is called whenever the address to dial changes for a member. */
   constructor(node: ThisNode, changed: () => void) {
     this.#node = node;
     this.#changed = changed;
   }
 
-  /** Where to dial a member that the configuration has at `configured`. */
+  /**
+   * Returns the address to dial for a member whose address in the configuration is `configured`.
+   */
   of(id: NodeId, configured: Address): Address {
     let way = this.#ways.get(id);
     if (way === undefined || way.configured !== configured) {
@@ -56,7 +66,10 @@ export class PeerAddresses {
     return way.address;
   }
 
-  /** A member says where it is: it is dialed there if it is not reached where it was. */
+  /**
+   * Records the address that a member advertises, and switches to it if the member is not
+   * connected.
+   */
   told(id: NodeId, address: Address): void {
     const way = this.#ways.get(id);
     if (way === undefined || way.told === address) return;
@@ -67,7 +80,7 @@ export class PeerAddresses {
     this.#changed();
   }
 
-  /** A member was reached. */
+  /** Records a successful connection to a member at the current address. */
   reached(id: NodeId): void {
     const way = this.#ways.get(id);
     if (way === undefined) return;
@@ -75,32 +88,35 @@ export class PeerAddresses {
     way.turnMs = TURN_MS_MIN;
   }
 
-  /** The connection to a member ended, or did not come about. */
+  /** Resumes the address rotation after a connection to a member has closed or failed. */
   lost(id: NodeId): void {
     const way = this.#ways.get(id);
     if (way !== undefined) this.#arm(id, way);
   }
 
-  /** Whether a member is dialed where it is known to be: what happens there means something. */
+  /**
+   * Returns true if a member is being dialed at its last working address, or at its configured
+   * address if it was never reached. Only a rejection from that address is meaningful.
+   */
   isAtHome(id: NodeId): boolean {
     const way = this.#ways.get(id);
     return way === undefined || way.address === (way.reached || way.configured);
   }
 
-  /** The members that are connected, but not where the configuration has them. */
+  /** The ids of the members that are connected at a different address than the configured one. */
   get elsewhere(): NodeId[] {
     return [...this.#ways].flatMap(([id, { configured, reached }]) =>
       reached !== "" && reached !== configured && this.#node.transport.isConnected(id) ? [id] : []
     );
   }
 
-  /** Whether there is any other address at which a member may be. */
+  /** Returns true if there is more than one candidate address for a member. */
   hasOthers(id: NodeId): boolean {
     const way = this.#ways.get(id);
     return way !== undefined && this.#candidates(id, way).length > 1;
   }
 
-  /** Forgets who is no peer any more. */
+  /** Discards the state of all peers that are not in `ids`. */
   keep(ids: ReadonlySet<NodeId>): void {
     for (const [id, way] of this.#ways) {
       if (ids.has(id)) continue;
@@ -109,7 +125,7 @@ export class PeerAddresses {
     }
   }
 
-  /** Changes nothing any more. */
+  /** Cancels the timers and stops the address rotation. */
   close(): void {
     this.#isClosed = true;
     this.keep(new Set());
@@ -127,7 +143,10 @@ export class PeerAddresses {
     return [...new Set(all)].filter((address) => address !== "");
   }
 
-  /** Gives the next address its turn after a while, unless the member is reached by then. */
+  /**
+   * Starts a timer that switches to the next candidate address, unless the member has connected by
+   * then.
+   */
   #arm(id: NodeId, way: Way): void {
     const { clock, transport } = this.#node;
     if (this.#isClosed || way.timer !== null) return;
@@ -137,7 +156,8 @@ export class PeerAddresses {
       if (transport.isConnected(id)) return;
       const candidates = this.#candidates(id, way);
       way.address = candidates[(candidates.indexOf(way.address) + 1) % candidates.length]!;
-      // Each had its turn: a line may be slow.
+      // All addresses have been tried. Allow more time in the next round, because the network may
+      // be slow.
       if (way.address === candidates[0]) way.turnMs = Math.min(TURN_MS_MAX, 2 * way.turnMs);
       this.#arm(id, way);
       this.#changed();

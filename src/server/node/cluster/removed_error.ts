@@ -1,5 +1,6 @@
 /**
- * The error of a node that was removed from its cluster: it stops, and is not started again.
+ * The errors that stop a removed node and prevent it from starting again on the same data
+ * directory.
  *
  * @module
  */
@@ -9,12 +10,12 @@ import type { DataDirectory } from "../../../core/storage/directory/data_directo
 import type { EarlierCluster, Identity } from "../../../core/wire/messages/storage_codec.ts";
 import { retiredFix, retiredText } from "../../../client/administration/fork_advice.ts";
 
-/** The node is a member of its cluster no more. */
+/** Thrown if the node is no longer a member of its cluster. */
 export class RemovedError extends DeniedError {}
 
-/** The data directory records that its node was removed. */
+/** Thrown if the data directory records that its node was removed. */
 export class RemovalRecordedError extends RemovedError {
-  /** The message without its advice. */
+  /** The error message without the advice on joining again. */
   readonly removal: string;
 
   /** Creates the error. */
@@ -24,12 +25,16 @@ export class RemovalRecordedError extends RemovedError {
   }
 }
 
-/** The error with which a node stops that was removed, or is started afterwards. */
+/**
+ * Returns the error for a node whose identity file is marked as removed. It is used both to stop
+ * the running node and to refuse later starts.
+ */
 export function removedError(
   { identity, path }: Pick<DataDirectory, "identity" | "path">,
 ): DeniedError {
   const { nodeId, clusterName, members, earlierCluster: earlier } = identity;
-  // Not a RemovedError: with discovery the process must exit too, and not join again at once.
+  // This is not a RemovedError, because a node with discovery would then join again immediately. A
+  // retired node must exit.
   if (identity.isRetired === true) {
     return new DeniedError(retiredText(identity), { fix: retiredFix(path) });
   }
@@ -43,7 +48,10 @@ export function removedError(
   );
 }
 
-/** The error of a node that founded a cluster by mistake, then and whenever it is started again. */
+/**
+ * Returns the error for a node that bootstrapped a cluster by mistake. Every later start on that
+ * directory fails with the same error.
+ */
 function mistakenFounderError(
   { nodeId, clusterId }: Identity,
   { earlier, path }: { readonly earlier: EarlierCluster; readonly path: string },

@@ -1,7 +1,10 @@
 /**
- * The replacement of dead members by spares, at a leader that was told how many voters there are to
- * be. It looks once an election timeout, and does what replacement_plan.ts says. Silence counts
- * from when this node leads: what an earlier leader has heard, it does not know.
+ * Replaces failed members with spares (standby nodes without a vote). It runs on a leader that has
+ * a target number of voters. The leader checks the members once per election timeout, and executes
+ * the step that replacement_plan.ts returns.
+ *
+ * A member's downtime is counted only from the start of this node's leadership, because the
+ * observations of earlier leaders are not available.
  *
  * @module
  */
@@ -33,43 +36,51 @@ import { type HoldFacts, mayBeLastHolder } from "./upgrade_holds.ts";
 import type { RaftStatus } from "../../../core/driver/requests/requests.ts";
 import type { NodeService } from "../node_service.ts";
 
-/** A look that comes so many election timeouts after the last was held up. */
+/**
+ * If this many election timeouts pass between two checks, the process is assumed to have been
+ * paused.
+ */
 const LOOKS_MISSED_MAX = 2;
 
-/** A new witness repeats its request. It counts as waiting for this many milliseconds after one. */
+/**
+ * A new witness repeats its join request. It counts as waiting for this many milliseconds after
+ * each request.
+ */
 const NEW_WITNESS_MEMORY_MS = 10_000;
 
 /** The period for which a member has been unreachable. */
 interface Silence {
-  /** The member's data directory and vote. The period restarts if either changes. */
+  /** The member's instance id and whether it is a voter. The period restarts if either changes. */
   readonly part: string;
   readonly sinceMs: number;
 }
 
 export class Replacement implements NodeService {
   readonly #node: ThisNode;
-  /** Since when members are silent, as far as this node has seen that in `#term`. */
+  /** The unreachable members, as this node has observed them in `#term`. */
   #silences = new Map<NodeId, Silence>();
   #term: Term = 0;
-  /** The highest id at its first look in that term. */
+  /**
+   * The highest member id at the first check in `#term`. Members with a higher id were added by
+   * this leader.
+   */
   #lastId: NodeId = 0;
   #lookedMs = -Infinity;
   /** When the timer of the next check expires. */
   #nextLookMs = 0;
   #waits: string | null = null;
   #holderNotes: Note[] = [];
-  /** The last request of a new witness for the seat of an unreachable one. */
+  /** The last join request of a new witness that is waiting to replace an unreachable witness. */
   #newWitness:
     | { readonly address: Address; readonly replaces: NodeId; readonly atMs: number }
     | null = null;
   #timer: TimerHandle | null = null;
 
-  /** Looks at nothing before {@linkcode Replacement.begin}. */
   constructor(node: ThisNode) {
     this.#node = node;
   }
 
-  /** What the voters wait for, for people. */
+  /** Status notes about missing voters and blocked removals. Only the leader reports them. */
   get notes(): Note[] {
     const { options: { found }, running } = this.#node;
     if (found === undefined || !running?.consensus.isLeader) return [];
@@ -90,7 +101,10 @@ export class Replacement implements NodeService {
     return replacements.length === 0 ? {} : { replacements };
   }
 
-  /** The unreachable voters that this leader will replace, including those not yet checked. */
+  /**
+   * The unreachable voters that this leader will replace, including voters that became unreachable
+   * after the last check.
+   */
   get #pending(): PendingReplacement[] {
     const { clock, options: { found }, running, timing: { electionTimeoutMs } } = this.#node;
     const replaceAfterMs = found?.replaceAfterMs ?? null;
@@ -124,18 +138,18 @@ export class Replacement implements NodeService {
     }, timing.electionTimeoutMs);
   }
 
-  /** Looks no more. */
   close(): void {
     if (this.#timer !== null) this.#node.clock.clearTimer(this.#timer);
   }
 
   /**
-   * Refuses to give the vote of a member that leaves to a spare that the leader would not choose.
+   * Checks a membership change that transfers the vote of a leaving member to a spare.
    *
-   * @throws {RefusedError} If the changes would.
+   * @throws {RefusedError} If the spare is drained, has a full disk, is stuck or has diverged.
    */
   checkHeir(running: Running, changes: readonly MemberChange[]): void {
-    // `addSpare` beside `promote` is the demotion of a voter that holds back an upgrade.
+    // `addSpare` together with `promote` means that a voter that blocks an upgrade is demoted
+    // instead of removed.
     if (!changes.some(({ action }) => action === "remove" || action === "addSpare")) return;
     for (const { action, id } of changes) {
       if (action !== "promote" || !running.consensus.configuration.spares?.includes(id)) continue;
@@ -147,9 +161,9 @@ export class Replacement implements NodeService {
   }
 
   /**
-   * Makes a new witness wait while the current one is unreachable and may be replaced.
+   * Makes a new witness wait while the current witness is unreachable and may be replaced.
    *
-   * @throws {ChangeInProgressError} If the changes add such a witness.
+   * @throws {ChangeInProgressError} If `changes` add a witness that has to wait.
    */
   checkNewWitness({ consensus }: Running, changes: readonly MemberChange[]): void {
     const { clock, options: { found }, transport } = this.#node;
@@ -159,7 +173,8 @@ export class Replacement implements NodeService {
       ? null
       : memberOf(configuration, configuration.witness);
     if (asking === undefined || old === null || (found?.replaceAfterMs ?? null) === null) return;
-    // A repeated request, or a reserved member slot, which only an operator releases.
+    // Do not wait if the current witness repeats its own request, or if the witness slot is
+    // reserved. Only an operator can release a reserved slot.
     if (old.instanceId === asking.instanceId || old.instanceId === "") return;
     const isUp = consensus.isUp(old.id) && transport.isConnected(old.id);
     if (isUp && old.address !== asking.address) return;
@@ -167,14 +182,14 @@ export class Replacement implements NodeService {
     throw new ChangeInProgressError(waitingWitnessMessage(old.id));
   }
 
-  /** Whether a check at `atMs` may use the results of the previous check. */
+  /** Returns true if a check at `atMs` may use the results of the previous check. */
   #isContinuous({ consensus }: Running, atMs: number): boolean {
     // After a pause of this process, any member may have failed or responded in the meantime.
     return consensus.term === this.#term &&
       atMs - this.#lookedMs < LOOKS_MISSED_MAX * this.#node.timing.electionTimeoutMs;
   }
 
-  /** The members that are unreachable now, as a check at `atMs` would record them. */
+  /** Returns the members that are currently unreachable, as a check at `atMs` would record them. */
   #silencesAt(running: Running, atMs: number): Map<NodeId, Silence> {
     const { options: { nodeId }, transport } = this.#node;
     const { consensus } = running;
@@ -241,7 +256,10 @@ export class Replacement implements NodeService {
     if (step !== null) this.#take(running, step);
   }
 
-  /** The transport keeps a peer's last handshake after the connection has ended. */
+  /**
+   * Returns the formats, versions and holds that a member declared in its last handshake, or null
+   * if they are unknown. The transport keeps that handshake after the connection has closed.
+   */
   #declarationOf({ id, instanceId }: Member): HoldFacts["declared"] {
     const { options, transport } = this.#node;
     if (id === options.nodeId) return programWordOf(options);
@@ -249,7 +267,10 @@ export class Replacement implements NodeService {
     return reply?.refusal === "none" && reply.instanceId === instanceId ? reply : null;
   }
 
-  /** What is refused now is planned anew at the next look. */
+  /**
+   * Submits the membership change of a step. If the change is rejected, the next check plans it
+   * again.
+   */
   #take({ driver }: Running, { event, changes, message }: ReplacementStep): void {
     const { logger } = this.#node;
     driver.changeMembership({ changes, force: false }).then(
@@ -263,7 +284,10 @@ function isFit(running: Running, id: NodeId): boolean {
   return running.consensus.isCaughtUp(id) && faultOf(running, id) === null;
 }
 
-/** Why a spare is to get no vote, however far it has caught up; null where it may. */
+/**
+ * Returns the reason why a spare must not be promoted even if it has caught up, or null if there is
+ * none.
+ */
 function faultOf({ consensus, driver }: Running, id: NodeId): string | null {
   if (consensus.configuration.drained.includes(id)) {
     return "it is drained (its vote was removed for maintenance)";

@@ -1,11 +1,11 @@
 /**
- * The messages about the automatic replacement of members that name flags or commands.
+ * The messages about automatic member replacement that mention CLI flags or commands.
  *
  * @module
  */
 import type { NodeId } from "../../../base/types.ts";
 
-/** Why a new witness cannot join yet. */
+/** Returns the message that explains why a new witness cannot join yet. */
 export function waitingWitnessMessage(oldId: NodeId): string {
   return `Node ${oldId} is still the witness, and a cluster has only one: the leader removes ` +
     "it after it has been unreachable for --replace-after, or at once if the new witness has " +

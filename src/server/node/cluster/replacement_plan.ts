@@ -1,13 +1,16 @@
 /**
- * The plan by which a leader keeps the voters complete: the one change of the members that is due,
- * or what it waits for. Each step gives a vote to a spare that is up, so no step reduces the number
- * of failures that the cluster survives. Dead servers are replaced one at a time, while a quorum is
- * up. The witness does not count as a server, and a spare never replaces it.
+ * Plans how the leader maintains the target number of voters. The plan is either the next
+ * membership change, or the reason why the leader must wait.
  *
- * A dead member that may hold back an upgrade is never removed: it becomes a spare instead. A dead
- * witness is removed only while another witness is waiting to join.
+ * A vote is given only to a spare that is up, so no step reduces the number of failures that the
+ * cluster tolerates. Failed servers are replaced one at a time, and only while a quorum is up. The
+ * witness does not count as a server, and a spare never replaces it.
  *
- * The plan does not change plain learners, drained members or reserved member slots.
+ * A failed member that may be blocking an upgrade (see upgrade_holds.ts) is never removed. It
+ * becomes a spare instead. A failed witness is removed only while another witness is waiting to
+ * join.
+ *
+ * The plan does not change ordinary learners, drained members or reserved member slots.
  *
  * @module
  */
@@ -28,31 +31,43 @@ import type { PendingReplacement } from "../../../core/wire/messages/node_status
 import type { Note } from "../../../core/wire/messages/note_codes.ts";
 import { keptHolderNote } from "./hold_advice.ts";
 
-/** What a leader knows. */
+/** The leader's observations, from which the plan is computed. */
 export interface ReplacementFacts {
-  /** Committed, and not joint. */
+  /** The current configuration. It must be committed and must not be a joint configuration. */
   readonly configuration: Configuration;
-  /** How many voters there are to be. */
+  /** The target number of voters. */
   readonly voters: number;
-  /** For how many milliseconds a member is silent before it is given up; null for never. */
+  /**
+   * How long a member must be unreachable before it is replaced, in milliseconds. Null disables
+   * replacement.
+   */
   readonly replaceAfterMs: number | null;
-  /** For how many milliseconds a member has been silent; null for one that is up. */
+  /**
+   * Returns how long a member has been unreachable, in milliseconds. Returns null if the member is
+   * up.
+   */
   readonly silentMs: (id: NodeId) => number | null;
-  /** Whether a member was added under this leader, and has not answered it yet. */
+  /**
+   * Returns true if the current leader added the member and has not received an acknowledgement
+   * from it yet.
+   */
   readonly isStarting: (id: NodeId) => boolean;
-  /** Whether a spare has caught up, and nothing is wrong with it. */
+  /** Returns true if a spare has caught up and is healthy. */
   readonly isFit: (id: NodeId) => boolean;
-  /** The members whose state machine is behind; none unless given. */
+  /** The members that lag in applying entries to their state machine. Default: none. */
   readonly applyBehind?: readonly NodeId[];
-  /** Whether the removal of an unreachable member could release a hold on an upgrade. */
+  /**
+   * Returns true if removing an unreachable member could unblock an upgrade that the member
+   * postpones.
+   */
   readonly mayHold: (id: NodeId) => boolean;
   /** The address of a new witness that is waiting to join; null if there is none. */
   readonly newWitnessAddress: Address | null;
 }
 
-/** One change of the members. */
+/** One membership change. */
 export interface ReplacementStep {
-  /** Its name for programs. */
+  /** The machine-readable event name for the log. */
   readonly event:
     | "voter_replaced"
     | "spare_promoted"
@@ -60,27 +75,35 @@ export interface ReplacementStep {
     | "hold_kept"
     | "witness_removed";
   readonly changes: readonly MemberChange[];
-  /** What it is, and why, for people. */
+  /** The human-readable log message, which describes the change and its reason. */
   readonly message: string;
 }
 
-/** What is to be done now. */
+/** The next membership change, if any, and the reason why voters are missing. */
 export interface ReplacementPlan {
   readonly step: ReplacementStep | null;
-  /** Why the voters are not complete, and no step mends that now; null for nothing to say. */
+  /**
+   * The reason why voters are missing and cannot be added yet. Null if there is nothing to report.
+   */
   readonly waits: string | null;
 }
 
 const NOTHING: ReplacementPlan = { step: null, waits: null };
 
-/** What follows from one look at the members. */
+/**
+ * Returns the next step. Replacing or adding a voter has priority over removing a witness or a
+ * learner.
+ */
 export function planReplacement(facts: ReplacementFacts): ReplacementPlan {
   const silent = unreachableServers(facts);
   const plan = silent.length === 0 ? fill(facts) : replace(facts, silent);
   return { ...plan, step: plan.step ?? removeWitness(facts) ?? sweep(facts) };
 }
 
-/** A note for each dead member that is kept only because of a possible hold. */
+/**
+ * Returns a status note for each failed learner that remains a member only because it may be
+ * blocking an upgrade.
+ */
 export function keptHolderNotes(facts: ReplacementFacts): Note[] {
   return deadLearners(facts).filter((id) => facts.mayHold(id))
     .map((id) => ({ code: "removal_blocked", message: keptHolderNote(id) }));
@@ -90,8 +113,8 @@ export function keptHolderNotes(facts: ReplacementFacts): Note[] {
 type SpareFacts = Pick<ReplacementFacts, "configuration" | "silentMs" | "isFit">;
 
 /**
- * The replacements that the plan will make if no member fails or returns, earliest first. Each one
- * uses up a spare. Without a quorum, the plan makes none.
+ * Returns the replacements that the plan will make if no further member fails or returns, earliest
+ * first. Each replacement uses one spare. Returns none if no quorum is up.
  */
 export function forecastReplacements(
   facts: SpareFacts,
@@ -113,11 +136,11 @@ function isQuorumUp({ configuration, silentMs }: SpareFacts): boolean {
   return hasQuorum(configuration, (id) => silentMs(id) === null);
 }
 
-/** Promotes a spare if all voting servers are up and there are too few of them. */
+/** Promotes a spare if there are too few voters. Called only if all voting servers are up. */
 function fill(facts: ReplacementFacts): ReplacementPlan {
   const { drained, spares = [] } = facts.configuration;
   const voters = votingServers(facts.configuration);
-  // Who is drained, or is catching up, comes back to its vote.
+  // Count drained voters and learners that are catching up, because they will get their vote later.
   const away = drained.filter((id) => !spares.includes(id));
   const seats = voters.length + away.length + comingVoters(facts.configuration).length;
   if (seats >= facts.voters) return NOTHING;
@@ -152,8 +175,8 @@ function replace(facts: ReplacementFacts, silent: readonly NodeId[]): Replacemen
 }
 
 /**
- * Frees the seat of an unreachable witness for a new one. The servers commit this change without
- * the old witness, so a majority of them has every entry that it may have stored.
+ * Removes an unreachable witness so that a new one can join. The servers commit this change without
+ * the old witness, so a majority of them has every entry that the old witness may have stored.
  */
 function removeWitness(facts: ReplacementFacts): ReplacementStep | null {
   const { configuration, newWitnessAddress, silentMs } = facts;
@@ -161,7 +184,8 @@ function removeWitness(facts: ReplacementFacts): ReplacementStep | null {
   if (witness === undefined || newWitnessAddress === null || silentMs(witness) === null) {
     return null;
   }
-  // A new data directory at the same address shows that the old witness is gone: do not wait.
+  // Do not wait for the timeout if the new witness has the same address. That proves that the old
+  // witness no longer runs there.
   const isGone = memberOf(configuration, witness)?.address === newWitnessAddress ||
     isDue(facts, witness);
   if (!isGone || facts.mayHold(witness)) return null;
@@ -170,7 +194,7 @@ function removeWitness(facts: ReplacementFacts): ReplacementStep | null {
   return { event: "witness_removed", changes: [change("remove", witness)], message };
 }
 
-/** Removes a dead spare, or a dead learner that was to become a voter. */
+/** Removes a failed spare, or a failed learner that was waiting for promotion to voter. */
 function sweep(facts: ReplacementFacts): ReplacementStep | null {
   const { format, promotions } = facts.configuration;
   const learners = deadLearners(facts);
@@ -179,7 +203,8 @@ function sweep(facts: ReplacementFacts): ReplacementStep | null {
     const message = `Removed a learner, because ${silence(facts, dead)}`;
     return { event: "learner_removed", changes: [change("remove", dead)], message };
   }
-  // A holder remains a member, but must not keep a vote reserved.
+  // A learner that may be blocking an upgrade remains a member, but its pending promotion is
+  // cancelled.
   const holder = learners.find((id) => promotions.includes(id));
   if (holder === undefined || format < SPARE_FORMAT) return null;
   const message = `Node ${holder} is now a spare (a standby node without a vote): it is ` +
@@ -190,7 +215,8 @@ function sweep(facts: ReplacementFacts): ReplacementStep | null {
 function deadLearners(facts: ReplacementFacts): NodeId[] {
   const { configuration } = facts;
   const learners = [...freeSpares(configuration), ...comingVoters(configuration)];
-  // One that starts slowly would ask for another id, and be too slow again.
+  // Give a new member extra time for its first response. If a slow starter were removed, it would
+  // join with a new id and be too slow again.
   const mayCome = (id: NodeId) => facts.isStarting(id) && facts.silentMs(id)! < FIRST_ANSWER_MS;
   return learners.filter((id) => isDue(facts, id) && !mayCome(id));
 }
@@ -199,18 +225,24 @@ function demotionToSpare(id: NodeId): MemberChange[] {
   return [change("demote", id), change("addSpare", id)];
 }
 
-/** The learners that get a vote once they have caught up, and have a data directory. */
+/**
+ * Returns the learners that will be promoted after they have caught up. Excludes reserved member
+ * slots.
+ */
 function comingVoters({ learners, promotions }: Configuration): NodeId[] {
   return learners.filter(({ id, instanceId }) => promotions.includes(id) && instanceId !== "")
     .map(({ id }) => id);
 }
 
-/** The spares that are not drained. */
+/** Returns the spares that are not drained. */
 function freeSpares({ spares = [], drained }: Configuration): NodeId[] {
   return spares.filter((id) => !drained.includes(id));
 }
 
-/** Prefers a spare that could also lead at once. */
+/**
+ * Chooses the spare to promote. Prefers a spare that does not lag in applying entries, because it
+ * could become leader immediately.
+ */
 function fitSpare(facts: ReplacementFacts): NodeId | undefined {
   const { applyBehind = [] } = facts;
   const fit = fitSpares(facts);

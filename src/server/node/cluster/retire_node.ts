@@ -1,5 +1,6 @@
 /**
- * The retirement of one node, as part of one side of a fork. It needs no quorum and changes no log.
+ * Retires one node, which permanently stops it. An operator does this to every node on one side of
+ * a fork (split brain). It needs no quorum and writes no log entry.
  *
  * @module
  */
@@ -12,7 +13,6 @@ import type { ThisNode } from "../this_node.ts";
 import type { Members } from "./members.ts";
 import { removedError } from "./removed_error.ts";
 
-/** The request, and the parts of the node that it changes. */
 interface Retirement {
   readonly request: RetireRequest;
   readonly members: Members;
@@ -46,7 +46,11 @@ export async function retireNode(
   return { type: "retireAnswer", requestId, backupFailure };
 }
 
-/** Returns why it failed, or an empty string. A hanging destination must not keep the node up. */
+/**
+ * Marks the cluster as retired at the backup destination. Returns the failure reason, or an empty
+ * string on success. It has a timeout, because an unresponsive destination must not keep the node
+ * running.
+ */
 async function markDestination({ clock }: ThisNode, backups: NodeBackups): Promise<string> {
   const ending = new AbortController();
   const failure = await Promise.race([

@@ -1,6 +1,7 @@
 /**
- * The startup decision as a node applies it to its own options and identity. A node that is started
- * through the library has no discovery and no backup destination.
+ * Calls `decideStartup` with a node's own options and identity, to choose between resuming,
+ * bootstrapping and joining. It passes no discovery results and no backups, because a node that is
+ * started through the library has neither.
  *
  * @module
  */
@@ -16,7 +17,10 @@ import type { Identity } from "../../../core/wire/messages/storage_codec.ts";
 import type { ClusterFormation } from "../options/node_options.ts";
 import type { ThisNode } from "../this_node.ts";
 
-/** What a node with this identity does. `probes` are those of the endpoints of a join. */
+/**
+ * Returns the startup decision for a node with this identity. `probes` are the probe results of the
+ * join endpoints.
+ */
 export function startupAction(
   identity: Identity,
   { formation, probes = [] }: {
@@ -36,7 +40,7 @@ export function startupAction(
   });
 }
 
-/** Probes the endpoints in parallel. Leaves out those that do not respond. */
+/** Probes the endpoints concurrently. Omits endpoints that do not respond. */
 export async function probeEndpoints(
   { runtime, identity, address: own }: ThisNode,
   { endpoints, signal }: { readonly endpoints: readonly Address[]; readonly signal: AbortSignal },

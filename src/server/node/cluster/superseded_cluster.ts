@@ -1,22 +1,25 @@
 /**
- * The detection of a superseded cluster or data directory: the nodes at the addresses of the
- * members belong to another cluster, or the cluster knows another data directory under the id of
+ * Detects that this node's cluster or data directory has been superseded. Either the nodes at the
+ * members' addresses belong to another cluster, or the cluster has a different data directory
+ * registered for this node's id.
+ *
+ * The node stops if its handshake is rejected by:
+ *
+ * - One member that an operator has recovered or restored as a new cluster. That member recognizes
+ *   this cluster by its id.
+ * - Several nodes of one other cluster, if the remaining members are not a quorum. One such node is
+ *   not enough: a member whose directory is not mounted may have bootstrapped a new cluster, while
+ *   this node has the real data. A cluster with the same name may come from an automatic restore,
+ *   so it counts only if an operator created it from this cluster. Otherwise it is a fork (see
+ *   fork_watch.ts).
+ * - All other voters, if this node is a witness and they belong to another cluster with the same
+ *   name. A witness has no state to protect.
+ * - Members that have a different data directory registered for this node, or that reject its
+ *   certificate, if the remaining members are not a quorum.
+ *
+ * A node that has contact with a leader keeps running, because its cluster has a quorum. A
+ * rejection counts after it has lasted for three election timeouts, and until that member accepts
  * this node.
- *
- * These refusals stop the node:
- *
- * - One member that an operator has recovered or restored as a new cluster. It knows this cluster
- *   by its id.
- * - Several nodes of one other cluster, if they leave no quorum. One node is not enough: a member
- *   whose directory is not mounted may have bootstrapped a new cluster, and this node has the data.
- *   A cluster of the same name may come from an automatic restore. It counts only if an operator
- *   made it from this cluster; otherwise it is a fork (fork_watch.ts).
- * - For a witness, which has no state: all voters, if they are in another cluster of the same name.
- * - Members that know this node with another directory, or reject its certificate, if they leave
- *   no quorum.
- *
- * A node that has contact with a leader keeps running, because its cluster has a quorum. A refusal
- * counts after it has lasted for a few election timeouts, and until the member accepts this node.
  *
  * @module
  */
@@ -35,41 +38,50 @@ import type { ThisNode } from "../this_node.ts";
 import { abandonedWitnessText } from "../../../client/administration/fork_advice.ts";
 import { RemovedError } from "./removed_error.ts";
 
-/** How much longer than its patience a node remembers what it was told; peers are dialed often. */
+/**
+ * A rejection expires if it is not repeated within three election timeouts plus this margin. Peers
+ * are dialed much more often than that.
+ */
 const MEMORY_MS = 5_000;
 
-/** What a peer answered: first, and last without anything else in between. */
+/**
+ * An uninterrupted series of identical rejections from one peer, with the times of the first and
+ * the last one.
+ */
 interface Told {
   readonly refusal: HelloRefusal;
-  /** The cluster of a foreign node; empty where it is of the same. */
+  /**
+   * The cluster id that the peer reported. Empty if the peer rejected this node's data directory.
+   */
   readonly clusterId: string;
   readonly firstMs: number;
   readonly lastMs: number;
 }
 
-/** What one node was told of its cluster. */
+/** Tracks the handshake rejections that a node receives, and decides when the node must stop. */
 export class SupersededCluster {
   readonly #node: ThisNode;
-  /** Who refuses this node so, since no leader is known. */
+  /** The rejections from each peer since this node lost contact with a leader. */
   readonly #told = new Map<NodeId, Told>();
 
-  /** The last cluster that reported that an operator made it from this one. */
+  /** The last cluster that reported that an operator recovered or restored it from this cluster. */
   successorId: ClusterId | null = null;
 
-  /** Creates it for a node that was told nothing. */
   constructor(node: ThisNode) {
     this.#node = node;
   }
 
   /**
-   * A peer refused this node for its cluster or its directory, while `configuration` is in effect
-   * here. Returns why to stop, or null for going on.
+   * Records that a peer rejected this node's cluster id, data directory or certificate.
+   * `configuration` is this node's latest configuration. Returns the error with which the node must
+   * stop, or null if it can continue.
    */
   told(peer: NodeId, reply: HelloReply, configuration: Configuration): DeniedError | null {
     const { clock, identity, leader, running, timing } = this.#node;
-    // So long it must have known no leader.
+    // How long the node must have had no contact with a leader, and how long a rejection must last.
     const patienceMs = 3 * timing.electionTimeoutMs;
-    // A learner never campaigns, so it remembers its leader however long that is unreachable.
+    // Check the age of the last contact too. A learner never campaigns, so it keeps its leader id
+    // however long the leader is unreachable.
     if (leader !== null && (running?.driver.contact.ageMs ?? 0) < patienceMs) {
       this.#told.clear();
       return null;
@@ -88,7 +100,8 @@ export class SupersededCluster {
       isSame(told) && nowMs - told.firstMs >= patienceMs
     ).map(([id]) => id).sort((a, b) => a - b);
     if (refusal === "formerCluster") return sure.includes(peer) ? this.#recovered(reply) : null;
-    // A node that was taken in and has no log yet asks again, and is told by the leader.
+    // A node that has joined but has no log yet knows no voters. It keeps running and repeats its
+    // join request, and the leader decides.
     const isQuorumLeft = configuration.voters.length === 0 ||
       hasQuorum(configuration, (id) => !sure.includes(id));
     if (isQuorumLeft) return null;
@@ -104,7 +117,7 @@ export class SupersededCluster {
     return sure.length > 1 ? this.#foreign(reply, sure) : null;
   }
 
-  /** A peer answered as a member of this cluster. */
+  /** Clears a peer's rejections after that peer has accepted this node. */
   accepted(peer: NodeId): void {
     this.#told.delete(peer);
   }
@@ -117,7 +130,10 @@ export class SupersededCluster {
     );
   }
 
-  /** With discovery, this error makes the node quarantine its files and join again. */
+  /**
+   * Returns the error for a witness whose servers have all moved to another cluster. With
+   * discovery, this error makes the node quarantine its files and join again.
+   */
   #abandoned({ clusterId, address }: HelloReply): RemovedError {
     const { identity } = this.#node;
     return new RemovedError(abandonedWitnessText(identity, clusterId), {
@@ -166,7 +182,10 @@ export class SupersededCluster {
     );
   }
 
-  /** The steps to join the cluster at `address`; `why` is the reason to keep the old directory. */
+  /**
+   * Returns the steps to join the cluster at `address`. `why` is the reason to keep the old data
+   * directory.
+   */
   #joinFix(address: HelloReply["address"], why: string): ReturnType<typeof keepingKind> {
     const { identity } = this.#node;
     return keepingKind(identity, joinSuccessorFix(identity.nodeId, address, why));

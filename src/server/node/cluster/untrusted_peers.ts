@@ -1,7 +1,7 @@
 /**
- * The peers with which there is no connection because of certificates. Where that is every other
- * one, and this node has reached nobody since its start, it has been given the wrong certificate:
- * it says so and ends, rather than run on alone.
+ * Tracks the peers that this node cannot connect to because of certificate errors. If that applies
+ * to all peers, and the node has reached no peer since it started, the node has the wrong
+ * certificate. It then stops with an error instead of running in isolation.
  *
  * @module
  */
@@ -10,7 +10,7 @@ import { DeniedError, type RaftError } from "../../../base/errors.ts";
 import { type CodedReason, isAboutDates } from "../../../base/reason_codes.ts";
 import type { NodeId } from "../../../base/types.ts";
 
-/** Who is to be reached, and whether they are to form a cluster. */
+/** The ids of this node's peers, and whether the cluster is still bootstrapping. */
 interface Others {
   readonly ids: readonly NodeId[];
   readonly isForming: boolean;
@@ -18,27 +18,29 @@ interface Others {
 
 export class UntrustedPeers {
   readonly #nodeId: NodeId;
-  /** What the last attempt met. */
+  /** The certificate error of the last connection attempt to each peer. */
   readonly #errors = new Map<NodeId, Error & CodedReason>();
   #hasReachedSome = false;
 
-  /** Nobody was dialed yet. */
   constructor(nodeId: NodeId) {
     this.#nodeId = nodeId;
   }
 
-  /** Why, for each of them. */
+  /** The id and the error message of each peer with a certificate error. */
   get reasons(): Iterable<readonly [NodeId, string]> {
     return [...this.#errors].map(([peer, { message }]) => [peer, message]);
   }
 
-  /** A peer has taken this node's certificate, and shown one that it trusts. */
+  /** Records that this node and a peer have accepted each other's certificates. */
   reached(peer: NodeId): void {
     this.#hasReachedSome = true;
     this.#errors.delete(peer);
   }
 
-  /** An attempt failed. Returns what ends the node, or null where waiting may mend it. */
+  /**
+   * Records a failed connection attempt. Returns the error with which the node must stop, or null
+   * if a retry may succeed.
+   */
   failed(peer: NodeId, error: Error, { ids, isForming }: Others): DeniedError | null {
     if ((error as Partial<RaftError>).code !== "ETLSCERTIFICATE") {
       this.#errors.delete(peer);
@@ -48,7 +50,8 @@ export class UntrustedPeers {
     if (this.#hasReachedSome || ids.length === 0) return null;
     const isFinal = ids.every((id) => {
       const last = this.#errors.get(id);
-      // A clock will be set, and what has expired will be renewed.
+      // An error about validity dates is temporary, because the clock can be corrected or the
+      // certificate renewed.
       if (last === undefined || isAboutDates(last.reasonCode)) return false;
       return isForming || last.reasonCode === "untrusted_authority";
     });

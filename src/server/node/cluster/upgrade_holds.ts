@@ -1,7 +1,8 @@
 /**
- * The rules for holds on an upgrade (`holdFormat`, `holdVersion`). A hold is not stored: a member
- * declares it in its handshake, and it ends when that member is removed. An upgrade cannot be
- * undone, so no automatic step may remove the last member that holds it.
+ * The rules for holds (`holdFormat`, `holdVersion`), the options with which a member postpones an
+ * upgrade. A hold is not stored. A member declares it in its handshake, and it ends when that
+ * member is removed. An upgrade cannot be undone, so no automatic step may remove the last member
+ * that holds it back.
  *
  * @module
  */
@@ -12,19 +13,22 @@ import type { Running, ThisNode } from "../this_node.ts";
 import { idleFormatHold, idleVersionHold, WITNESS_VERSION_HOLD } from "./hold_advice.ts";
 import type { LogFields } from "../../../core/observability/logger.ts";
 
-/** What a member declares about formats and versions. */
+/** The supported formats and versions, and the holds, that a member declares in its handshake. */
 type Declaration = Omit<Capabilities, "instanceId">;
 
-/** What is known about one member. */
+/** The facts about one member that determine whether it holds back an upgrade. */
 export interface HoldFacts {
   readonly isWitness: boolean;
-  /** From its last handshake with this process; null if there was none. */
+  /**
+   * The declaration from the member's last handshake with this process. Null if there was no
+   * handshake.
+   */
   readonly declared: Declaration | null;
 }
 
-/** One of the two things that can be upgraded. */
+/** One kind of upgrade: of the data format or of the state machine version. */
 interface Upgrade {
-  /** Whether the member supports a later one than the cluster uses. */
+  /** Returns true if the member supports a newer format or version than the cluster uses. */
   isNewer(declared: Declaration, configuration: Configuration): boolean;
   isHeld(declared: Declaration): boolean;
   readonly appliesToWitness: boolean;
@@ -43,7 +47,7 @@ const VERSION: Upgrade = {
   appliesToWitness: false,
 };
 
-/** Whether this node currently holds back an upgrade. */
+/** Returns true if this node currently holds back an upgrade. */
 export function isHoldingUpgrade({ options, running }: ThisNode): boolean {
   if (running === null) return false;
   const { configuration } = running.consensus;
@@ -51,9 +55,9 @@ export function isHoldingUpgrade({ options, running }: ThisNode): boolean {
 }
 
 /**
- * Whether the removal of an unreachable member could release a hold. A member whose declaration is
- * unknown counts as a holder if a reachable member supports an upgrade. The removal releases
- * nothing if a reachable member holds the same upgrade.
+ * Returns true if removing an unreachable member could unblock an upgrade. A member whose
+ * declaration is unknown is assumed to have a hold if a reachable member supports an upgrade. The
+ * removal is safe if a reachable member holds back the same upgrade.
  */
 export function mayBeLastHolder(
   member: HoldFacts,
@@ -70,7 +74,9 @@ export function mayBeLastHolder(
   });
 }
 
-/** Logs one warning for each hold of this node that has no effect, as soon as that is known. */
+/**
+ * Logs one warning for each hold option of this node that has no effect, as soon as that is known.
+ */
 export function warnOfIdleHolds(node: ThisNode, { consensus }: Running): void {
   const { options, logger, afterApplied } = node;
   const declared = programWordOf(options);
@@ -80,7 +86,8 @@ export function warnOfIdleHolds(node: ThisNode, { consensus }: Running): void {
     logger.warn("A flag that should block an upgrade has no effect", fields);
   };
   if (options.witness === true && options.holdVersion === true) warn({ ...WITNESS_VERSION_HOLD });
-  // A node that joins or catches up learns the current format and version from later entries.
+  // Repeat the check after entries are applied. A node that is joining or catching up learns the
+  // current format and version from later entries.
   const check = (): void => {
     const { configuration } = consensus;
     for (const upgrade of pending) {

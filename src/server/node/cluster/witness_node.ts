@@ -1,6 +1,6 @@
 /**
- * A node as a witness (consensus/witness.ts): what it may be started with, and what stands in the
- * place of its state machine.
+ * Validates the options of a witness, and provides the stub that replaces its state machine. A
+ * witness is a voter without a copy of the data; see consensus/witness.ts.
  *
  * @module
  */
@@ -12,9 +12,10 @@ import type { NodeId } from "../../../base/types.ts";
 import type { NodeOptions } from "../options/node_options.ts";
 
 /**
- * Refuses to make a witness of what cannot be one, before a data directory is made for it.
+ * Validates the options of a witness. Call this before its data directory is created.
  *
- * @throws {InvalidRequestError} If the options do.
+ * @throws {InvalidRequestError} If the options ask the witness to serve the etcd API, to bootstrap
+ *   a cluster or to join as a learner.
  */
 export function checkWitnessOptions({ formation, etcd }: NodeOptions): void {
   if (etcd !== undefined) {
@@ -42,9 +43,11 @@ export function checkWitnessOptions({ formation, etcd }: NodeOptions): void {
 }
 
 /**
- * The options of a node on this data directory, which says whether it is a witness.
+ * Returns the effective options of a node. The data directory, not the `witness` option, determines
+ * whether the node is a witness.
  *
- * @throws {InvalidRequestError} If they are those of the other kind.
+ * @throws {InvalidRequestError} If the options ask for a witness on a server's data directory, or
+ *   are invalid for a witness.
  */
 export function optionsFor({ path, identity }: DataDirectory, options: NodeOptions): NodeOptions {
   if (identity.isWitness === true) {
@@ -60,7 +63,7 @@ export function optionsFor({ path, identity }: DataDirectory, options: NodeOptio
   );
 }
 
-/** The refusal of what only a node with a state can do. */
+/** Returns the error with which a witness rejects a request that needs the state machine. */
 export function witnessHasNoState(id: NodeId): RefusedError {
   return new RefusedError(`Node ${id} is the witness, which stores no state`, [], {
     fix: ["send the request to one of the servers"],

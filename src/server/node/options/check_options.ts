@@ -44,14 +44,14 @@ const MACHINE_METHODS = ["apply", "query", "takeSnapshot", "restoreSnapshot"];
 const LOGGER_METHODS = ["debug", "info", "warn", "error"];
 const OPENERS = ["openLog", "openHardState", "openSnapshots"] as const;
 
-/** The options that are numbers and may be left out. */
+/** The names of the optional numeric options. */
 type NumberOption = {
   [Name in keyof NodeOptions]-?: NonNullable<NodeOptions[Name]> extends number ? Name : never;
 }[Exclude<keyof NodeOptions, "nodeId">];
 
 const COUNT: NumberRange = { min: 1, isInteger: true };
 
-/** What each of them may be: the compiler asks for that of a new one. */
+/** The valid range of each numeric option. The type forces an entry for every new option. */
 const RANGES: Readonly<Record<NumberOption, NumberRange>> = {
   heartbeatMs: { min: 1, max: ELECTION_TIMEOUT_MS_MAX },
   electionTimeoutMs: { min: 1, max: ELECTION_TIMEOUT_MS_MAX },
@@ -74,7 +74,7 @@ const RANGES: Readonly<Record<NumberOption, NumberRange>> = {
   formatMax: { min: FORMAT_MIN, isInteger: true },
 };
 
-/** The other options: the compiler asks for a new one. */
+/** The names of all other options. The type forces an entry for every new option. */
 const OTHERS: Readonly<Record<Exclude<keyof NodeOptions, NumberOption>, true>> = {
   runtime: true,
   usage: true,
@@ -136,9 +136,10 @@ const FORMATIONS: Readonly<Record<ClusterFormation["kind"], KnownOptions>> = {
 };
 
 /**
- * The options with the address to listen on in its parts.
+ * Returns the options with `listen` parsed into a host and a port. If `listen` is omitted, uses
+ * this node's address in `formation.peers`.
  *
- * @throws {InvalidRequestError} If there is none, or it cannot be meant.
+ * @throws {InvalidRequestError} If the address is missing or invalid.
  */
 export function withListen(options: StartOptions): NodeOptions {
   checkObject("the options", options);
@@ -154,9 +155,9 @@ export function withListen(options: StartOptions): NodeOptions {
 }
 
 /**
- * Warns of options that a program gives and no node takes.
+ * Warns about unknown option names in a call to `Raft.start`.
  *
- * @throws {InvalidRequestError} If they are no object.
+ * @throws {InvalidRequestError} If the options are not an object.
  */
 export function checkStartNames(options: Pick<NodeOptions, "etcd">): void {
   checkNames(options, START);
@@ -164,9 +165,9 @@ export function checkStartNames(options: Pick<NodeOptions, "etcd">): void {
 }
 
 /**
- * Refuses options that cannot be meant.
+ * Validates the values of all node options.
  *
- * @throws {InvalidRequestError} If there is one; the message names it.
+ * @throws {InvalidRequestError} If an option is invalid. The message names the option.
  */
 export function checkNodeOptions(options: NodeOptions): void {
   const { nodeId, dataPath, listen, advertise, clusterName, version } = options;
@@ -175,7 +176,8 @@ export function checkNodeOptions(options: NodeOptions): void {
   if (dataPath === "") throw invalid("dataPath", dataPath, "the path of a directory");
   checkText("listen.host", listen?.host);
   checkNumber("listen.port", listen.port, { min: 0, max: PORT_MAX, isInteger: true });
-  // Who lets the system choose the port, for a node that nobody else dials, may say so here too.
+  // If the operating system chooses the listening port, `advertise` may also have port 0. This
+  // suits a node that no peer connects to.
   const isChosen = listen.port === 0 && String(advertise).endsWith(":0");
   if (advertise !== undefined && !isChosen) checkAddress("advertise", advertise);
   if (clusterName !== undefined) checkText("clusterName", clusterName);

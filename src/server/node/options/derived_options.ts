@@ -13,19 +13,22 @@ import { versionsOf } from "../../../core/state_machine/versioned_state_machine.
 import type { Hello, MachineWord } from "../../../core/wire/messages/hello.ts";
 import type { NodeOptions } from "./node_options.ts";
 
-/** How long a node waits for what. */
+/** The timing settings of a node, with the defaults applied. */
 export interface RaftTiming {
   readonly heartbeatMs: number;
   readonly electionTimeoutMs: number;
   readonly leaseReads: boolean;
 }
 
-/** The newest format that a node with these options reads. */
+/** Returns the newest data format that a node with these options supports. */
 export function formatMaxOf({ formatMax }: Pick<NodeOptions, "formatMax">): Format {
   return formatMax ?? FORMAT_MAX;
 }
 
-/** What a node with these options says that it can read and apply, and what it holds back. */
+/**
+ * Returns the fields that a node declares in its handshake: the formats and state machine versions
+ * that it supports, and the upgrades that it holds back.
+ */
 export function programWordOf(
   options: Pick<
     NodeOptions,
@@ -34,7 +37,7 @@ export function programWordOf(
 ): Pick<Hello, "formatMax" | "holdsFormat"> & MachineWord {
   const formats = { formatMax: formatMaxOf(options), holdsFormat: options.holdFormat ?? false };
   if (options.witness === true) {
-    // It stores the entries of any version.
+    // A witness never applies entries, so it supports every state machine version.
     const machineVersions = { oldest: MACHINE_VERSION_MIN, newest: MACHINE_VERSION_MAX };
     return { ...formats, machineVersions };
   }
@@ -46,7 +49,6 @@ export function programWordOf(
   };
 }
 
-/** The timing that the options mean. */
 export function timingOf(options: NodeOptions): RaftTiming {
   return {
     heartbeatMs: options.heartbeatMs ?? HEARTBEAT_MS_DEFAULT,
@@ -56,8 +58,8 @@ export function timingOf(options: NodeOptions): RaftTiming {
 }
 
 /**
- * How many heartbeats a follower at rest is sent for each that it answers: two, where the leader
- * still hears it three times in an election timeout.
+ * Returns how many heartbeats an idle follower receives for each response that it sends. It is 2 if
+ * the leader then still gets three responses per election timeout, and otherwise 1.
  */
 export function heartbeatsPerAnswerOf({ heartbeatMs, electionTimeoutMs }: RaftTiming): number {
   return electionTimeoutMs >= 6 * heartbeatMs ? 2 : 1;

@@ -1,5 +1,5 @@
 /**
- * The options that applications start a node with.
+ * The options with which an application starts a node.
  *
  * @module
  */
@@ -18,195 +18,239 @@ import type { ConnectionBounds } from "../port/connection_limits.ts";
 import type { NodeWiring } from "./node_wiring.ts";
 
 /**
- * How a node without identity gets one. A node that has one keeps its cluster, and starts at once;
- * if the nodes named here turn out to belong to another, its log and the notes of its status say
- * so. One that is its cluster's only member, and has never had a key (with a state machine of your
- * own: a command), then stops with a `DeniedError`.
+ * How a node with an empty data directory creates or joins a cluster.
+ *
+ * A node whose data directory already belongs to a cluster stays in that cluster and starts
+ * immediately. If the nodes that are named here belong to another cluster, the node reports that in
+ * its log and in its status notes. It stops with a `DeniedError` instead if it is the only member
+ * of its cluster and has never stored a key (or, with your own state machine, has never applied a
+ * command).
  */
 export type ClusterFormation =
-  /** This node alone is a new cluster. */
+  /** Creates a new cluster with this node as its only member. */
   | { readonly kind: "bootstrap" }
-  /** The listed nodes, this one included, are a new cluster; each must be up once. */
+  /**
+   * Creates a new cluster from the listed nodes, which must include this node. The cluster starts
+   * after all of them have connected once.
+   */
   | {
     readonly kind: "peers";
     readonly peers: readonly { readonly id: NodeId; readonly address: Address }[];
   }
   /**
-   * It asks the members at these addresses to be taken in, as a learner that becomes a voter once
-   * it has caught up, or that stays a learner.
+   * Joins an existing cluster through the members at `endpoints`. The node joins as a learner and
+   * becomes a voter after it has caught up. If `learner` is true, it stays a learner.
    */
   | {
     readonly kind: "join";
     readonly endpoints: readonly Address[];
     readonly learner: boolean;
   }
-  /** It must have an identity already. */
+  /** Requires a data directory that already belongs to a cluster. */
   | { readonly kind: "existing" };
 
-/** Where and how a node answers programs that speak the v3 API of etcd. */
+/** The options for serving the etcd v3 API. */
 export interface EtcdOptions {
-  /** The name or address to listen on; `0.0.0.0` or `::` for all of the machine. */
+  /** The host name or IP address to listen on. Use `0.0.0.0` or `::` for all interfaces. */
   readonly host: string;
-  /** From 1 to 65535; 0 has the system choose. */
+  /** The port, from 1 to 65535. With 0, the operating system chooses a free port. */
   readonly port: number;
   /**
-   * How often watches that have nothing to tell say how far they are, in milliseconds, where their
-   * clients want that; 600,000 unless given.
+   * The interval between progress notifications on an idle watch, in milliseconds. They are sent
+   * only to clients that request them. Default: 600,000 (10 minutes).
    */
   readonly watchProgressMs?: number;
-  /** The most bytes of a write; 9,437,184 unless given, the most that the log takes. */
+  /**
+   * The maximum size of a write request, in bytes. Default: 9,437,184 (9 MiB), which is also the
+   * size limit of a log entry.
+   */
   readonly maxRequestBytes?: number;
   /**
-   * The buffer that all watches share for the changes that they missed. The simulator lowers it.
+   * The size of the buffer that all watches share for the changes that they missed, in bytes. The
+   * simulator lowers it.
    *
    * @ignore
    */
   readonly missedBytesMax?: number;
   /**
-   * What the process takes, for its metrics.
+   * Returns the resource usage of the process, for the metrics.
    *
-   * @deprecated Use `usage` of the node's options.
+   * @deprecated Use `usage` in the node's options.
+   *
    * @ignore
    */
   readonly usage?: () => ProcessUsage;
 }
 
-/** How a node is started: the options of `Raft.start`. */
+/** The options of a node, as passed to `Raft.start`. */
 export interface NodeOptions extends NodeSettings, ConnectionBounds, NodeWiring {
-  /** The world around the node; that of the runtime at hand unless given. */
+  /**
+   * Provides the network, file system, clock and random numbers. Default: the implementation for
+   * the current JavaScript runtime.
+   */
   readonly runtime?: Runtime;
-  /** A positive integer, unique in the cluster, the same for the life of the data directory. */
+  /**
+   * The id of this node: a positive integer that is unique in the cluster. It cannot change after
+   * the data directory is created.
+   */
   readonly nodeId: NodeId;
   /**
-   * The data directory; created where it does not exist. A relative one begins at the working
-   * directory all the time: a program that changes that later gives an absolute one.
+   * The path of the data directory, which is created if it does not exist. A relative path is
+   * resolved against the working directory on every access. Use an absolute path if your
+   * application changes its working directory.
    */
   readonly dataPath: string;
-  /** Where to listen. */
+  /** The host and port to listen on. */
   readonly listen: { readonly host: string; readonly port: number };
-  /** Where others reach this node; `listen` unless given. */
+  /** The address at which peers and clients reach this node. Default: the `listen` address. */
   readonly advertise?: Address;
   /**
-   * Where its cluster knows the node, where `advertise` or `listen` say otherwise: it keeps that
-   * address if it is reached there.
+   * The address that the cluster has registered for this node, if it differs from `advertise` or
+   * `listen`. The node keeps using this address if it is still reachable there.
    */
   readonly knownAs?: Address;
   /**
-   * Where members may be if they are not at the addresses that the cluster knows: with an id one
-   * member, without one any. Whoever else answers there counts for nothing.
+   * Alternative addresses to try if a member is unreachable at its registered address. An entry
+   * with an `id` applies to that member, and an entry without one applies to every member. If a
+   * different node responds at such an address, it is ignored.
    */
   readonly otherAddresses?: readonly { readonly id?: NodeId; readonly address: Address }[];
   /**
-   * Encryption: each side of a connection proves who it is. A node's certificate has the common
-   * name `node-N`, or is valid for the host of its address. Files are read again where they change.
-   * Plain unless given.
+   * Enables mutual TLS. A node's certificate must have the common name `node-N`, where N is the
+   * node id, or be valid for the host in its address. Certificate files are reloaded when they
+   * change. Default: no encryption.
    */
   readonly tls?: TlsSource | undefined;
   /**
-   * With `tls`: takes connections without it too, and dials so where the other side has none: for a
-   * cluster that is being moved to TLS, node by node.
+   * If true, a node with `tls` also accepts unencrypted connections, and connects without TLS to
+   * peers that do not use it. Use this to migrate a cluster to TLS one node at a time.
    */
   readonly tlsOptional?: boolean;
   /**
-   * Says that nobody else reaches the network: without `tls`, a node that listens for other
-   * machines logs a warning unless this is true.
+   * Declares that the network is trusted. If true, a node without `tls` logs no warning when it
+   * accepts connections from other hosts.
    */
   readonly insecure?: boolean;
   /**
-   * Where to answer programs that speak the v3 API of etcd, as HTTP/2 and JSON; nowhere unless
-   * given. Only with the key-value store. Certificates and rules hold as on the node's own port.
+   * Serves the etcd v3 API, over HTTP/2 and JSON, on a separate port. Requires the built-in
+   * key-value store. The same certificates and access rules apply as on the node's main port.
+   * Default: disabled.
    */
   readonly etcd?: EtcdOptions | undefined;
-  /** A name for people; nodes with another name do not join each other. */
+  /**
+   * A human-readable name for the cluster. Nodes with different cluster names do not join each
+   * other.
+   */
   readonly clusterName?: string;
-  /** How the node comes to its cluster; one that has a cluster keeps that. */
+  /**
+   * How the node creates or joins its cluster. A node that already belongs to a cluster stays in
+   * that cluster.
+   */
   readonly formation: ClusterFormation;
   /**
-   * Whether the node joins as the cluster's witness: a vote without a state machine, so that two
-   * servers outlive the loss of one. Its data directory stays a witness's; `stateMachine` is not
-   * used, and requests go to the servers.
+   * If true, the node joins as the cluster's witness. A witness votes but has no state machine,
+   * which lets a cluster with two servers survive the loss of one. It ignores `stateMachine`, and
+   * requests go to the servers. Its data directory can never be used for a server.
    */
   readonly witness?: boolean;
   /**
-   * What the commands are for; the key-value store unless given. It serves one node at a time; one
-   * that has served before begins anew.
+   * The state machine that applies the commands. Default: the built-in key-value store. An instance
+   * can be used by only one node at a time. If an earlier node has used the instance, its state is
+   * reset.
    */
   readonly stateMachine?: StateMachine;
   /**
-   * Lease reads; off unless given. With them on, a node promises its leader to elect nobody for an
-   * election timeout after each message, and a leader with the promises of a quorum answers reads
-   * of the consistency `lease` without a message. They are linearizable as long as no clock runs a
-   * tenth faster than another. A node that starts keeps what it promised before, also where its
-   * `electionTimeoutMs` is shorter now or lease reads are off.
+   * Enables lease reads. Default: false.
+   *
+   * After each message from the leader, the node promises not to elect another leader for one
+   * election timeout. A leader with such promises from a quorum serves reads with the consistency
+   * `lease` without contacting the other nodes. These reads are linearizable as long as no clock
+   * runs 10% faster than another.
+   *
+   * A restarted node honors its earlier promises, even if its `electionTimeoutMs` is now shorter or
+   * lease reads are now disabled.
    */
   readonly leaseReads?: boolean;
   /**
-   * Keeps the cluster from the next format of its data, so that the nodes can go back to the
-   * program that ran before; off unless given. It gets that format once every node reads it and
-   * none holds it back, and then older programs can neither open the data nor take part.
+   * Postpones the upgrade of the cluster's data format, so that you can still roll back to the
+   * previous release. Default: false.
+   *
+   * The cluster upgrades the format after every node supports the new format and no node has this
+   * option. After that, older releases can neither open the data nor run as members.
    */
   readonly holdFormat?: boolean;
   /**
-   * Keeps the cluster from the next version of its state machine, so that the release can be
-   * undone; off unless given. See `VersionedStateMachine`.
+   * Postpones the upgrade of the cluster's state machine version, so that you can still roll back
+   * your release. Default: false. See `VersionedStateMachine`.
    */
   readonly holdVersion?: boolean;
-  /** The size that the files of the log grow to, in bytes; the first has a sixteenth of it. */
+  /**
+   * The size of a log segment file, in bytes. The first segment has one sixteenth of this size.
+   * Default: 16 MiB.
+   */
   readonly segmentBytes?: number;
   /**
-   * With so many bytes under way to a peer that it has not received, large messages and entries go
-   * on a second connection, so that heartbeats do not wait for them; UNRECEIVED_BYTES_MAX unless
-   * given.
+   * The number of bytes in flight to a peer above which large messages and entries use a second
+   * connection, so that they do not delay heartbeats. Default: 256 KiB.
    */
   readonly unreceivedBytesMax?: number;
   /**
-   * The most bytes of the black box, in which the node keeps what `raft incident save` collects:
-   * 4 MiB unless given, at least 256 KiB, or 0 for none.
+   * The size limit of the flight recorder, in bytes. It records the recent Raft activity that `raft
+   * incident save` collects. Must be at least 256 KiB, or 0 to disable it. Default: 4 MiB.
    */
   readonly blackBoxBytes?: number;
-  /** Keeps the black box in the data directory too, so that it outlasts a crash; off by default. */
+  /**
+   * If true, the flight recorder is also written to the data directory, so that it survives a
+   * crash. Default: false.
+   */
   readonly savesBlackBox?: boolean;
   /**
-   * Brings a log of the application's own; one in files of the data directory unless given.
+   * Opens your own implementation of the Raft log. Default: the log is stored in files in the data
+   * directory.
    *
-   * It is called at each start, while nobody else can use the data directory, and must bring back
-   * the log of the last time: a node whose log is gone is refused. Commands that look at a stopped
-   * node, such as `raft log verify`, know files alone.
+   * The function is called at every start, while the data directory is locked. It must return the
+   * log from the previous run, because a node whose log is missing refuses to start. Commands that
+   * inspect a stopped node, such as `raft log verify`, support only the default files.
    */
   readonly openLog?: (directory: DataDirectory) => Promise<Log>;
-  /** Brings the place of term and vote; the same holds as for `openLog`. */
+  /** Opens your own store for the current term and vote. The rules for `openLog` apply. */
   readonly openHardState?: (directory: DataDirectory) => Promise<HardStateStore>;
-  /** Brings the place of the snapshots; the same holds as for `openLog`. */
+  /** Opens your own store for snapshots. The rules for `openLog` apply. */
   readonly openSnapshots?: (directory: DataDirectory) => Promise<ObjectStore>;
   /**
-   * Takes log lines. Unless given there are none, and the console is told what ends the node, what
-   * a listener throws, the first alarm, and the first warning of other code.
+   * Receives the node's log messages. By default nothing is logged, except that the following go to
+   * the console: an error that stops the node, an exception from a listener, the first alarm, and
+   * the first warning that the state machine code differs.
    */
   readonly logger?: Logger;
   /**
-   * The version that the node tells its peers and clients. With a state machine that says no
-   * `machineVersions` it stands for the code: the node warns where another one has written its log,
-   * or runs on a peer.
+   * The version string that the node reports to peers and clients. If the state machine declares no
+   * `machineVersions`, this string also identifies its code. The node then warns if a different
+   * version wrote its log or runs on a peer.
    */
   readonly version?: string;
 }
 
 /**
- * Options that name a state machine.
+ * Node options with a required state machine.
+ *
+ * @deprecated Use {@linkcode NodeOptions}, in which `stateMachine` defaults to the key-value store.
  *
  * @ignore
- * @deprecated {@linkcode NodeOptions} are the same, with the key-value store unless it is given.
  */
 export interface RaftOptions extends NodeOptions {
-  /** What the commands are for. */
+  /** The state machine that applies the commands. */
   readonly stateMachine: StateMachine;
 }
 
-/** The options of `Raft.start`: {@linkcode NodeOptions}, of which `listen` may be left out. */
+/**
+ * The options of `Raft.start`. They are the same as {@linkcode NodeOptions}, except that `listen`
+ * is optional and may be a string.
+ */
 export interface StartOptions extends Omit<NodeOptions, "listen"> {
   /**
-   * Where to listen, as `HOST:PORT` or in its two parts; port 0 is one that the system chooses.
-   * Unless given it is the address that `formation.peers` has for this node.
+   * The address to listen on, as `HOST:PORT` or as an object. With port 0, the operating system
+   * chooses a free port. Default: this node's address in `formation.peers`.
    */
   readonly listen?: Address | NodeOptions["listen"];
 }

@@ -14,34 +14,35 @@ import type { GreetedConnection } from "../../../core/transport/transport.ts";
 import type { Note } from "../../../core/wire/messages/note_codes.ts";
 
 /**
- * The internal options of a node. `NodeOptions` inherits them because earlier releases declared them
- * there, and programs that pass them must still compile.
+ * The internal options of a node. `NodeOptions` inherits them because earlier releases declared
+ * them there, and applications that pass them must still compile.
  *
  * @ignore
  */
 export interface NodeWiring {
   /**
-   * The memory and the processor time that its process takes; it cannot tell unless given.
+   * Returns the memory and CPU time that the process uses. Without it, the node reports neither.
    *
    * @ignore
    */
   readonly usage?: () => ProcessUsage;
   /**
-   * The newest format that this node reads; what this program reads unless given. A smaller one
-   * makes it behave like an older program, for tests of upgrades.
+   * The newest data format that this node supports. Default: the newest format of this release.
+   * Upgrade tests set a lower value to simulate an older release.
    *
    * @ignore
    */
   readonly formatMax?: number;
   /**
-   * What stands for the code in place of `version`.
+   * A fingerprint of the state machine code, used instead of `version` to detect code changes.
    *
    * @ignore
    */
   readonly code?: Code;
   /**
-   * What `raft start` was told: the nodes that it names, also where `formation` has none as there
-   * is a cluster already, and the flags that the same node would need in any other cluster.
+   * Arguments of `raft start`. `named` has the node addresses on the command line, even if
+   * `formation` omits them because the cluster already exists. `flags` has the flags that this node
+   * would also need in any other cluster.
    *
    * @ignore
    */
@@ -50,26 +51,33 @@ export interface NodeWiring {
     readonly flags: readonly string[];
   };
   /**
-   * What a node is told that finds the others by a name.
+   * The settings of a node that uses discovery (`--find`).
    *
    * @ignore
    */
   readonly found?: {
-    /** How many voters the cluster is to have: spares get the votes that are lacking. */
+    /** The target number of voters. Spares are promoted until it is reached. */
     readonly voters: number;
-    /** For how many milliseconds a voter is silent before it is replaced; null for never. */
+    /**
+     * How long a voter must be unreachable before it is replaced, in milliseconds. Null disables
+     * replacement.
+     */
     readonly replaceAfterMs: number | null;
-    /** Where members were met of late that this node has no connection to. */
+    /**
+     * Returns the addresses at which discovery recently found members that this node is not
+     * connected to.
+     */
     readonly members: () => ReadonlyMap<NodeId, Address>;
   };
   /**
-   * Whether it has asked to be removed: then that is no error.
+   * Returns true if the node has requested its own removal. The removal is then not logged as an
+   * error.
    *
    * @ignore
    */
   readonly isLeaving?: () => boolean;
   /**
-   * What has happened to its data directory before this start, for `raft events`.
+   * Events that affected the data directory before this start, to be listed by `raft events`.
    *
    * @ignore
    */
@@ -79,25 +87,26 @@ export interface NodeWiring {
     readonly fields: LogFields;
   }[];
   /**
-   * Begins to look after backups; called once the node takes part, and never at a witness.
+   * Starts the backup schedule. Called after the node has started its Raft core, and never on a
+   * witness.
    *
    * @ignore
    */
   readonly backups?: (node: BackedUpNode) => NodeBackups;
   /**
-   * Takes the connections of clients, in place of the node.
+   * Handles client connections instead of the node's own client service.
    *
    * @ignore
    */
   readonly serveClient?: (connection: GreetedConnection) => void;
   /**
-   * Takes every transition of the core, for a model checker; none unless given.
+   * Receives every state transition of the Raft core, for a model checker. Default: none.
    *
    * @ignore
    */
   readonly tracer?: Tracer;
   /**
-   * Called when the node stops, after everything that waited was answered.
+   * Called when the node stops, after all pending requests have received a response.
    *
    * @ignore
    */
@@ -105,35 +114,44 @@ export interface NodeWiring {
 }
 
 /**
- * A server that takes part in a cluster, as whoever takes its backups sees it.
+ * The interface of a running server that the backup schedule uses.
  *
  * @ignore
  */
 export interface BackedUpNode {
   readonly cluster: { readonly clusterName: string; readonly clusterId: string };
-  /** Its lines with the field `event` are events of the node. */
+  /**
+   * The node's logger. A message with an `event` field is also recorded as an event of the node.
+   */
   readonly logger: Logger;
   /** Aborted when the node stops. */
   readonly stopping: AbortSignal;
   readonly leads: () => boolean;
-  /** The sources of a restore or recovery. Only the node that performed it knows them. */
+  /**
+   * The clusters from which this cluster was restored or recovered. Only the node that performed
+   * the restore or recovery has these ids.
+   */
   readonly formerClusterIds: readonly string[];
-  /** The latest configuration in the log, and its index. */
+  /**
+   * Returns the members in the latest configuration in the log, and the index of that
+   * configuration.
+   */
   readonly membership: () => {
     readonly index: number;
     readonly members: readonly { id: number; address: Address; isWitness: boolean }[];
   };
   /**
-   * The latest configuration, and the log index since which this node has been a member. Null while
-   * the node has no leader or is not in that configuration, because its log may then be outdated.
+   * Returns the latest configuration, and the log index since which this node has been a member.
+   * Returns null if the node has no leader or is not in that configuration, because its log may
+   * then be outdated.
    */
   readonly confirmedMembership: () => { configuration: Configuration; sinceIndex: number } | null;
-  /** Opens a snapshot with all that was acknowledged before. */
+  /** Opens a snapshot that contains every write that was acknowledged before the call. */
   readonly openSnapshot: () => Promise<SnapshotReader>;
 }
 
 /**
- * What a node says of its backups, in its status and its metrics.
+ * The backup schedule of a node, which provides the backup status and metrics.
  *
  * @ignore
  */
@@ -142,14 +160,14 @@ export interface NodeBackups {
   readonly everyMs: number;
   readonly notes: readonly Note[];
   readonly readings: BackupReadings;
-  /** The other clusters of this name at the backup destination that are not retired. */
+  /** The other clusters at the backup destination that have the same name and are not retired. */
   readonly otherClusters: readonly ClusterAtDestination[];
   /** Marks this cluster as retired at the backup destination. Deletes nothing. */
   retire(): Promise<void>;
 }
 
 /**
- * Another cluster of the same name that has written to the backup destination.
+ * Another cluster with the same name that has written to the backup destination.
  *
  * @ignore
  */
@@ -158,8 +176,8 @@ export interface ClusterAtDestination {
   /** The addresses of its last recorded members. */
   readonly addresses: readonly Address[];
   /**
-   * True while the destination has recent evidence that it runs at the same time as this cluster.
-   * Never true after an ordinary restore.
+   * True if the destination has recent evidence that the other cluster runs at the same time as
+   * this cluster. Never true after an ordinary restore.
    */
   readonly isWriting: boolean;
   readonly lastBackup: { readonly timeMs: number; readonly index: number } | null;

@@ -1,5 +1,5 @@
 /**
- * The messages about a member that runs as two processes.
+ * The messages about a clone: a second process that runs on a copy of a member's data directory.
  *
  * @module
  */
@@ -7,7 +7,6 @@ import type { Words } from "../../../base/advice.ts";
 import type { NodeId } from "../../../base/types.ts";
 import type { ClonePair } from "../../../core/wire/messages/hello.ts";
 
-/** The text of the alarm. */
 export function cloneAlarmText(nodeId: NodeId, pair: ClonePair): string {
   const { earlierAddress, laterAddress } = pair;
   const where = earlierAddress === laterAddress
@@ -17,7 +16,7 @@ export function cloneAlarmText(nodeId: NodeId, pair: ClonePair): string {
     `(${where}). The later one must exit: empty its data directory so that it joins as a new node`;
 }
 
-/** What to do with the data directory of a clone. */
+/** Returns the steps that fix the data directory of a clone. */
 export function cloneFix(path: string): Words[] {
   const empty = `empty "${path}" on this machine, so that it joins as a new node`;
   return [

@@ -1,6 +1,6 @@
 /**
- * The alarm that a member runs as two processes. It appears in the log, in the events and in the
- * notes of the status, where it fails the health check.
+ * The alarm for a member that runs as two processes. It appears in the log, the events and the
+ * status notes, and makes the health check fail.
  *
  * @module
  */
@@ -31,7 +31,7 @@ export class CloneAlarm {
       }));
   }
 
-  /** Raises or prolongs the alarm. Each clone is logged once. */
+  /** Raises or extends the alarm. Each clone is logged only once. */
   raise(nodeId: NodeId, pair: ClonePair): void {
     const { clock, logger } = this.#node;
     const isLogged = this.#latest.get(nodeId)?.pair.laterId === pair.laterId;

@@ -1,9 +1,9 @@
 /**
- * The mark on the data directory of a clone, and the error with which the clone exits.
+ * The marker file in the data directory of a clone, and the error with which the clone exits.
  *
- * The other copy goes on to vote and to acknowledge writes, and this directory has none of that. If
- * a service manager restarted the clone while the other copy was down, the clone would take its
- * place with an outdated log. The mark prevents every later start.
+ * The other copy continues to vote and to acknowledge writes, and the clone's directory has no
+ * record of that. If a service manager restarted the clone while the other copy was down, the clone
+ * would act as the member with an outdated log. The marker file prevents every later start.
  *
  * @module
  */
@@ -16,7 +16,7 @@ import { cloneFix } from "./clone_advice.ts";
 
 type Directory = Pick<DataDirectory, "identity" | "path">;
 
-/** The data directory is a copy of that of another process. */
+/** Thrown if another process runs, or ran, on a copy of this node's data directory. */
 export class ClonedNodeError extends DeniedError {
   /** `otherAddress` is null if the clone was detected in an earlier run. */
   constructor({ identity, path }: Directory, otherAddress: Address | null) {
@@ -27,18 +27,21 @@ export class ClonedNodeError extends DeniedError {
   }
 }
 
-/** Marks the directory durably. */
+/** Durably creates the marker file that prevents later starts. */
 export function markAsClone(files: FileSystem, directory: Directory): Promise<void> {
   return setMark(files, directory.path, markName(directory));
 }
 
-/** @throws {ClonedNodeError} If the directory is marked. */
+/** Throws a ClonedNodeError if the data directory has the marker file of a clone. */
 export async function checkNotClone(files: FileSystem, directory: Directory): Promise<void> {
   if (await files.size(`${directory.path}/${markName(directory)}`) === null) return;
   throw new ClonedNodeError(directory, null);
 }
 
-/** The name contains the instance id, so the mark does not apply to a later identity. */
+/**
+ * The file name contains the instance id, so the marker does not block a new identity in the same
+ * directory.
+ */
 function markName({ identity }: Directory): string {
   return `clone-of-${identity.instanceId}`;
 }

@@ -1,32 +1,34 @@
 /**
- * The rule that decides which of two copies of a member keeps running.
+ * Decides which of two processes with the same member identity keeps running. The process that
+ * started later is the clone, and must exit.
  *
- * An observer orders two processes by their uptimes and proposes that order to both. Network delay
- * can make two observers propose different orders for processes that started together. So each
- * process records the first order that it receives, and acknowledges every notice with that order.
- * The record of the process with the smaller id is final. All observers therefore agree, and no
- * wall clock is involved.
+ * An observer (a node that has seen both processes) orders them by their uptimes, and sends that
+ * order to both in a notice. If the processes started at about the same time, network delay can
+ * make two observers propose different orders. So each process records the first order that it
+ * receives, and acknowledges every notice with that order. The order recorded by the process with
+ * the smaller id is final. All observers therefore agree, without using a wall clock.
  *
- * An acknowledgement contains the random id of the other process, which proves that its sender was
- * running after the other process started. The predecessor of a restarted node can never send one.
+ * An acknowledgement contains the random id of the other process. This proves that its sender was
+ * still running after the other process started. So an ordinary restart is never mistaken for a
+ * clone: the previous process cannot send such an acknowledgement.
  *
  * @module
  */
 import type { Address } from "../../../base/types.ts";
 import type { ClonePair } from "../../../core/wire/messages/hello.ts";
 
-/** A process as an observer has seen it. */
+/** A node process, as recorded by the node that observed its handshake. */
 export interface SeenProcess {
   readonly id: string;
   readonly address: Address;
-  /** When it started, on the monotonic clock of the observer. */
+  /** The start time of the process, on the observer's monotonic clock. */
   readonly startedAtMs: number;
 }
 
-/** How many processes and pairs are remembered for one member. */
+/** The maximum number of processes, and of pairs, that are stored for one member. */
 const REMEMBERED_MAX = 16;
 
-/** The order that an observer proposes. */
+/** Orders two processes by their start time. The result is a proposal that is not confirmed yet. */
 export function proposePair(first: SeenProcess, second: SeenProcess): ClonePair {
   const [earlier, later] = first.startedAtMs <= second.startedAtMs
     ? [first, second]
@@ -40,20 +42,23 @@ export function proposePair(first: SeenProcess, second: SeenProcess): ClonePair 
   };
 }
 
-/** The final order, from the acknowledgements by process id. Null until both have arrived. */
+/**
+ * Returns the final order of two processes, given their acknowledgements keyed by process id.
+ * Returns null until both have arrived.
+ */
 export function confirmPair(acks: ReadonlyMap<string, ClonePair>): ClonePair | null {
   if (acks.size < 2) return null;
   const deciderId = [...acks.keys()].reduce((a, b) => a < b ? a : b);
   return { ...acks.get(deciderId)!, isConfirmed: true };
 }
 
-/** The id of the other process in the pair. Null if `id` is not in the pair. */
+/** Returns the id of the other process in the pair, or null if `id` is not in the pair. */
 export function otherInPair({ earlierId, laterId }: ClonePair, id: string): string | null {
   if (earlierId === laterId) return null;
   return id === earlierId ? laterId : id === laterId ? earlierId : null;
 }
 
-/** Sets an entry, and drops the least recently set one if the map is full. */
+/** Sets an entry, and evicts the least recently set entry if the map is full. */
 export function remember<Value>(map: Map<string, Value>, key: string, value: Value): void {
   map.delete(key);
   map.set(key, value);

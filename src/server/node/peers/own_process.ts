@@ -1,7 +1,7 @@
 /**
- * This process as one of possibly two copies of a member. It acknowledges the notices of peers,
- * checks at startup whether another copy is running, and exits if it is the later copy.
- * clone_pair.ts explains the rule.
+ * Detects whether this process is one of two copies of a member. It acknowledges clone notices from
+ * peers, checks at startup whether another copy is running, and stops the node if this process
+ * started later. clone_pair.ts explains the protocol.
  *
  * @module
  */
@@ -25,12 +25,18 @@ export class OwnProcess {
   readonly #node: ThisNode;
   readonly #alarm: CloneAlarm;
   readonly #id: string;
-  /** The first order that was proposed, by the id of the other process. */
+  /**
+   * The first start order that was proposed for this process and another one, keyed by the id of
+   * the other process.
+   */
   readonly #orders = new Map<string, ClonePair>();
-  /** The acknowledgement of the last notice from each peer. */
+  /** This process's acknowledgement of the last clone notice from each peer. */
   readonly #acks = new Map<NodeId, ClonePair>();
   readonly #closing = new AbortController();
-  /** Resolves with the error after the directory is marked. Null unless this is a clone. */
+  /**
+   * Resolves with the exit error after the data directory is marked as a clone. Null unless this
+   * process is a clone.
+   */
   #exit: Promise<Error> | null = null;
 
   constructor(node: ThisNode, alarm: CloneAlarm) {
@@ -39,17 +45,20 @@ export class OwnProcess {
     this.#id = randomHexId(node.runtime.random);
   }
 
-  /** This process, for a handshake. */
+  /** The id and uptime of this process, to be sent in a handshake. */
   get current(): NodeProcess {
     return { id: this.#id, uptimeMs: this.#node.uptimeMs };
   }
 
-  /** The acknowledgement to send in the next hello to `peer`. */
+  /** Returns the acknowledgement to send in the next hello to `peer`. */
   ackFor(peer: NodeId): ClonePair | undefined {
     return this.#acks.get(peer);
   }
 
-  /** The recorded order for a notice that is about this process. */
+  /**
+   * Returns the acknowledgement of a clone notice, which is the first order that was proposed for
+   * that pair. Returns undefined if the notice is not about this process.
+   */
   acknowledge(notice: ClonePair | undefined): ClonePair | undefined {
     const otherId = notice === undefined ? null : otherInPair(notice, this.#id);
     if (notice === undefined || otherId === null) return undefined;
@@ -58,7 +67,10 @@ export class OwnProcess {
     return order;
   }
 
-  /** Acts on the notice in a handshake of a node. Never pass the hello of a client. */
+  /**
+   * Processes the clone notice in another node's handshake. Never pass the hello of a client,
+   * because only nodes may make this process exit.
+   */
   receive({ clusterId, nodeId, cloneNotice }: Hello | HelloReply): void {
     if (cloneNotice === undefined || clusterId !== this.#node.identity.clusterId) return;
     const ack = this.acknowledge(cloneNotice);
@@ -68,17 +80,18 @@ export class OwnProcess {
   }
 
   /**
-   * Probes the address that the data directory records for this member. This finds a clone without
-   * the help of peers, which may be absent or run an older version.
+   * Probes the address that the data directory records for this member. This detects a clone
+   * without the help of peers, which may be down or run an older release.
    *
-   * @throws {ClonedNodeError} If this process is the later copy.
+   * @throws {ClonedNodeError} If this process is the copy that started later.
    */
   async checkRecordedAddress(): Promise<void> {
     const { identity, port, keptAddress } = this.#node;
     const address = identity.members.find(({ id }) => id === identity.nodeId)?.address ?? "";
     if (address === "" || address === port.address) return;
     const compared = this.#compareWith(address);
-    // Wait only if the address has just responded. An unreachable one must not delay a restart.
+    // Wait for the result only if the address has just responded. An unreachable address must not
+    // delay a restart.
     if (keptAddress === null) return;
     await compared;
     if (this.#exit !== null) throw await this.#exit;
@@ -97,7 +110,8 @@ export class OwnProcess {
     const asClient = helloOfClient(identity, nodeId);
     const first = await send(asClient);
     if (first?.instanceId !== instanceId || first.process?.id === this.#id) return;
-    // An older version cannot be asked to exit.
+    // The other process runs an older release that does not support clone notices, so this process
+    // exits.
     if (first.process === undefined) return this.#stop(address);
     const { id: otherId, uptimeMs } = first.process;
     const nowMs = clock.nowMs();
@@ -109,7 +123,8 @@ export class OwnProcess {
     const second = await send({ ...asClient, cloneNotice: order });
     if (second?.process?.id !== otherId || second.cloneAck === undefined) return;
     const pair = confirmPair(new Map([[this.#id, order], [otherId, second.cloneAck]]))!;
-    // The other copy obeys only a peer, because a peer must present the certificate of a node.
+    // Send the result in the peer role. The other copy acts only on notices from peers, because a
+    // peer must present a node certificate.
     await send({ ...asClient, role: "peer", nodeId, instanceId, address, cloneNotice: pair });
     this.#obey(pair);
   }
@@ -132,7 +147,7 @@ export class OwnProcess {
   }
 }
 
-/** Sends a hello on a connection of its own. Returns the reply, or null if there is none. */
+/** Sends a hello on a new connection. Returns the reply, or null if there is none. */
 export async function probe(
   { runtime }: ThisNode,
   question: { readonly address: Address; readonly hello: Hello; readonly signal: AbortSignal },

@@ -1,10 +1,12 @@
 /**
- * The processes that this node has seen for each peer. A new process id means a restart or a clone.
- * This node sends a notice to both processes, and refuses the later one after both have
- * acknowledged it. clone_pair.ts explains the rule.
+ * Tracks the process ids that this node has seen for each peer. A new process id means that the
+ * peer has restarted or was cloned. This node sends a clone notice to both processes. If both
+ * acknowledge it, this node rejects the process that started later. clone_pair.ts explains the
+ * protocol.
  *
- * A new process waits only while this node is still connected to the previous one. That does not
- * slow a restart, because all responses go out on that connection until it ends.
+ * The handshake of a new process is delayed only while this node is still connected to the previous
+ * process. That does not slow down a restart, because this node sends all responses on the old
+ * connection until it closes anyway.
  *
  * @module
  */
@@ -20,27 +22,33 @@ import type { CloneAlarm } from "./clone_alarm.ts";
 import { confirmPair, otherInPair, proposePair, remember, type SeenProcess } from "./clone_pair.ts";
 import { probe } from "./own_process.ts";
 
-/** The longest wait for a hello. It ends before the dialer gives up, so that the reply arrives. */
+/**
+ * The maximum delay of a hello reply. It is shorter than the peer's handshake timeout, so that the
+ * reply still arrives in time.
+ */
 const WAIT_MS_MAX = HELLO_TIMEOUT_MS / 2;
 
-/** How often a leader tries to start a new term after it has accepted a clone. */
+/** The number of times that a leader tries to start a new term after it has accepted a clone. */
 const NEW_TERM_ATTEMPTS = 5;
 
-/** What is known about the processes of one instance. */
+/** The processes that have used one instance id (data directory) of a peer. */
 interface Instance {
   readonly instanceId: InstanceId | "";
   readonly processes: Map<string, SeenProcess>;
-  /** By pair, the acknowledgements of its processes. */
+  /** The acknowledgements of clone notices, keyed by pair of processes and then by process id. */
   readonly acks: Map<string, Map<string, ClonePair>>;
-  /** The confirmed pairs, by the id of the later process. */
+  /** The confirmed clone pairs, keyed by the id of the process that started later. */
   readonly clones: Map<string, ClonePair>;
   /** The process whose connection was accepted last. */
   accepted: SeenProcess | null;
-  /** When that connection was accepted. */
+  /** The time at which the connection from `accepted` was accepted. */
   acceptedAtMs: number;
-  /** A process that has responded at the address of the connected one. */
+  /**
+   * The id of a new process that may replace the connected one, because a probe showed that the
+   * connected process no longer responds at its address.
+   */
   successorId: string | null;
-  /** Ends the waits of hellos. */
+  /** Callbacks that release the delayed handshakes. */
   readonly waits: Set<() => void>;
 }
 
@@ -55,15 +63,20 @@ export class PeerProcesses {
     this.#alarm = alarm;
   }
 
-  /** The last confirmed pair of a peer. It is sent in hellos, in case they reach the clone. */
+  /**
+   * Returns the last confirmed clone pair of a peer. It is included in outgoing hellos, in case
+   * they reach the clone.
+   */
   confirmedPair(peer: NodeId): ClonePair | undefined {
     return [...this.#instances.get(peer)?.clones.values() ?? []].at(-1);
   }
 
   /**
-   * Records a hello, and probes the previous process if this node is still connected to it.
+   * Records the sender of a hello. If this node is still connected to a previous process of that
+   * peer, probes that process.
    *
-   * @returns When to call {@linkcode PeerProcesses.admit}, or null for at once.
+   * @returns A promise to await before calling {@linkcode PeerProcesses.admit}, or null if there is
+   *   no need to wait.
    */
   check(hello: Hello): Promise<void> | null {
     const seen = this.#record(hello);
@@ -87,7 +100,8 @@ export class PeerProcesses {
         hello: { ...helloOfClient(identity, hello.nodeId), cloneNotice },
         signal: this.#closing.signal,
       }).then((reply) => {
-        // Without a reply the wait lasts until the connection to the previous process ends.
+        // If the probe fails, keep waiting until the connection to the previous process closes or
+        // the timer expires.
         if (reply === null) return;
         if (reply.instanceId === instance.instanceId) this.#record(reply);
         if (reply.process?.id !== linked.id) instance.successorId = dialer.id;
@@ -96,7 +110,9 @@ export class PeerProcesses {
     });
   }
 
-  /** Decides on a hello that was checked. Returns the fields to set in the reply. */
+  /**
+   * Accepts or rejects a process after `check`. Returns the fields to override in the hello reply.
+   */
   admit(hello: Hello): Partial<HelloReply> {
     const { nodeId, process: sender, role } = hello;
     const instance = this.#instances.get(nodeId);
@@ -115,7 +131,8 @@ export class PeerProcesses {
     const rival = [linked, instance.accepted].find(isRival);
     const notice = rival === undefined ? {} : { cloneNotice: proposePair(rival, dialer) };
     if (isRival(linked) && instance.successorId !== dialer.id) return { ...busy, ...notice };
-    // After a restart, the new process has started after the previous one was accepted.
+    // After an ordinary restart, the new process started after the previous one was accepted. An
+    // earlier start means that both ran at the same time.
     const hasOverlapped = instance.accepted?.id !== dialer.id &&
       dialer.startedAtMs < instance.acceptedAtMs;
     if (hasOverlapped) void this.#startNewTerm();
@@ -125,7 +142,7 @@ export class PeerProcesses {
   }
 
   /**
-   * Records the process that accepted the connection of this node.
+   * Records the process that accepted this node's outgoing connection.
    *
    * @throws {DeniedError} If that process is a known clone.
    */
@@ -135,35 +152,41 @@ export class PeerProcesses {
     if (pair !== undefined) throw new DeniedError(cloneAlarmText(reply.nodeId, pair));
   }
 
-  /** The connection to a peer has ended, so a new process need not wait any longer. */
+  /**
+   * Releases the delayed handshakes of a peer after the connection to its previous process has
+   * closed.
+   */
   lost(peer: NodeId): void {
     for (const end of this.#instances.get(peer)?.waits ?? []) end();
   }
 
-  /** Cancels the probes and the waits. */
+  /** Cancels the probes and releases all delayed handshakes. */
   close(): void {
     this.#closing.abort();
     for (const peer of this.#instances.keys()) this.lost(peer);
   }
 
-  /** The process to which the connection of this node leads. */
+  /** Returns the process at the other end of this node's outgoing connection to `peer`, or null. */
   #linkedProcess(peer: NodeId, instance: Instance): SeenProcess | null {
     const { transport } = this.#node;
     const id = transport.isConnected(peer) ? transport.peerReply(peer)?.process?.id : undefined;
     const linked = id === undefined ? undefined : instance.processes.get(id);
     if (linked === undefined) return null;
-    // A series of short-lived clones must not push it out of the map.
+    // Refresh the entry, so that a series of short-lived clones cannot evict it.
     remember(instance.processes, linked.id, linked);
     return linked;
   }
 
-  /** Records the sender of a handshake and its acknowledgement. Null for an older version. */
+  /**
+   * Records the process that sent a handshake, and its clone acknowledgement. Returns null if the
+   * sender is an older release that sends no process id.
+   */
   #record(
     { nodeId, instanceId, address, process: sender, cloneAck }: Hello | HelloReply,
   ): { readonly instance: Instance; readonly dialer: SeenProcess } | null {
     if (sender === undefined) return null;
     const instance = this.#instanceOf(nodeId, instanceId);
-    // A delayed message makes the start appear later, so the earliest estimate is the best.
+    // Keep the earliest estimate, because network delay can only make the start appear later.
     const startedAtMs = Math.min(
       this.#node.clock.nowMs() - sender.uptimeMs,
       instance.processes.get(sender.id)?.startedAtMs ?? Infinity,
@@ -181,7 +204,7 @@ export class PeerProcesses {
     return { instance, dialer };
   }
 
-  /** Disconnects the later process. It dials again, and the reply makes it exit. */
+  /** Disconnects a confirmed clone. When it reconnects, the hello reply makes it exit. */
   #exclude(
     nodeId: NodeId,
     { instance, pair }: { readonly instance: Instance; readonly pair: ClonePair },
@@ -197,8 +220,9 @@ export class PeerProcesses {
   }
 
   /**
-   * A leader never lowers a match index within its term. It would not send the earlier process the
-   * entries that the clone has acknowledged. A transfer of leadership resets the match indexes.
+   * Transfers leadership, to reset the match indexes after a clone was accepted. A leader never
+   * lowers a match index within its term. It would therefore never send the original process the
+   * entries that the clone has acknowledged.
    */
   async #startNewTerm(): Promise<void> {
     const { clock, running, timing } = this.#node;
@@ -206,7 +230,8 @@ export class PeerProcesses {
     const { signal } = this.#closing;
     const { term } = running.consensus.status();
     for (let attempt = 0; attempt < NEW_TERM_ATTEMPTS; attempt += 1) {
-      // The earlier process needs time to reconnect, and may be the only other voter.
+      // Wait first, because the original process needs time to reconnect and may be the only other
+      // voter.
       await pause(timing.electionTimeoutMs, { clock, signal });
       if (signal.aborted || running.consensus.status().term !== term) return;
       await running.driver.transferLeadership(null).catch(() => {});
@@ -232,7 +257,10 @@ export class PeerProcesses {
   }
 }
 
-/** `notReady` is known to every version, and makes no dialer give up or leave the cluster. */
+/**
+ * Returns the reply fields that reject a process. Uses `notReady` because every release understands
+ * it, and it never makes the peer give up or leave the cluster.
+ */
 function refusal(reason: string): Partial<HelloReply> {
   return { refusal: "notReady", reason, protocol: 0 };
 }

@@ -1,7 +1,7 @@
 /**
- * The peers of a node on its port: judges who dials as one, and sends the connections of those who
- * may on to the transport, which dials them as well. What comes on them, and what becomes of them,
- * is told to the parts of the node that it concerns.
+ * The service for peer connections on a node's port. It checks the handshake of each incoming peer
+ * and passes accepted connections to the transport, which also opens the outgoing connections. It
+ * then dispatches the transport's messages and connection events to the other parts of the node.
  *
  * @module
  */
@@ -40,15 +40,14 @@ import type { ForeignConnection, Service } from "../port/port.ts";
 import { codeOf, CodeWarnings } from "../cluster/code_warnings.ts";
 import type { NodeService } from "../node_service.ts";
 
-/** Takes the connections of peers, and tells what comes on them to the parts that it concerns. */
 export class PeerService implements NodeService, Service, TransportHandler {
-  /** Hears what is answered where a peer is dialed, be it a refusal. */
+  /** Called with the hello reply of every outgoing peer connection, including a rejection. */
   answered: (peer: NodeId, reply: HelloReply) => void = () => {};
-  /** Knows whether peers run other code. */
+  /** Warns if peers run different state machine code. */
   readonly code: CodeWarnings;
   /** Raised while a member runs as two processes. */
   readonly cloneAlarm: CloneAlarm;
-  /** This process, which may have a clone or be one. */
+  /** Detects whether this process has a clone or is a clone. */
   readonly ownProcess: OwnProcess;
   readonly #processes: PeerProcesses;
   readonly #node: ThisNode;
@@ -56,10 +55,10 @@ export class PeerService implements NodeService, Service, TransportHandler {
   readonly #birth: Birth;
   readonly #founder: MistakenFounder;
   readonly #counts = new Map<NodeId, PeerCounts & { readonly roundTrips: DurationHistogram }>();
-  /** The last failure of each peer that was logged, so that a dead one fills no log. */
+  /** The last logged failure of each peer, so that an unreachable peer does not flood the log. */
   readonly #failures = new Map<NodeId, string>();
 
-  /** Creates the service, and the transport of the node; no peer is known yet. */
+  /** Also creates the node's transport, and assigns it to `node.transport`. */
   constructor(node: ThisNode, members: Members, birth: Birth) {
     this.code = new CodeWarnings(node);
     this.cloneAlarm = new CloneAlarm(node);
@@ -84,7 +83,7 @@ export class PeerService implements NodeService, Service, TransportHandler {
     });
   }
 
-  /** What was counted of each peer that is a member. */
+  /** The traffic metrics of each peer that is a member. */
   get readings(): readonly PeerReadings[] {
     return this.#members.all.flatMap(({ id }) => {
       const counts = this.#counts.get(id);
@@ -92,7 +91,7 @@ export class PeerService implements NodeService, Service, TransportHandler {
     });
   }
 
-  /** What this node says when it dials `peer`. */
+  /** Returns the hello that this node sends when it connects to `peer`. */
   hello(peer: NodeId): Hello {
     assert(this.#node.identity.clusterId !== "", "a node without a cluster dials nobody");
     return {
@@ -108,7 +107,7 @@ export class PeerService implements NodeService, Service, TransportHandler {
     };
   }
 
-  /** What this node answers, to whoever says hello. */
+  /** Returns this node's reply to the hello of a peer or a client. */
   reply(hello: Hello): HelloReply {
     const { etcdUrl, identity, logTimeMs, options } = this.#node;
     const members = this.#members;
@@ -131,19 +130,21 @@ export class PeerService implements NodeService, Service, TransportHandler {
   }
 
   /**
-   * The node takes part from now on: hurries the first election where waiting for it would serve
-   * nobody. Elections need no patience where nobody else can lead: in a cluster of one, whose timer
-   * expires at once, which is as safe as at any moment. Elsewhere a node stands in its turn as soon
-   * as it can ask a quorum (`stepPeerReached` in consensus/election.ts). In a cluster that forms
-   * connections stand before this node takes part, so the core is told of them here: whoever forms
-   * last finds all the others able to vote.
+   * Speeds up the first election if waiting for the election timeout has no benefit.
+   *
+   * The only voter of a cluster fires its election timer immediately, which is safe at any time. In
+   * a larger cluster, a node campaigns in its turn as soon as it is connected to a quorum (see
+   * `stepPeerReached` in consensus/election.ts). During bootstrap the connections are established
+   * before the core exists, so this method reports them to the core. The node that initializes last
+   * then finds all other nodes ready to vote.
    */
   onDriverStarted({ consensus, driver }: Running): void {
     const { clock, transport } = this.#node;
     const { voters } = consensus.configuration;
     const others = voters.filter(({ id }) => id !== consensus.nodeId);
     if (others.length === 0 && voters.length === 1) {
-      // Not before the driver's first turn, which arms the timer and so makes an expiry void.
+      // Defer this until after the driver's first iteration. That iteration arms the election
+      // timer, which would cancel an earlier expiry.
       clock.defer(() => driver.push({ type: "timer", timer: "election" }));
     }
     for (const { id: peer } of others) {
@@ -152,7 +153,10 @@ export class PeerService implements NodeService, Service, TransportHandler {
     }
   }
 
-  /** See {@linkcode Service}. */
+  /**
+   * Takes the connections of peers, and any connection whose certificate must be rejected. See
+   * {@linkcode Service}.
+   */
   take(connection: GreetedConnection | ForeignConnection): boolean {
     if (connection.hello === null) return false;
     const { hello } = connection;
@@ -167,7 +171,7 @@ export class PeerService implements NodeService, Service, TransportHandler {
     }
     const check = this.#processes.check(hello);
     if (check === null) this.#admit(connection, reply);
-    // The members may change during the check, so the hello is evaluated again.
+    // The membership may change during the check, so evaluate the hello again.
     else this.#defer(connection, check, () => this.#admit(connection, this.reply(hello)));
     return true;
   }
@@ -179,13 +183,17 @@ export class PeerService implements NodeService, Service, TransportHandler {
       ? { ...membersReply, ...this.#processes.admit(hello) }
       : membersReply;
     if (reply.refusal !== "none") return this.#node.port.refuse(connection, reply);
-    // An accepted peer may rely on being known from then on, also after a crash.
+    // Reply only after the peer's instance id is stored, because the peer relies on this node
+    // remembering it after a crash.
     const stored = this.#members.accepted(hello);
     if (stored === null) this.#accept(connection, reply);
     else this.#defer(connection, stored, () => this.#accept(connection, reply));
   }
 
-  /** Why whoever dials is not who it says, or comes from another cluster, by its certificate. */
+  /**
+   * Returns the reason to reject a connection's certificate, or null. The certificate must belong
+   * to this cluster and, for a peer, match the node that the hello claims.
+   */
   #certificateObjection({ hello, stream }: GreetedConnection): string | null {
     const { port: { certificate }, options } = this.#node;
     if (certificate === null) return null;
@@ -203,7 +211,10 @@ export class PeerService implements NodeService, Service, TransportHandler {
     return { ...this.reply(hello), refusal: "wrongCertificate", reason, protocol: 0 };
   }
 
-  /** A message of a peer; see {@linkcode TransportHandler}, as for all that follow. */
+  /**
+   * Passes a peer's message to the driver. This method and the following ones implement
+   * {@linkcode TransportHandler}.
+   */
   message(from: NodeId, frame: PeerFrame): void {
     const driver = this.#driver;
     if (frame.type === "stateHash") {
@@ -218,7 +229,10 @@ export class PeerService implements NodeService, Service, TransportHandler {
     driver?.push({ type: "message", from, message });
   }
 
-  /** A peer accepts this node. */
+  /**
+   * Called after a peer has accepted this node's connection. Throws if this node must not use that
+   * peer.
+   */
   connected(peer: NodeId, reply: HelloReply): void {
     const driver = this.#driver;
     const members = this.#members;
@@ -234,15 +248,15 @@ export class PeerService implements NodeService, Service, TransportHandler {
       peer,
       address: reply.address,
     });
-    // Later the log says who is known: another directory may have taken over an id.
+    // This matters only during bootstrap. After that, the log determines the instance ids, because
+    // another data directory may take over a node id.
     if (driver === null) this.#birth.accepted(peer, reply.instanceId);
-    // What was sent before was dropped: the core is to send it again, now.
+    // Messages sent before this connection were dropped. Make the core resend them now.
     driver?.push({ type: "connectionLost", peer });
     driver?.push({ type: "peerReached", peer, formatWord: reply });
     driver?.states.connected(peer);
   }
 
-  /** The connection to a peer ended. */
   lost(peer: NodeId): void {
     this.#node.logger.warn("Lost the connection to a peer", { event: "disconnected", peer });
     this.#driver?.push({ type: "connectionLost", peer });
@@ -250,45 +264,52 @@ export class PeerService implements NodeService, Service, TransportHandler {
     this.#processes.lost(peer);
   }
 
-  /** A heartbeat more goes out, ahead of entries: the trace of the core shows it, too. */
+  /**
+   * Records, for the core's trace, that the transport sent an extra heartbeat ahead of entries that
+   * are in flight.
+   */
   wentAhead(peer: NodeId, message: AppendEntriesRequest): void {
     this.#node.running?.consensus.repeated(peer, message);
   }
 
-  /** Nobody listens where a peer is dialed. */
+  /** Called if no process listens at the address at which a peer is dialed. */
   gone(peer: NodeId): void {
-    // That nobody is where it might have been says nothing of it.
+    // A failure at an alternative address does not prove that the peer is down.
     if (this.#members.addresses.isAtHome(peer)) this.#driver?.push({ type: "peerGone", peer });
   }
 
-  /** A peer refuses this node. */
+  /** Called after a peer has rejected this node's handshake. */
   refused(peer: NodeId, reply: HelloReply): void {
     this.ownProcess.receive(reply);
     this.answered(peer, reply);
     this.#members.refused(peer, reply);
-    // Its process lives, and has nodes of other clusters alone.
+    // The reply comes from a shared port that serves only other clusters, so the peer itself is
+    // down.
     if (reply.refusal === "notReady" && reply.instanceId === "") this.gone(peer);
   }
 
-  /** A connection to or from a peer failed: said once for a reason. */
+  /**
+   * Called after a connection to or from a peer has failed. Logs the failure unless it repeats the
+   * previous one.
+   */
   failed(peer: NodeId, error: Error): void {
     this.#members.lost(peer);
     this.#members.failed(peer, error);
     const reason = describeReceiveFailure(error);
     if (this.#failures.get(peer) === reason) return;
     this.#failures.set(peer, reason);
-    // Nodes that are started together meet such as are not ready yet, and come again.
+    // `notReady` is normal if nodes start at the same time, and the connection is retried.
     if (error instanceof HelloRefusedError && error.refusal === "notReady") {
       this.#node.logger.info("Waiting for a peer to become ready", { peer, reason });
     } else this.#node.logger.warn("Connection to a peer failed", { peer, reason });
   }
 
-  /** What drives the core; null before the node takes part. */
+  /** Null until the Raft core has started. */
   get #driver(): DriverLoop | null {
     return this.#node.running?.driver ?? null;
   }
 
-  /** What this node says of itself, whoever spoke first. */
+  /** The fields that describe this node in both a hello and a hello reply. */
   get #self() {
     const { identity, address, options } = this.#node;
     const { clusterId, clusterName, nodeId, instanceId } = identity;
@@ -318,7 +339,7 @@ export class PeerService implements NodeService, Service, TransportHandler {
     const { stream } = connection;
     let isGone = false;
     connection.handOver({
-      // A peer waits for the reply before it says anything.
+      // A peer must not send data before it has received the reply.
       data: () => stream.destroy(),
       closed: () => void (isGone = true),
     });
@@ -327,7 +348,6 @@ export class PeerService implements NodeService, Service, TransportHandler {
     }, () => stream.destroy());
   }
 
-  /** See {@linkcode Service}. */
   stop(): void {
     this.ownProcess.close();
     this.#processes.close();

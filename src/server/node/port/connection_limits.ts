@@ -1,13 +1,16 @@
 /**
- * The limits on a node's connections: in all, of clients, and from one address. Those of peers
- * count for the first alone, and find room when clients do not.
+ * Limits the connections of a node: in total, for all clients, and per remote address. Peer
+ * connections count only towards the total, so peers can still connect after the client limit is
+ * reached.
  *
- * Where a process may open no further file, the kernel hands out no connection and keeps offering
- * it: a runtime that goes on to ask burns a processor, and the log gets no next segment either. So
- * a node ends connections before it comes to that, and leaves files for its log and its peers.
+ * If a process runs out of file descriptors, accepting a connection fails but the connection stays
+ * pending. A runtime that keeps retrying uses a full CPU core, and the log cannot open its next
+ * segment. So the node rejects connections before that point, and reserves descriptors for its log
+ * and its peers.
  *
- * Where nodes of several clusters share a port, half of the places for clients is dealt out evenly,
- * and is kept for those of each: who floods one cluster keeps nobody from the others.
+ * If nodes of several clusters share a port, half of the client slots are divided evenly and
+ * reserved for each cluster. A flood of connections to one cluster then cannot lock out the clients
+ * of the others.
  *
  * @module
  */
@@ -27,44 +30,55 @@ import type { LimitReports } from "../../../core/observability/limit_reports.ts"
 import type { Logger } from "../../../core/observability/logger.ts";
 import type { ByteStream } from "../../../base/runtime/runtime.ts";
 
-/** Fewer than that are worth a word, and every address may have so many. */
+/**
+ * A warning is logged if the open file limit allows fewer connections than this. It is also the
+ * minimum of the default per-address limit.
+ */
 const FEW_CONNECTIONS = 512;
 
 const RAISE_LIMIT = "raise the open file limit of this process (LimitNOFILE, ulimit -n)";
 
-/** What may be chosen of it. */
+/** The options that limit the number of connections. */
 export interface ConnectionBounds {
-  /** The most connections in all; CONNECTIONS_MAX unless given. */
+  /**
+   * The maximum total number of connections. It is reduced if the open file limit is too low.
+   * Default: 4096.
+   */
   readonly connectionsMax?: number | undefined;
-  /** The most of clients at one address; three quarters of those for clients unless given. */
+  /**
+   * The maximum number of client connections from one address. Default: three quarters of the limit
+   * for all clients, but at least 512 if that limit allows it.
+   */
   readonly connectionsPerAddress?: number | undefined;
 }
 
-/** The most connections, and the most while clients are still taken: the rest is for peers. */
+/**
+ * The limit on all connections, and the lower total above which clients are rejected. The
+ * difference is reserved for peers.
+ */
 interface Limit {
   readonly connectionsMax: number;
   readonly clientsMax: number;
 }
 
-/** The connections from one address. */
+/** The connection counts of one remote host. */
 interface Neighbour {
   openCount: number;
   clientCount: number;
 }
 
-/** The clients that are connected to one node. */
+/** Counts the client connections of one node. */
 export class ServedClients {
-  /** How many there are. */
   count = 0;
-  /** How many of each address. */
+  /** The number of connections from each host. */
   readonly #counts = new Map<string, number>();
 
-  /** How many are at an address. */
+  /** Returns the number of client connections from `host`. */
   at(host: string): number {
     return this.#counts.get(host) ?? 0;
   }
 
-  /** One comes, or goes by -1. */
+  /** Counts a connection that has opened (1) or closed (-1). */
   add(host: string, change: 1 | -1): void {
     this.count += change;
     const count = this.at(host) + change;
@@ -79,17 +93,16 @@ export class ConnectionLimits {
   readonly #reports: LimitReports;
   readonly #streams = new Set<ByteStream>();
   readonly #clients = new Map<ByteStream, ServedClients>();
-  /** Those of each node, where several share the port. */
+  /** The client counts of each node, if several nodes share the port. */
   readonly #sharers = new Set<ServedClients>();
   readonly #neighbours = new Map<string, Neighbour>();
   #openFilesMax: number | null = null;
   #limit: Limit;
-  /** How many connections were refused for their number since that began. */
+  /** The number of connections rejected in the current overload. 0 if there is no overload. */
   #crowdedCount = 0;
-  /** How many there might be when the last of them was refused. */
+  /** The client limit that applied at the last rejection. */
   #crowdedMax = 0;
 
-  /** Nobody is connected. */
   constructor(bounds: ConnectionBounds, logger: Logger, reports: LimitReports) {
     this.#bounds = bounds;
     this.#logger = logger;
@@ -97,17 +110,19 @@ export class ConnectionLimits {
     this.#limit = limitOf(bounds, null);
   }
 
-  /** All that stand. */
+  /** All open connections. */
   get streams(): Iterable<ByteStream> {
     return this.#streams;
   }
 
-  /** Whether this one stands. */
+  /** Returns true if `stream` is still open. */
   has(stream: ByteStream): boolean {
     return this.#streams.has(stream);
   }
 
-  /** The process may have so many files open; null where that is not known. */
+  /**
+   * Adjusts the limits to the open file limit of the process. Pass null if that limit is unknown.
+   */
   allowFiles(openFilesMax: number | null): void {
     this.#openFilesMax = openFilesMax;
     this.#limit = limitOf(this.#bounds, openFilesMax);
@@ -119,17 +134,20 @@ export class ConnectionLimits {
     });
   }
 
-  /** One more node, with these clients, shares the port from now on. */
+  /** Reserves client slots for another node that shares the port. */
   share(clients: ServedClients): void {
     this.#sharers.add(clients);
   }
 
-  /** It shares the port no more. */
+  /** Releases the client slots that `share` reserved. */
   unshare(clients: ServedClients): void {
     this.#sharers.delete(clients);
   }
 
-  /** A connection has begun; false where it is one too many, and is to end at once. */
+  /**
+   * Registers a new connection. Returns false if it exceeds a limit, in which case the caller must
+   * close it.
+   */
   began(stream: ByteStream): boolean {
     this.#streams.add(stream);
     const host = hostOf(stream.remoteAddress);
@@ -140,14 +158,18 @@ export class ConnectionLimits {
       this.#crowded();
       return false;
     }
-    // Who has said no hello yet may be a peer, but not very many of them are.
+    // Before its handshake, a connection may belong to a peer. So allow `MEMBERS_MAX` connections
+    // beyond the client limit.
     const clientsMax = Math.max(this.#perAddressMax, neighbour.clientCount);
     if (neighbour.openCount <= clientsMax + MEMBERS_MAX) return true;
     this.#refuseNeighbour(host);
     return false;
   }
 
-  /** A connection is that of a client; says why it is refused, or null where it is taken. */
+  /**
+   * Applies the client limits to a connection. Returns the reason for rejecting it, or counts it
+   * and returns null.
+   */
   refusalOfClient(stream: ByteStream, clients: ServedClients): string | null {
     const clientsMax = this.#limit.clientsMax - this.#keptFrom(clients);
     if (this.#streams.size > clientsMax) {
@@ -165,7 +187,7 @@ export class ConnectionLimits {
     return null;
   }
 
-  /** A connection has ended. */
+  /** Releases the slot of a closed connection. */
   ended(stream: ByteStream): void {
     if (!this.#streams.delete(stream)) return;
     const host = hostOf(stream.remoteAddress);
@@ -181,7 +203,9 @@ export class ConnectionLimits {
     this.#relieved();
   }
 
-  /** What ends from now on makes no place for anybody. */
+  /**
+   * Prevents the "Accepting new connections again" message while connections close during shutdown.
+   */
   close(): void {
     this.#crowdedCount = 0;
   }
@@ -197,7 +221,10 @@ export class ConnectionLimits {
       Math.max(share, Math.min(clientsMax, FEW_CONNECTIONS));
   }
 
-  /** How many places are kept from those clients, for the clients of other nodes on the port. */
+  /**
+   * Returns the number of slots that `clients` cannot use because they are reserved for other nodes
+   * on the port.
+   */
   #keptFrom(clients: ServedClients): number {
     const share = Math.floor(this.#limit.clientsMax / (2 * this.#sharers.size));
     let keptCount = 0;
@@ -215,7 +242,10 @@ export class ConnectionLimits {
     return `${reason}: ${fix}`;
   }
 
-  /** Another one is refused; said once, as those who are come again and again. */
+  /**
+   * Counts a rejected connection. Logs only the first rejection of an overload, because rejected
+   * clients keep retrying.
+   */
   #crowded(clientsMax = this.#limit.clientsMax): void {
     this.#reports.count("connections");
     this.#crowdedMax = clientsMax;
@@ -231,14 +261,18 @@ export class ConnectionLimits {
 
   #relieved(): void {
     const refusedCount = this.#crowdedCount;
-    // A while before the next one is refused, so that one client that comes and goes is not news.
+    // End the overload only at 75% of the limit, so that one reconnecting client does not cause
+    // repeated log messages.
     if (refusedCount === 0 || this.#streams.size > this.#crowdedMax * 0.75) return;
     this.#crowdedCount = 0;
     this.#logger.info("Accepting new connections again", { refusedCount });
   }
 }
 
-/** The process may have `openFilesMax` files open; null where that is not known. */
+/**
+ * Computes the limits from the options and the open file limit of the process, which is null if
+ * unknown.
+ */
 function limitOf(bounds: ConnectionBounds, openFilesMax: number | null): Limit {
   const wanted = bounds.connectionsMax ?? CONNECTIONS_MAX;
   const files = openFilesMax ?? Infinity;

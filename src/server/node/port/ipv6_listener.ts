@@ -1,9 +1,9 @@
 /**
- * The additional listener of a node that listens on 0.0.0.0 but advertises an IPv6 address, or a
- * name that has only IPv6 addresses. Without it, no other node could connect.
+ * An additional listener for a node that listens on 0.0.0.0 but advertises an IPv6 address, or a
+ * host name that has only IPv6 addresses. Without it, no other node could connect.
  *
  * It binds only the advertised addresses. Binding `::` would expose the port on every IPv6
- * interface, which a firewall for IPv4 does not cover.
+ * interface, which an IPv4 firewall does not protect.
  *
  * @module
  */
@@ -16,7 +16,7 @@ import { ABSENT_CODES, type NamedListenerOptions, type Opened } from "./named_li
 export interface Ipv6ListenerOptions extends NamedListenerOptions<Opened> {
   readonly routes: Routes;
   readonly port: number;
-  /** Called for each address on which it starts to listen. */
+  /** Called for each address on which a listener is opened. */
   readonly onListening: (address: Address) => void;
 }
 
@@ -25,18 +25,21 @@ export class Ipv6Listener {
   readonly #listeners = new Map<string, Opened>();
   /** The hosts whose failure has been logged. */
   readonly #failed = new Set<string>();
-  /** The advertised host; null before it is known, and after `close`. */
+  /** The advertised host. Null until it is known, and after `close`. */
   #host: string | null = null;
   #isClosed = false;
   #timer: TimerHandle | null = null;
-  /** Listeners are opened and closed in sequence. */
+  /** Serializes the opening and closing of listeners. */
   #changing: Promise<void> = Promise.resolve();
 
   constructor(options: Ipv6ListenerOptions) {
     this.#options = options;
   }
 
-  /** Sets the advertised address. Returns at once, because a lookup can hang. */
+  /**
+   * Sets the advertised address. Updates the listeners in the background, because a DNS lookup can
+   * hang.
+   */
   advertise(address: Address): void {
     const host = hostOf(address);
     if (this.#isClosed || host === this.#host) return;
@@ -56,7 +59,8 @@ export class Ipv6Listener {
     const found = await routes.lookUp(host).catch(() => null);
     if (host !== this.#host) return;
     const hasIpv4 = found?.some((address) => !address.includes(":")) === true;
-    // A failed lookup changes nothing: the node must stay reachable during a DNS outage.
+    // Keep the current listeners if the lookup failed, so that the node stays reachable during a
+    // DNS outage.
     if (found !== null) await this.#listenOn(hasIpv4 ? [] : found);
     if (hasIpv4 || host !== this.#host) return;
     const delayMs = this.#listeners.size > 0 ? ROUTE_KEPT_MS : ROUTE_RETRY_MS;
@@ -86,7 +90,8 @@ export class Ipv6Listener {
     try {
       this.#listeners.set(host, await open({ host, port }));
     } catch (error) {
-      // The address may belong to a proxy, or the name may still lead to an earlier machine.
+      // An address that this host does not have is not an error. It may belong to a proxy, or the
+      // name may still resolve to a previous host.
       const isAbsent = error instanceof NetworkError && ABSENT_CODES.includes(error.code);
       if (isAbsent || this.#failed.has(host)) return;
       this.#failed.add(host);

@@ -1,11 +1,11 @@
 /**
- * The limit on the memory that the connections of all clients take in a node: requests that are not
- * answered, and answers that are not read. Each connection has bounds of its own, but there may be
- * thousands.
+ * Limits the total memory that client connections use for pending requests and unread responses.
+ * Each connection has its own limits, but there may be thousands of connections.
  *
- * Beyond the limit the client that holds most loses connections, the largest first, and all others
- * are served on. The sum is taken from time to time, as to count each byte would cost every
- * request, and before another large answer has to wait behind others.
+ * If the total exceeds the limit, the node closes connections of the client that uses the most
+ * memory, largest first. Other clients are not affected. The total is computed periodically,
+ * because counting every byte would slow down every request. It is also computed before a large
+ * response is queued behind other responses.
  *
  * @module
  */
@@ -13,16 +13,16 @@ import { CLIENTS_HELD_BYTES_MAX } from "../../../base/limits.ts";
 import type { LimitReports } from "../../../core/observability/limit_reports.ts";
 import type { Clock, TimerHandle } from "../../../base/runtime/runtime.ts";
 
-/** How often the sum is taken, in milliseconds. */
+/** The interval between checks of the total, in milliseconds. */
 const CHECK_MS = 250;
 
-/** A connection. */
+/** A client connection whose memory counts towards the limit. */
 export interface Holder {
-  /** The name in the certificate of the client, else its address. */
+  /** The name in the client's certificate, or its address if it has no certificate. */
   readonly clientName?: string | undefined;
-  /** About what it takes in memory. */
+  /** The approximate memory that the connection uses, in bytes. */
   readonly heldBytes: number;
-  /** Ends it at once. */
+  /** Closes the connection immediately. */
   cut(): void;
 }
 
@@ -32,35 +32,35 @@ export class MemoryLimit {
   readonly #reports: LimitReports;
   #timer: TimerHandle | null = null;
 
-  /** Nobody is connected. */
   constructor(clock: Clock, reports: LimitReports) {
     this.#clock = clock;
     this.#reports = reports;
   }
 
-  /** What all of them hold now. */
+  /** The memory that all connections currently use, in bytes. */
   get heldBytes(): number {
     let heldBytes = 0;
     for (const holder of this.#holders) heldBytes += holder.heldBytes;
     return heldBytes;
   }
 
-  /** Whether nothing more should be held. */
+  /** True if the total exceeds the limit, so that no more data should be buffered. */
   get isReached(): boolean {
     return this.heldBytes > CLIENTS_HELD_BYTES_MAX;
   }
 
-  /** A connection has begun. */
   add(holder: Holder): void {
     this.#holders.add(holder);
   }
 
-  /** A connection has ended. */
   delete(holder: Holder): void {
     this.#holders.delete(holder);
   }
 
-  /** A connection holds something: the sum is taken from now on, until none does. */
+  /**
+   * Starts the periodic check. Call it when a connection buffers data. The checks stop when no
+   * connection has buffered data.
+   */
   begin(): void {
     this.#timer ??= this.#clock.setTimer(() => {
       this.#timer = null;
@@ -68,7 +68,6 @@ export class MemoryLimit {
     }, CHECK_MS);
   }
 
-  /** Looks no more. */
   stop(): void {
     if (this.#timer !== null) this.#clock.clearTimer(this.#timer);
   }

@@ -1,16 +1,17 @@
 /**
- * A listener on a host that may be a name, and so several addresses. The system would take one of
- * them, and not always one that others dial.
+ * A listener for a host name, which may need several addresses. The operating system would bind
+ * only one address, and not always the one that other nodes connect to.
  *
- * - `localhost` is both loopbacks, as far as the machine has them.
- * - Debian and Ubuntu map a machine's own name to 127.0.1.1 alone, while other machines know its
- *   real address. Where that name is the node's own, it also listens on the addresses from which
- *   this machine reaches the other nodes. Loopback stays, as the name leads the clients of this
- *   machine there.
+ * - For `localhost`, it binds the IPv4 and IPv6 loopback addresses, if they exist.
+ * - Debian and Ubuntu map the local host name only to 127.0.1.1, while other hosts resolve it to
+ *   the real address. If the node advertises that name, it also binds the local addresses from
+ *   which it reaches the other nodes. It keeps the loopback address, because local clients resolve
+ *   the name to it.
  *
- * Without certificates an open port is an open store, and where a tunnel is down the default route
- * seems to lead to its nodes. So it never takes a wildcard, nor a public address for a node that
- * has a private one, and another address only where that node has moved.
+ * Without TLS, anyone who reaches the port can access all data. And if a VPN tunnel is down, the
+ * route to the other nodes falls back to the default route, which may be public. So the listener
+ * never adds a wildcard address, and never binds a public address for a peer that has a private
+ * one. It switches to another local address only if the peer's address has changed.
  *
  * @module
  */
@@ -32,37 +33,42 @@ import {
 } from "../../../base/runtime/runtime.ts";
 import type { Address } from "../../../base/types.ts";
 
-/** What listens on one address. */
+/** A listener on one address. */
 export interface Opened {
   readonly port: number;
   close(): Promise<void>;
 }
 
-/** How to listen. */
 export interface NamedListenerOptions<One extends Opened> {
-  /** Listens on one address; rejects with a NetworkError. */
+  /** Opens a listener on one address. Rejects with a NetworkError. */
   readonly open: (at: HostAndPort) => Promise<One>;
-  /** Without them the host is left to `open`. */
+  /** DNS and route lookups. If undefined, the host is passed to `open` unresolved. */
   readonly routes: Routes | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
-/** Who is to reach a listener. */
+/** The addresses of this node and of the nodes that must be able to reach it. */
 export interface Neighbours {
-  /** Where they are told that the node is. */
+  /** The address that this node advertises. */
   readonly own: Address;
-  /** Where the nodes are, as far as that is known now. */
+  /** Returns the currently known addresses of all nodes in the cluster. */
   readonly all: () => readonly Address[];
 }
 
-/** What the system says of an address that is not this machine's, or of a kind that it lacks. */
+/**
+ * The error codes for binding an address that is not local, or whose address family is not
+ * supported.
+ */
 export const ABSENT_CODES: readonly string[] = ["EADDRNOTAVAIL", "EAFNOSUPPORT", "EPROTONOSUPPORT"];
 
-/** How often the system may choose a port, until one is free on all addresses. */
+/** The number of attempts to get an ephemeral port that is free on all addresses. */
 const PORT_CHOICES_MAX = 5;
 
-/** From where this machine reaches a host: nowhere for itself, null where that is not known. */
+/**
+ * Returns the local addresses from which this host reaches `host`. Returns an empty list if `host`
+ * resolves only to loopback, and null if no suitable route is known.
+ */
 export async function sourcesFor(
   routes: Omit<Routes, "lookUpOwn">,
   host: string,
@@ -70,7 +76,7 @@ export async function sourcesFor(
   return await sourcesTo(routes, await routes.lookUp(host).catch(() => []));
 }
 
-/** The same for the addresses of a host. */
+/** Like `sourcesFor`, for addresses that are already resolved. */
 async function sourcesTo(
   routes: Pick<Routes, "sourceFor">,
   addresses: readonly string[],
@@ -83,23 +89,32 @@ async function sourcesTo(
   return sources.length === 0 ? null : [...new Set(sources)];
 }
 
-/** Whether the internet does not lead there: RFC 1918, 6598 and 4193, and IPv4 of one link. */
+/**
+ * Returns true for an address that is not routable on the internet: RFC 1918, RFC 6598, RFC 4193
+ * and IPv4 link-local.
+ */
 function isPrivate(address: string): boolean {
   return /^(?:10|192\.168|172\.(?:1[6-9]|2\d|3[01])|169\.254)\./.test(address) ||
     /^(?:100\.(?:6[4-9]|[7-9]\d|1[01]\d|12[0-7])\.|f[cd][\da-f]{2}:)/i.test(address);
 }
 
-/** Whether other machines can dial an address as it stands: one of a link lacks its interface. */
+/**
+ * Returns true if other hosts can connect to the address. Excludes loopback, wildcards and IPv6
+ * link-local addresses, which would need an interface name.
+ */
 function isOuter(address: string): boolean {
   return !isLoopbackHost(address) && !/^(?:fe80:|0\.0\.0\.0$|::$)/i.test(address);
 }
 
-/** From where a host of the others is reached. */
+/**
+ * The cached route to another node's host. `hosts` has the local source addresses, or null if they
+ * are unknown.
+ */
 interface Way {
   hosts: readonly string[] | null;
-  /** Its addresses when that was found. */
+  /** The remote host's addresses when the route was looked up, sorted and joined. */
   to: string;
-  /** When to ask again. */
+  /** The time of the next lookup. */
   dueMs: number;
 }
 
@@ -108,15 +123,15 @@ export class NamedListener<One extends Opened> {
   readonly first: One;
   readonly #host: string;
   readonly #options: NamedListenerOptions<One>;
-  /** On what the name stands for, by host. */
+  /** The listeners on the addresses that the host name resolves to, keyed by host. */
   readonly #named: ReadonlyMap<string, One>;
-  /** Toward the other nodes, by host. */
+  /** The additional listeners on the interfaces that route to other nodes, keyed by host. */
   readonly #outer = new Map<string, One>();
   readonly #sources = new Map<string, Way>();
-  /** The addresses that could not be listened on: that is said once. */
+  /** The addresses whose bind failure has already been logged. */
   readonly #failed = new Set<string>();
   #exposed: (address: Address) => void = () => {};
-  /** Listeners are opened and closed one after the other. */
+  /** Serializes the opening and closing of listeners. */
   #changing: Promise<void> = Promise.resolve();
   #timer: TimerHandle | null = null;
   #isClosed = false;
@@ -128,12 +143,12 @@ export class NamedListener<One extends Opened> {
     this.#options = options;
   }
 
-  /** Listens on what the host stands for; rejects with a NetworkError. */
+  /** Opens the listeners for a host. Rejects with a NetworkError. */
   static async open<One extends Opened>(
     { host, port }: HostAndPort,
     options: NamedListenerOptions<One>,
   ): Promise<NamedListener<One>> {
-    // Who listens on a name that is not found is told so by the system.
+    // Ignore a failed lookup here, because the bind then reports the error.
     const found = await options.routes?.lookUpOwn(host).catch(() => []) ?? [];
     const hosts = isLoopbackHost(found[0] ?? "") ? found.filter(isLoopbackHost) : [host];
     for (let choices = 1;; choices += 1) {
@@ -150,12 +165,15 @@ export class NamedListener<One extends Opened> {
     }
   }
 
-  /** The host as it was given, and the port in use. */
+  /** The configured host with the actual port. */
   get address(): Address {
     return this.#at(this.#host);
   }
 
-  /** Calls `exposed` for each address that other machines may reach, now and later. */
+  /**
+   * Calls `exposed` for every current and future listening address that other hosts may be able to
+   * reach.
+   */
   onExposed(exposed: (address: Address) => void): void {
     this.#exposed = exposed;
     for (const host of [...this.#named.keys(), ...this.#outer.keys()]) {
@@ -164,8 +182,9 @@ export class NamedListener<One extends Opened> {
   }
 
   /**
-   * Listens toward the other nodes from now on, if its host is the node's own name and leads to
-   * loopback alone. Resolves when it does, or when their names take too long.
+   * Starts to listen also on the interfaces that route to the other nodes, and keeps those
+   * listeners up to date. Does nothing unless the host is the node's advertised name and resolves
+   * only to loopback. Resolves after the first lookups have finished or timed out.
    */
   async follow({ own, all }: Neighbours): Promise<void> {
     const { routes, clock, logger } = this.#options;
@@ -187,7 +206,7 @@ export class NamedListener<One extends Opened> {
     });
     const unknown = [...this.#sources].filter(([, { hosts }]) => hosts === null);
     if (this.#outer.size > 0 || this.#failed.size > 0) return;
-    // All nodes are on this machine.
+    // No warning is needed, because all nodes run on this host.
     if (unknown.length === 0 && all().some((address) => address !== own)) return;
     logger.warn(
       "Other machines cannot reach this node: its host name resolves only to a loopback address",
@@ -202,7 +221,10 @@ export class NamedListener<One extends Opened> {
     );
   }
 
-  /** Stops accepting; connections that were accepted are up to each listener. */
+  /**
+   * Stops accepting connections. The underlying listeners decide what happens to established
+   * connections.
+   */
   async close(): Promise<void> {
     this.#isClosed = true;
     if (this.#timer !== null) this.#options.clock.clearTimer(this.#timer);
@@ -215,7 +237,10 @@ export class NamedListener<One extends Opened> {
     return joinAddress({ host, port: this.first.port });
   }
 
-  /** Asks for each host by itself: a name that hangs holds up no other. */
+  /**
+   * Refreshes the route to each host independently, so that one hanging DNS lookup does not delay
+   * the others.
+   */
   async #look(routes: Routes, hosts: readonly string[]): Promise<void> {
     const { clock } = this.#options;
     for (const host of this.#sources.keys()) if (!hosts.includes(host)) this.#sources.delete(host);
@@ -228,7 +253,8 @@ export class NamedListener<One extends Opened> {
       const to = [...addresses].sort((a, b) => a < b ? -1 : 1).join();
       const isKnown = known.hosts !== null && to === known.to;
       const found = isKnown ? known.hosts : await sourcesTo(routes, addresses);
-      // Names may fail while the hosts are well.
+      // Keep the previous route if the lookup failed, because DNS can fail while the hosts are
+      // healthy.
       if (found !== null) [known.hosts, known.to] = [found, to];
       known.dueMs = clock.nowMs() + (found === null ? 0 : ROUTE_KEPT_MS);
       await this.#change();
@@ -272,7 +298,10 @@ export class NamedListener<One extends Opened> {
   }
 }
 
-/** Listens on those of the hosts that this machine has, all on one port; on one at least. */
+/**
+ * Listens on those `hosts` that are local addresses, all on the same port. Throws if none of them
+ * is local.
+ */
 async function openAll<One extends Opened>(
   hosts: ReadonlySet<string>,
   { open, port }: Pick<NamedListenerOptions<One>, "open"> & { readonly port: number },

@@ -1,6 +1,6 @@
 /**
- * The certificate of a node while it runs: whether it is the node's own, whether it was replaced,
- * and how long it is valid.
+ * Manages the TLS certificate of a running node. It checks that the certificate belongs to the
+ * node, reloads it when the files change, and reports when it expires.
  *
  * @module
  */
@@ -32,10 +32,9 @@ import { securedNetwork } from "../../../core/transport/secured_network.ts";
 import { type Address, ANY_ID, type NodeId } from "../../../base/types.ts";
 import type { Note } from "../../../core/wire/messages/note_codes.ts";
 
-/** How often files are looked at, in milliseconds. */
+/** The interval at which the certificate files are reloaded, in milliseconds. */
 const LOOK_MS = 5_000;
 
-/** What a node is secured with. */
 export interface NodeCertificateOptions {
   readonly nodeId: NodeId;
   readonly tls: TlsSource;
@@ -43,22 +42,24 @@ export interface NodeCertificateOptions {
   readonly logger: Logger;
 }
 
-/** The certificate of one node. */
 export class NodeCertificate {
-  /** The world of the node, with a network that encrypts. */
+  /** The node's runtime, with a network that uses TLS. */
   readonly runtime: Runtime;
   readonly #options: NodeCertificateOptions;
   readonly #clock: Clock;
   readonly #credentials: Credentials;
-  /** Where others dial the node; empty where that is not known yet. */
+  /** The node's advertised address. Empty until it is known. */
   #address: Address | "" = "";
   #timer: TimerHandle | null = null;
   #isClosed = false;
   #opening: Promise<void> | null = null;
-  /** Why new files could not be used, said once. */
+  /**
+   * The reason why the last reload failed, kept so that it is logged only once. Empty if the reload
+   * succeeded.
+   */
   #refusal = "";
 
-  /** Reads nothing yet. */
+  /** Does not load the certificate. Call `open` for that. */
   constructor(runtime: Runtime, options: NodeCertificateOptions) {
     const { name, version, network, files, clock, random } = runtime;
     this.#options = options;
@@ -75,16 +76,18 @@ export class NodeCertificate {
     this.runtime = { name, version, files, clock, random, network: secured };
   }
 
-  /** What it says; null before it is read. */
+  /** The parsed details of the certificate. Null until it is loaded. */
   get facts(): TlsFacts | null {
     return this.#credentials.facts;
   }
 
   /**
-   * Reads it, and looks after it from then on; several groups may share it.
+   * Loads the certificate and starts the periodic reload. Idempotent, because several nodes on one
+   * port may share the certificate.
    *
    * @throws {InvalidRequestError} If the files cannot be used.
-   * @throws {DeniedError} If it is not that of this node, or not valid now.
+   * @throws {DeniedError} If the certificate does not belong to this node, or is not currently
+   *   valid.
    */
   open(): Promise<void> {
     return this.#opening ??= this.#open();
@@ -97,9 +100,9 @@ export class NodeCertificate {
   }
 
   /**
-   * The node is reached at `address` from now on.
+   * Sets the node's advertised address, and checks the certificate against it.
    *
-   * @throws {DeniedError} If nobody who dials it there could take its certificate.
+   * @throws {DeniedError} If peers that connect to this address would reject the certificate.
    */
   reachedAt(address: Address): void {
     this.#address = address;
@@ -107,17 +110,17 @@ export class NodeCertificate {
   }
 
   /**
-   * Reads it again, and says what became of it.
+   * Reloads the certificate and logs the result.
    *
-   * @returns Whether it is another one than before.
-   * @throws {RaftError} If the new one cannot be used: the former one stays.
+   * @returns True if the certificate has changed.
+   * @throws {RaftError} If the new certificate cannot be used. The previous one stays in use.
    */
   renew(): Promise<boolean> {
     this.#refusal = "";
     return this.#renew();
   }
 
-  /** What people must do about it. */
+  /** Status notes about a failed reload and about certificates that are due for renewal. */
   get notes(): Note[] {
     return this.#problems.map((message) => ({ code: "certificate", message }));
   }
@@ -143,7 +146,10 @@ export class NodeCertificate {
     return notes;
   }
 
-  /** When they end, for metrics; null where nobody can tell. */
+  /**
+   * The expiry times of the certificate and its authority, for the metrics. Null if they are
+   * unknown.
+   */
   get readings(): CertificateReadings | null {
     const { facts } = this;
     if (facts === null) return null;
@@ -155,7 +161,7 @@ export class NodeCertificate {
     };
   }
 
-  /** Looks after it no more. */
+  /** Stops the periodic reload. */
   close(): void {
     this.#isClosed = true;
     if (this.#timer !== null) this.#clock.clearTimer(this.#timer);
@@ -177,7 +183,10 @@ export class NodeCertificate {
     }
   }
 
-  /** A dial may have read it first, so each change is told here. */
+  /**
+   * Logs a certificate change. This is a callback because an outgoing connection may load the new
+   * files before the periodic reload does.
+   */
   #changed(): void {
     const { own, expiresAtMs } = this.facts ?? {};
     this.#options.logger.info("Loaded a new certificate", {
@@ -202,14 +211,17 @@ export class NodeCertificate {
     return `expires in ${formatTimeLeft(leftMs)}, on ${dayOf(expiresAtMs)}`;
   }
 
-  /** Who dials may look for another name than that of the host. */
+  /**
+   * True if the certificate is checked against the advertised host. False if that host is unknown
+   * or a wildcard, or if peers verify `serverName` instead.
+   */
   get #isHostChecked(): boolean {
     const host = splitAddress(this.#address)?.host ?? "";
     const isNamed = "serverName" in this.#options.tls;
     return !isNamed && !["", "0.0.0.0", "::"].includes(host);
   }
 
-  /** Refuses a certificate that no other node would take for that of this one. */
+  /** Throws if other nodes would not accept the certificate as this node's certificate. */
   #check(facts: TlsFacts): void {
     this.#checkHolder(facts);
     this.#checkDates(facts);
@@ -219,7 +231,8 @@ export class NodeCertificate {
     const { nodeId } = this.#options;
     const objection = nameObjection(own, nodeId) ??
       (this.#isHostChecked ? hostObjection(own, this.#address) : null) ??
-      // The others have such a list, too, and took the former one by it.
+      // The peers probably trust the same CA certificates, and accepted the previous certificate
+      // because of them.
       (this.facts?.isTrusted && !isTrusted
         ? "its issuer is not among the new trusted CA certificates"
         : null);
@@ -233,7 +246,8 @@ export class NodeCertificate {
     if (objection === null) return;
     const { reason } = objection;
     const fix = certificateDatesFix(hostNamedBy(facts.own) ?? nodeId, { ...objection, nowMs });
-    // An authority out of its time keeps no program from starting, but takes no good one's place.
+    // A CA certificate outside its validity period causes only a warning at startup. But such a
+    // chain must not replace a valid one on reload.
     const isFormerValid = this.facts !== null && dateObjection(this.facts, nowMs) === null;
     if (isFormerValid || dateObjection({ ...facts, signers: [] }, nowMs) !== null) {
       throw this.#denial(reason, fix);

@@ -1,7 +1,7 @@
 /**
- * The one port of a node: accepts connections, reads how each begins, and hands it to the service
- * that wants connections of its kind: the links to peers, the service for clients, and whatever
- * else is offered. What nobody wants ends its own connection and harms nothing else.
+ * The main port of a node. It accepts connections, reads the first message of each, and passes the
+ * connection to the service that handles it: the peer service, the client service or any other
+ * registered service. If no service takes a connection, only that connection is closed.
  *
  * @module
  */
@@ -37,26 +37,29 @@ import { Ipv6Listener } from "./ipv6_listener.ts";
 import { NamedListener, type Neighbours } from "./named_listener.ts";
 import { NodeCertificate } from "./node_certificate.ts";
 
-/** How often is looked whether connections that were closed have ended, in milliseconds. */
+/** The polling interval while waiting for closing connections to end, in milliseconds. */
 const LINGER_CHECK_MS = 5;
 
-/** A connection that begins with something else than a hello; the decoder holds all of it. */
+/**
+ * A connection that does not start with a hello, such as one that uses another protocol. The
+ * decoder holds all bytes received so far.
+ */
 export interface ForeignConnection extends Omit<GreetedConnection, "hello"> {
   readonly hello: null;
 }
 
-/** Who wants connections of a kind. */
+/** A handler for one kind of incoming connection. */
 export interface Service {
   /**
-   * A connection has begun. Takes it, so that it hands the stream over or ends it before it
-   * returns true; or leaves it to others.
+   * Called for a new connection. To take it, the service must call `handOver` or close the stream,
+   * and then return true. If it returns false, the next service is tried.
    */
   take(connection: GreetedConnection | ForeignConnection): boolean;
-  /** The node stops, and has answered what waited. */
+  /** Called when the node stops, after all pending requests have received a response. */
   stop?(): void;
 }
 
-/** A service for every client. */
+/** Returns a service that passes every client connection to `serve`. */
 export function clientService(serve: (connection: GreetedConnection) => void): Service {
   return {
     take: (connection) => {
@@ -67,47 +70,48 @@ export function clientService(serve: (connection: GreetedConnection) => void): S
   };
 }
 
-/** Where to listen, and where to say what is refused. */
 export interface PortOptions extends ConnectionBounds {
   readonly nodeId: NodeId;
   readonly listen: { readonly host: string; readonly port: number };
   readonly logger?: Logger;
-  /** Encrypts every connection, dialed ones too; plain unless given. */
+  /** Enables TLS for incoming and outgoing connections. Default: no encryption. */
   readonly tls?: TlsSource | undefined;
-  /** Takes plain connections as well. */
+  /** If true, unencrypted connections are also accepted. */
   readonly tlsOptional?: boolean;
-  /** Nobody is to be warned that there is no TLS. */
+  /** If true, no warning is logged about listening without TLS. */
   readonly insecure?: boolean;
 }
 
-/** What ports have in common that others reach as one. */
+/** The parts that the ports of several nodes share if they use one listener. See shared_port.ts. */
 export type SharedParts = Pick<Port, "runtime" | "certificate" | "connections" | "memory">;
 
-/** A port; it belongs to one node. */
 export class Port {
-  /** The world around the node; its network encrypts where there is a certificate. */
+  /** The node's runtime. Its network uses TLS if the node has a certificate. */
   readonly runtime: Runtime;
-  /** What clients were refused as they met a limit of this node. */
+  /** Counts and logs the client requests and connections that were rejected because of a limit. */
   readonly limitReports: LimitReports;
-  /** What the node proves itself with; null where nothing is encrypted. */
+  /** The node's TLS certificate. Null if TLS is disabled. */
   readonly certificate: NodeCertificate | null;
   readonly #options: PortOptions;
   readonly #logger: Logger;
   readonly #services: Service[] = [];
-  /** All connections of the node, those of its other ports too. */
+  /** Tracks and limits all connections of the node, including those on its other ports. */
   readonly connections: ConnectionLimits;
-  /** What all clients have the node hold. */
+  /** Limits the total memory that client connections use. */
   readonly memory: MemoryLimit;
-  /** Those that the node serves. */
+  /** Counts the client connections of this node. */
   readonly clients = new ServedClients();
-  /** Answers a hello, whoever says it; there from the moment when somebody listens. */
+  /** Returns the reply to any hello. Set by `listen`. */
   greet!: (hello: Hello) => HelloReply;
   #listener: NamedListener<Listener> | null = null;
   #ipv6: Ipv6Listener | null = null;
-  /** Why each id or host was refused last: it dials again and again. A stranger may claim any. */
+  /**
+   * The last logged rejection reason for each node id or host, to avoid logging every retry. The
+   * size is limited, because a remote side can claim any id.
+   */
   readonly #refusals = new Map<NodeId | string, string>();
 
-  /** Creates a port that does not listen yet; `shared` is what it has in common with others. */
+  /** Creates the port without listening. Pass `shared` if several nodes use one listener. */
   constructor(runtime: Runtime, options: PortOptions, shared?: SharedParts) {
     const { tls, logger = silentLogger } = options;
     this.certificate = shared?.certificate ??
@@ -121,17 +125,20 @@ export class Port {
       new ConnectionLimits(options, logger, this.limitReports);
   }
 
-  /** The address in use. */
+  /** The listening address, with the actual port after `listen`. */
   get address(): Address {
     return this.#listener?.address ?? joinAddress(this.#options.listen);
   }
 
-  /** Hands connections to a further service from now on, where those before it do not want them. */
+  /** Registers a service. It receives the connections that no earlier service takes. */
   offer(service: Service): void {
     this.#services.push(service);
   }
 
-  /** Listens; `greet` answers the hellos that no service takes. Rejects with a NetworkError. */
+  /**
+   * Starts to listen. `greet` builds the reply to a hello that no service takes. Rejects with a
+   * NetworkError.
+   */
   async listen(greet: (hello: Hello) => HelloReply): Promise<void> {
     this.greet = greet;
     const options: Omit<ListenOptions, keyof HostAndPort> = {
@@ -153,12 +160,12 @@ export class Port {
     });
   }
 
-  /** Makes the port reachable at this address if it needs IPv6; see {@linkcode Ipv6Listener}. */
+  /** Adds an IPv6 listener if the advertised address needs one. See {@linkcode Ipv6Listener}. */
   advertise(address: Address): void {
     this.#ipv6?.advertise(address);
   }
 
-  /** Listens on all that a host stands for, for this port or another one of its node. */
+  /** Opens a {@linkcode NamedListener}, for this port or for another port of the same node. */
   openListener(
     where: HostAndPort,
     options: Omit<ListenOptions, keyof HostAndPort>,
@@ -168,13 +175,19 @@ export class Port {
     return NamedListener.open(where, { open, routes: network.routes, clock, logger: this.#logger });
   }
 
-  /** Sees to it that the other nodes reach this one by its name; see {@linkcode NamedListener}. */
+  /**
+   * Adds the listeners that other nodes need to reach this node by its host name. See
+   * {@linkcode NamedListener}.
+   */
   async follow(neighbours: Neighbours): Promise<void> {
     this.advertise(neighbours.own);
     await this.#listener?.follow(neighbours);
   }
 
-  /** Whoever reaches a port without TLS may do everything: that should be meant. */
+  /**
+   * Warns that a port without TLS gives full access to anyone who can reach it, unless `insecure`
+   * is set.
+   */
   warnOfStrangers(address: Address): void {
     const { insecure = false } = this.#options;
     if (this.certificate !== null || insecure) return;
@@ -186,8 +199,9 @@ export class Port {
   }
 
   /**
-   * Waits until the other sides have closed these too, for STOP_GRACE_MS at most: `close` resets a
-   * connection, and with it the answers that are still on their way.
+   * Waits until the remote sides have closed `streams`, for at most `STOP_GRACE_MS`. Call this
+   * before `close`, which resets the connections and so discards responses that are still in
+   * flight.
    */
   async linger(streams: readonly ByteStream[]): Promise<void> {
     const { clock } = this.runtime;
@@ -197,12 +211,11 @@ export class Port {
     }
   }
 
-  /** Tells every service that the node stops. */
   stopServices(): void {
     for (const service of this.#services) service.stop?.();
   }
 
-  /** Stops listening and ends every connection. */
+  /** Stops listening and closes every connection. */
   async close(): Promise<void> {
     this.connections.close();
     this.memory.stop();
@@ -211,12 +224,15 @@ export class Port {
     for (const stream of this.connections.streams) stream.destroy();
   }
 
-  /** Offers a connection to the services; whether one of them has taken it. */
+  /** Offers a connection to each service in order. Returns true if a service took it. */
   take(connection: GreetedConnection | ForeignConnection): boolean {
     return this.#services.some((service) => service.take(connection));
   }
 
-  /** Answers a hello with a refusal, and says so once for an id and a reason. */
+  /**
+   * Sends a rejection and closes the connection. Logs the rejection unless it repeats the last
+   * reason for that node id.
+   */
   refuse({ hello, stream }: GreetedConnection, reply: HelloReply): void {
     const { nodeId, role } = hello;
     const { reason, refusal } = reply;
@@ -224,13 +240,13 @@ export class Port {
     stream.close();
     if (this.#isNews(nodeId, reason)) {
       const { remoteAddress } = stream;
-      // Nodes that are started together meet such as are not ready yet, and come again.
+      // `notReady` is normal if nodes start at the same time, and the peer retries.
       const level = role !== "client" && refusal === "notReady" ? "debug" : "warn";
       this.#logger[level]("Refused a connection", { remoteAddress, nodeId, reason });
     }
   }
 
-  /** An id was accepted: its next refusal is news. */
+  /** Records that a node was accepted, so that its next rejection is logged again. */
   accepted(nodeId: NodeId): void {
     this.#refusals.delete(nodeId);
   }
@@ -260,11 +276,12 @@ export class Port {
         for (const part of chunks) whole.push(part);
         if (this.take({ stream, hello: null, decoder: whole, handOver })) return;
         const isTls = beginsWithTls(chunks[0]!);
-        // What TLS keeps out dials again and again; of others each is told.
+        // Log TLS problems only once per host, because the remote side keeps retrying. Log every
+        // other failure.
         if (isTls || hello instanceof RefusedByDialerError) this.tellOnce(stream, hello.message);
         else this.#tellEnd(stream, describeReceiveFailure(hello));
         if (!isTls) return stream.destroy();
-        // Whoever dials with TLS learns from the first byte of this that there is none.
+        // The first byte of this response shows a TLS client that this port does not use TLS.
         stream.write(writeTlsRefusal(NO_TLS, "tls_unsupported"));
         stream.close();
       },
@@ -279,7 +296,10 @@ export class Port {
     if (!isTaken) stream.destroy();
   }
 
-  /** Hands a connection to the service that wants it, or says why it ends. */
+  /**
+   * Passes a connection whose hello has arrived to a service. Rejects it if it exceeds the client
+   * limits or if no service takes it.
+   */
   greeted(connection: GreetedConnection): void {
     const { hello, stream } = connection;
     const isClient = hello.role === "client";
@@ -299,18 +319,20 @@ export class Port {
     stream.close();
   }
 
-  /** Says why a connection was ended. */
   #tellEnd({ remoteAddress }: ByteStream, reason: string): void {
     this.#logger.warn("Closed a connection", { remoteAddress, reason });
   }
 
-  /** The same once for a host and a reason: several may dial from there, each for its own. */
+  /**
+   * Logs a closed connection once for each combination of host and reason. Several processes on one
+   * host may fail for different reasons.
+   */
   tellOnce(stream: ByteStream, reason: string): void {
     const who = `${hostOf(stream.remoteAddress)}: ${reason}`;
     if (this.#isNews(who, reason)) this.#tellEnd(stream, reason);
   }
 
-  /** Whether `who` is refused for another reason than the last time. */
+  /** Records a rejection. Returns true if the reason differs from the last one for `who`. */
   #isNews(who: NodeId | string, reason: string): boolean {
     if (this.#refusals.get(who) === reason) return false;
     this.#refusals.delete(who);
@@ -321,7 +343,10 @@ export class Port {
   }
 }
 
-/** The hello with which a connection begins, null where more is to come, or why it is none. */
+/**
+ * Adds a chunk to the decoder. Returns the hello, null if more bytes are needed, or an error if the
+ * data is not a hello.
+ */
 function readHello(decoder: FrameDecoder, chunk: Uint8Array): Hello | Error | null {
   try {
     decoder.push(chunk);

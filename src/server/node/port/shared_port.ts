@@ -1,12 +1,15 @@
 /**
- * One port for several groups: nodes of different clusters in one process. Each group has a
- * {@linkcode Port} of its own, with its services and its own answer to hellos, that listens to
- * nobody: the shared one reads how a connection begins, and hands it to the group that is meant.
+ * One listening port for several groups. A group is a node, and the groups in one process belong to
+ * different clusters. Each group has its own {@linkcode Port} with its own services and hello
+ * replies, but without a listener. The shared port reads the hello of each connection, and routes
+ * the connection to the right group.
  *
- * The id of the cluster says which that is, also one that a restored or recovered cluster had
- * before; else the name does, by which nodes join and clients come that know no id yet. Who names
- * neither means the group without a name. It is never merely the first that is there: which one
- * that is depends on who is up, and writes would go to the wrong cluster.
+ * Routing uses the cluster id in the hello, which may also be the former id of a restored or
+ * recovered cluster. If no id matches, it uses the cluster name, because joining nodes and new
+ * clients do not know the id yet. A hello with neither goes to the group without a name.
+ *
+ * There is deliberately no fallback to the first group. Which group is first depends on which nodes
+ * are running, so writes could go to the wrong cluster.
  *
  * @module
  */
@@ -20,16 +23,16 @@ import { type Hello, type HelloReply, refuseHello } from "../../../core/wire/mes
 import type { Neighbours } from "./named_listener.ts";
 import { Port, type PortOptions } from "./port.ts";
 
-/** What all groups have in common. */
+/** The options that apply to all groups on the port. */
 export interface SharedPortOptions extends PortOptions {
-  /** Where others reach this process; `listen` unless given. */
+  /** The address at which peers and clients reach this process. Default: the `listen` address. */
   readonly advertise?: Address;
 }
 
-/** What a group says before it is started. */
+/** The options of a group that the shared port needs before the group starts. */
 export interface GroupPortOptions extends PortOptions {
   readonly dataPath: string;
-  /** That of the data directory unless given; a new one has none. */
+  /** Default: the name stored in the data directory, or no name for a new directory. */
   readonly clusterName?: string;
 }
 
@@ -41,26 +44,28 @@ interface Stoppable {
 
 export class SharedPort extends Port {
   readonly options: SharedPortOptions;
-  /** Those that listen. */
+  /** The groups that currently accept connections. */
   readonly groups = new Set<GroupPort>();
-  /** The names of those that start. */
+  /** The cluster names of the groups that are starting. */
   readonly #starting = new Set<string>();
   readonly #nodes = new Set<Promise<Stoppable>>();
   #following: Promise<void> | null = null;
   #stopping: Promise<void> | null = null;
 
-  /** Creates a port that does not listen yet. */
   constructor(runtime: Runtime, options: SharedPortOptions) {
     super(runtime, options);
     this.options = options;
   }
 
-  /** Where others reach it. */
+  /** The address at which peers and clients reach this port. */
   get reachedAt(): Address {
     return this.options.advertise ?? this.address;
   }
 
-  /** Listens; rejects as the start of a node does. */
+  /**
+   * Loads the certificate and starts to listen. Rejects with the same errors as the start of a
+   * node.
+   */
   async open(): Promise<void> {
     try {
       await this.certificate?.open();
@@ -72,13 +77,19 @@ export class SharedPort extends Port {
     }
   }
 
-  /** Sees to it that the nodes of all groups reach it, from the first group on. */
+  /**
+   * Adds the listeners that the peers of all groups need. Only the first call starts this, and it
+   * also covers later groups.
+   */
   followGroups(): Promise<void> {
     const all = (): Address[] => [...this.groups].flatMap((group) => group.nodes());
     return this.#following ??= this.follow({ own: this.reachedAt, all });
   }
 
-  /** Has `begin` start one more node, on a port of its own; it is stopped with this one. */
+  /**
+   * Starts another node by calling `begin` with a new group port. The node is stopped when the
+   * shared port stops.
+   */
   async start<Node extends Stoppable>(
     options: GroupPortOptions,
     begin: (port: Port) => Promise<Node>,
@@ -87,7 +98,8 @@ export class SharedPort extends Port {
     if (this.#stopping !== null) {
       throw new InvalidRequestError("Cannot start a node: its port was stopped");
     }
-    // Before its data directory is made, which belongs to the cluster for good.
+    // Check the name before the data directory is created, because the directory is then
+    // permanently tied to the cluster.
     const names = [...this.groups].map(({ identity }) => identity.clusterName);
     if (this.#starting.has(clusterName) || names.includes(clusterName)) {
       const error = `Cannot start a second node of cluster "${clusterName}" on the same port`;
@@ -109,12 +121,12 @@ export class SharedPort extends Port {
     }
   }
 
-  /** Stops every node, also one that starts, and then listens no more. */
+  /** Stops all nodes, including those that are still starting, and then stops listening. */
   stop(): Promise<void> {
     return this.#stopping ??= this.#stop();
   }
 
-  /** Hands the connection to the group that is meant. */
+  /** Routes the connection to the group that its hello addresses. */
   override greeted(connection: GreetedConnection): void {
     const group = this.#groupOf(connection.hello);
     if (group === null) this.refuse(connection, this.#absent(connection.hello));
@@ -124,20 +136,26 @@ export class SharedPort extends Port {
   async #stop(): Promise<void> {
     const stops = [...this.#nodes].map((started) =>
       started.then((node) => node.stop(), () => {
-        // Whoever started it is told.
+        // The caller of `start` receives this error.
       })
     );
     await Promise.all(stops);
     await this.close();
   }
 
-  /** The name that a data directory has; what is wrong with it the start of its node says. */
+  /**
+   * Returns the cluster name stored in a data directory. Ignores read errors, because the start of
+   * the node reports them.
+   */
   async #nameIn(dataPath: string): Promise<string> {
     const identity = await readIdentity(this.runtime, dataPath).catch(() => null);
     return identity?.clusterName ?? "";
   }
 
-  /** Each group says who it is, and whether it took the place of the cluster that is meant. */
+  /**
+   * Returns the group that a hello addresses, or null. Each group's hello reply gives its cluster
+   * id and name, and shows whether it has replaced the requested cluster.
+   */
   #groupOf(hello: Hello): GroupPort | null {
     const groups = [...this.groups];
     const replies = groups.map((group) => group.greet(hello));
@@ -148,7 +166,10 @@ export class SharedPort extends Port {
     return groups[byId < 0 ? byName : byId] ?? null;
   }
 
-  /** It may be there in a moment: any other refusal would have a node of it give up for good. */
+  /**
+   * Returns the rejection for a cluster that is not on this port. It uses `notReady` because the
+   * group may start soon, and any other code could make a peer give up permanently.
+   */
   #absent({ clusterName, role }: Hello): HelloReply {
     const { nodeId } = this.options;
     const nameOf = (name: string): string => name === "" ? "an unnamed cluster" : `"${name}"`;
@@ -165,9 +186,12 @@ export class SharedPort extends Port {
   }
 }
 
-/** The port as one group has it: what belongs to all of them stays when the group goes. */
+/**
+ * One group's view of the shared port. Closing it closes only that group's connections, and leaves
+ * the shared listener open.
+ */
 class GroupPort extends Port {
-  /** Where the nodes of its cluster are. */
+  /** Returns the addresses of the nodes in this group's cluster. */
   nodes: Neighbours["all"] = () => [];
   readonly #shared: SharedPort;
   readonly #clusterName: string | undefined;
@@ -179,7 +203,7 @@ class GroupPort extends Port {
     this.#clusterName = options.clusterName;
   }
 
-  /** What the group says of itself to anybody. */
+  /** The group's reply to an anonymous client, which contains its cluster id and name. */
   get identity(): HelloReply {
     return this.greet(helloOfClient({ clusterId: "", clusterName: "" }));
   }

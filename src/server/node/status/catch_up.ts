@@ -1,14 +1,15 @@
 /**
- * The catch-up of a node: whether it holds its cluster's data. `/readyz` depends on this, because
- * an orchestrator stops an old node as soon as the new one is ready.
+ * Tracks whether a node has caught up with its cluster's data. `/readyz` depends on this, because
+ * an orchestrator stops an old node as soon as the new node is ready.
  *
- * A node that joins is stored as a member (`born`) only after its log reaches the entry that added
- * it. A restart in the middle of the copy therefore does not count as having the data.
+ * A joining node is stored as a member (`born`) only after its log reaches the entry that added the
+ * node. A node that restarts in the middle of copying the log therefore does not count as having
+ * the data.
  *
- * A node that has the log is not ready before its state machine has applied that log.
+ * A node that has the log is not ready until its state machine has applied that log.
  *
- * A node that holds data must not wait for a leader. Otherwise nodes that start in order would
- * never reach a quorum.
+ * A node that has data must become ready without a leader. Otherwise nodes that are started one
+ * after another would never reach a quorum.
  *
  * @module
  */
@@ -27,9 +28,15 @@ export class CatchUp implements NodeService {
   readonly #node: ThisNode;
   readonly #birth: Pick<Birth, "isJoining">;
   #startedAtMs = 0;
-  /** Stays true, so that a later partition or election does not make the node unready. */
+  /**
+   * Never reset after it becomes true, so that a later partition or election does not make the node
+   * unready.
+   */
   #hasCaughtUp = false;
-  /** Stays true, so that load does not make the node unready. */
+  /**
+   * True after the state machine has applied the log. Never reset, so that a later apply backlog
+   * does not make the node unready.
+   */
   #hasApplied = false;
 
   constructor(node: ThisNode, birth: Pick<Birth, "isJoining">) {
@@ -41,7 +48,10 @@ export class CatchUp implements NodeService {
     this.#startedAtMs = this.#node.clock.nowMs();
   }
 
-  /** False for a witness, which stores no data, and while the first bootstrap is pending. */
+  /**
+   * True while the node is still receiving or applying its cluster's log. False for a witness,
+   * which stores no data, and while the first bootstrap is pending.
+   */
   get lacksData(): boolean {
     return this.#lacksLog() || this.#isReplaying();
   }
@@ -70,10 +80,10 @@ export class CatchUp implements NodeService {
   }
 
   #isCurrent({ consensus, driver: { contact } }: Running): boolean {
-    // The leader promotes only a learner that has caught up.
+    // A voter counts as current, because the leader promotes a learner only after it has caught up.
     if (isVoter(consensus.configuration, consensus.nodeId)) return true;
     const { ageMs, stateAgeMs } = contact;
-    // The lag at the last contact counts: the leader may have failed since then.
+    // Use the lag at the time of the last contact, because the leader may have failed since then.
     const lagMsMax = LAG_ELECTION_TIMEOUTS * this.#node.timing.electionTimeoutMs;
     return Number.isFinite(stateAgeMs) && stateAgeMs - ageMs <= lagMsMax;
   }

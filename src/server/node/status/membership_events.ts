@@ -9,7 +9,6 @@ import type { Members } from "../cluster/members.ts";
 import type { NodeService } from "../node_service.ts";
 import type { ThisNode } from "../this_node.ts";
 
-/** The membership events of one node. */
 export class MembershipEvents implements NodeService {
   readonly #node: ThisNode;
   readonly #members: Members;

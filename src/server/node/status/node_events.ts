@@ -1,8 +1,10 @@
 /**
- * The events that a node tells its program as they happen. The parts of the node say only that
- * something may have changed; this looks at the end of the turn of the event loop, and tells what
- * has. So a listener sees the node between its turns, hears of many entries at once, and costs
- * nothing where there is none.
+ * The events that a node emits to the application.
+ *
+ * Components of the node only signal that something may have changed. `NodeNews` checks the state
+ * at the end of the event loop iteration, and emits an event for each actual change. As a result,
+ * listeners never see the node in the middle of an update, many applied entries produce a single
+ * event, and events without listeners cost nothing.
  *
  * @module
  */
@@ -21,13 +23,13 @@ import {
   type ToldStatus,
 } from "../../../core/wire/messages/node_status.ts";
 
-/** Another node leads, or nobody is known to. */
+/** Emitted when the leader changes or becomes unknown. */
 export class LeaderEvent extends Event {
-  /** Who leads; null where this node knows of nobody. */
+  /** The current leader, or null if this node knows no leader. */
   readonly leader: KnownLeader | null;
-  /** The term in which it leads; the latest that the node knows of where nobody does. */
+  /** The leader's term. If no leader is known, the latest term that this node has seen. */
   readonly term: Term;
-  /** Whether it is the node that tells it. */
+  /** True if this node is the leader. */
   readonly isOwn: boolean;
 
   /** Creates the event. */
@@ -39,9 +41,9 @@ export class LeaderEvent extends Event {
   }
 }
 
-/** The cluster has other members, or one has another address, or a vote that it had not. */
+/** Emitted when a member is added or removed, changes its address, or gains or loses its vote. */
 export class MembersEvent extends Event {
-  /** The members, by ascending id. */
+  /** The members, sorted by ascending id. */
   readonly members: readonly StatusMember[];
 
   /** Creates the event. */
@@ -51,9 +53,9 @@ export class MembersEvent extends Event {
   }
 }
 
-/** The state machine of the node has applied further entries. */
+/** Emitted after the node's state machine has applied new entries. */
 export class AppliedEvent extends Event {
-  /** The last of them. */
+  /** The index of the last applied entry. */
   readonly index: Index;
 
   /** Creates the event. */
@@ -63,13 +65,19 @@ export class AppliedEvent extends Event {
   }
 }
 
-/** Somebody must act: a node is stuck at an entry, or states differ. */
+/**
+ * Emitted for a problem that needs an operator: a node is stuck at a log entry, or the states of
+ * the nodes have diverged.
+ */
 export class AlarmEvent extends Event {
-  /** What is wrong where, and how to mend it. */
+  /** The affected node and log index, with a description of the problem and how to fix it. */
   readonly alarm: Alarm;
-  /** Whether it is about the node that tells it, which serves nobody any more. */
+  /** True if the alarm is about this node. In that case, this node has stopped serving clients. */
   readonly isOwn: boolean;
-  /** Whether a state machine has failed at an entry; else states differ. */
+  /**
+   * True if a state machine failed to apply an entry. False if the states of the nodes have
+   * diverged.
+   */
   readonly isStuck: boolean;
 
   /** Creates the event. */
@@ -81,22 +89,22 @@ export class AlarmEvent extends Event {
   }
 }
 
-/** The events of a `Raft`, by name. */
+/** Maps each event name of a `Raft` node to its event type. */
 export interface RaftEvents {
-  /** Who leads has changed. */
+  /** The leader has changed. */
   readonly leader: LeaderEvent;
-  /** The members have changed. */
+  /** The cluster membership has changed. */
   readonly members: MembersEvent;
-  /** Entries were applied; at most one event a turn of the event loop. */
+  /** Entries were applied. Emitted at most once per event loop iteration. */
   readonly applied: AppliedEvent;
-  /** There is another alarm; a new listener hears of those that there are, too. */
+  /** An alarm was raised. A new listener also receives the alarms that are already active. */
   readonly alarm: AlarmEvent;
 }
 
-/** The name of an event. */
+/** The name of an event that a `Raft` node emits. */
 export type RaftEventName = keyof RaftEvents;
 
-/** A node, as its events tell of it. */
+/** The node state from which events are built. */
 export interface ToldNode {
   readonly nodeId: NodeId;
   readonly leader: LeaderHint | null;
@@ -105,7 +113,10 @@ export interface ToldNode {
   status(): Pick<ToldStatus, "term" | "members" | "alarms" | "stuck">;
 }
 
-/** What an event tells, and what has to differ for it to be told again. */
+/**
+ * For each event name, a function that returns a comparison key and an event factory. The event is
+ * emitted only if the key has changed since the last event.
+ */
 const views: {
   readonly [Name in Exclude<RaftEventName, "alarm">]: (
     node: ToldNode,
@@ -131,34 +142,37 @@ const views: {
   }),
 };
 
-/** Who is told events: a function, or an object that has it. */
+/** An event listener: a function, or an object with a `handleEvent` method. */
 export type RaftListener<Told extends Event> =
   | ((event: Told) => unknown)
   | { handleEvent(event: Told): unknown };
 
-/** How a listener is added, as everywhere. */
+/** Options for adding a listener. They are the same as for `EventTarget.addEventListener`. */
 export type ListenerOptions = boolean | {
   readonly capture?: boolean;
-  /** Whether it is told one event only. */
+  /** If true, the listener is removed after the first event. */
   readonly once?: boolean;
   readonly passive?: boolean;
-  /** Ends the listening when it is aborted. */
+  /** Aborting this signal removes the listener. */
   readonly signal?: AbortSignal;
 };
 
-/** Tells the listeners of a node what has changed since they were told last. */
+/** Detects changes in a node's state, and emits them as events to the node's listeners. */
 export class NodeNews {
   readonly #node: ToldNode;
   readonly #world: { readonly clock: Clock; readonly logger: Logger };
   readonly #tell: (event: Event) => void;
-  /** What was told last of all that somebody has listened to. */
+  /**
+   * The key of the last emitted event (see `views`), for each event name that has ever had a
+   * listener.
+   */
   readonly #told = new Map<RaftEventName, string | number>();
   readonly #due = new Set<RaftEventName>();
   readonly #guards = new WeakMap<object, (event: Event) => void>();
-  /** The alarms that each listener knows of. */
+  /** The alarms that each listener has already received. */
   readonly #alarmsHeard = new WeakMap<object, Set<string>>();
 
-  /** Nobody listens yet; `tell` reaches those who will. */
+  /** `tell` dispatches an event to the listeners. */
   constructor(
     node: ToldNode,
     world: { readonly clock: Clock; readonly logger: Logger },
@@ -170,14 +184,15 @@ export class NodeNews {
   }
 
   /**
-   * Somebody listens from now on.
+   * Starts tracking changes for an event. Called when a listener is added.
    *
-   * @throws {InvalidRequestError} If there is no such event.
+   * @throws {InvalidRequestError} If the event name is unknown.
    */
   watch(name: RaftEventName): void {
     checkWord("the event", name, [...Object.keys(views), "alarm"]);
     if (name === "alarm") {
-      // A node may be stuck before its program listens, and stays so.
+      // Also emit the existing alarms, because a node may get stuck before the application adds its
+      // listener.
       this.#told.set(name, "");
       return this.changed(name);
     }
@@ -186,7 +201,7 @@ export class NodeNews {
     if (name === "applied") this.#node.afterApplied(() => this.changed(name));
   }
 
-  /** Something may have changed. */
+  /** Schedules a check for this event at the end of the event loop iteration. */
   changed(name: RaftEventName): void {
     if (!this.#told.has(name) || this.#due.has(name)) return;
     this.#due.add(name);
@@ -194,8 +209,8 @@ export class NodeNews {
   }
 
   /**
-   * A listener whose errors are logged: all nodes hear of a new leader, and a mistake in a listener
-   * would end them all at once.
+   * Wraps a listener so that its errors are logged instead of thrown. All nodes emit an event such
+   * as a leader change at the same time, so a bug in a listener would otherwise crash all of them.
    */
   guarded(listener: RaftListener<never>): (event: Event) => void {
     if (typeof listener !== "function" && typeof listener.handleEvent !== "function") {
@@ -217,7 +232,8 @@ export class NodeNews {
         }
       };
       this.#guards.set(listener, guard);
-      // The platform removes by what it was given, where a signal ends the listening.
+      // Map the wrapper to itself. When an abort signal removes the listener, the runtime passes
+      // the wrapper, not the original listener, to `removeEventListener`.
       this.#guards.set(guard, guard);
     }
     return guard;

@@ -1,5 +1,5 @@
 /**
- * The status of a node and of its cluster, and the readings taken off it for metrics.
+ * Builds the status of a node and its cluster, and the values for the node's metrics.
  *
  * @module
  */
@@ -19,7 +19,10 @@ import type { Running, ThisNode } from "../this_node.ts";
 import { UNKNOWN_WITNESS, type WitnessWatch } from "./witness_watch.ts";
 import { describeWait } from "../../../core/driver/requests/upgrade_advice.ts";
 
-/** The status of a node that takes part; `notes` say what is the matter with its members. */
+/**
+ * Returns the status of a node that is running in a cluster. `notes` describe problems with the
+ * members.
+ */
 export function runningStatus(
   node: ThisNode,
   running: Running,
@@ -37,7 +40,8 @@ export function runningStatus(
   const core = consensus.status();
   const witness = watch.statusOf(core);
   const members = allMembers(core.configuration);
-  // The log of a node that rejoins may know the vote of its predecessor.
+  // The log of a rejoining node may still list the node's previous instance as a voter. Report the
+  // node as a learner until it has joined.
   const { hasJoined } = consensus.membership;
   const leader = members.find((member) => member.id === core.leaderId);
   const { lastWrite } = driver.applyLoop;
@@ -93,14 +97,15 @@ export function runningStatus(
       ...reach(node, member.id, core),
     })),
   };
-  // Older clients would take them for states that differ if they were among the alarms.
+  // Report witness alarms as notes. Older clients would interpret every entry in `alarms` as state
+  // divergence.
   const alarms = witness === null ? [] : viewWitness([status])?.alarms ?? [];
   const own = alarms.filter(({ node }) => node === core.nodeId)
     .map(({ name, message }): Note => ({ code: name, message }));
   return own.length === 0 ? status : { ...status, ...noteFields([...own, ...allNotes]) };
 }
 
-/** The status of a node whose cluster has not formed. */
+/** Returns the status of a node that has not bootstrapped or joined its cluster yet. */
 export function formingStatus(
   node: ThisNode,
   { isJoining, members, notes }: Pick<Birth, "isJoining" | "members" | "notes">,
@@ -137,7 +142,10 @@ export function formingStatus(
   };
 }
 
-/** A stuck node has an alarm instead. A node that only lacks entries shows that as its lag. */
+/**
+ * Returns a note if the state machine is behind in applying entries. A stuck node gets an alarm
+ * instead, and entries that the node has not received yet are shown as replication lag.
+ */
 function applyLagNotes({ driver }: Running): readonly Note[] {
   const { appliedIndex, applyLag, stuckNodes } = driver;
   if (applyLag?.isBehind !== true || stuckNodes.isStuck) return [];
@@ -182,7 +190,7 @@ function reach(
   };
 }
 
-/** Reads off a node that takes part in a cluster. */
+/** Collects the metric values of a node that is running in a cluster. */
 export function readRaft({ consensus, driver, gate }: Running): RaftReadings {
   const { writer, proposals, taker, trouble, states, contact } = driver;
   const { stateAgeMs } = contact;

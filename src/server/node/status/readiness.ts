@@ -1,11 +1,14 @@
 /**
- * The readiness of a node: the stage that it has reached, and those who wait for it.
+ * The startup stages of a node, and a way to wait until the node reaches a stage.
  *
  * @module
  */
 import { checkWord } from "../../../base/checks.ts";
 
-/** How far a node has come; each includes those before it. */
+/**
+ * A startup stage of a node: it accepts connections (`listening`), is a member of the cluster
+ * (`joined`), or knows a leader (`leader`). Each stage includes the earlier stages.
+ */
 export type Readiness = "listening" | "joined" | "leader";
 
 interface Waiter {
@@ -14,20 +17,19 @@ interface Waiter {
   readonly reject: (error: Error) => void;
 }
 
-/** Those who wait for a node to come so far. */
+/** Tracks the callers that are waiting for a node to reach a startup stage. */
 export class ReadinessWaiters {
   readonly #isReady: (readiness: Readiness) => boolean;
-  /** Each by the object with which it is forgotten. */
+  /** Keyed by the owner object, which `forget` uses to remove a waiter. */
   readonly #waiting = new Map<object, Waiter>();
-  /** Why the node will never come any further. */
+  /** The error with which the node stopped. Null while the node is running. */
   #failure: Error | null = null;
 
-  /** Nobody waits yet. */
   constructor(isReady: (readiness: Readiness) => boolean) {
     this.#isReady = isReady;
   }
 
-  /** Resolves when the node has come so far, at once where it has; rejects where it stopped. */
+  /** Resolves when the node has reached the given stage. Rejects if the node has stopped. */
   async wait(readiness: Readiness, owner: object = {}): Promise<void> {
     checkWord("readiness", readiness, ["listening", "joined", "leader"]);
     if (this.#failure !== null) throw this.#failure;
@@ -37,19 +39,21 @@ export class ReadinessWaiters {
     });
   }
 
-  /** Somebody waits no more. */
+  /** Removes the waiter of `owner` without settling its promise. */
   forget(owner: object): void {
     this.#waiting.delete(owner);
   }
 
-  /** The node has stopped: whoever waits, waits in vain. */
+  /** Rejects all current and future waiters. Called when the node stops. */
   fail(error: Error): void {
     this.#failure = error;
     for (const { reject } of this.#waiting.values()) reject(error);
     this.#waiting.clear();
   }
 
-  /** Looks again, after something changed. */
+  /**
+   * Resolves the waiters whose stage has been reached. Call this after the node's state changes.
+   */
   check(): void {
     for (const [owner, { readiness, resolve }] of this.#waiting) {
       if (!this.#isReady(readiness)) continue;

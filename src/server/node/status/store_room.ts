@@ -1,7 +1,9 @@
 /**
- * The room that the key-value store has left below its quota. It is told in the log and
- * `raft events` when that changes, and in the status as long as it is so. Only the leader logs
- * it. Every server has the note, because a client may reach only one of them.
+ * Reports when the key-value store is close to its quota or has reached it.
+ *
+ * Only the leader writes a change of this state to its log messages and to `raft events`. Every
+ * server shows a note in its status while the condition lasts, because a client may be able to
+ * reach only one server.
  *
  * @module
  */
@@ -18,7 +20,6 @@ export class StoreRoom {
   readonly #store: KeyValueStore;
   #told: Fullness = 0;
 
-  /** Nothing was said yet. */
   constructor(node: ThisNode, store: KeyValueStore) {
     this.#node = node;
     this.#store = store;
@@ -26,7 +27,7 @@ export class StoreRoom {
     store.quotaChanged = () => void node.afterApplied.add(this.#look);
   }
 
-  /** What the status says. */
+  /** The note for the node's status. Empty unless the store is full or nearly full. */
   get notes(): Note[] {
     const { fullness, usedBytes, quotaBytes } = this.#store.quota;
     if (fullness === 0) return [];
@@ -34,7 +35,9 @@ export class StoreRoom {
     return [{ code: fullness === 1 ? "store_nearly_full" : "store_full", message }];
   }
 
-  /** Entries were applied; without a quota the next ones do not matter. */
+  /**
+   * Logs a change in fullness after entries are applied. Unsubscribes if the store has no quota.
+   */
   readonly #look = (): void => {
     const { fullness, usedBytes, quotaBytes } = this.#store.quota;
     if (quotaBytes === 0) this.#node.afterApplied.delete(this.#look);

@@ -1,8 +1,11 @@
 /**
- * The watch that a server keeps over its cluster's witness: for whom that stands in, and since when
- * no other server has what is written. The leader tells what changes, in its log and `raft events`.
- * It looks once an election timeout, and only while there is a witness: a call that is over by
- * then, as that of each new leader, is no news.
+ * Monitors the cluster's witness. It tracks for which servers the witness acknowledges writes, and
+ * since when this server has had the only copy of new writes. The leader reports changes in its log
+ * messages and in `raft events`.
+ *
+ * The check runs once per election timeout, and only while the cluster has a witness. An activation
+ * of the witness that ends between two checks is not reported. For example, every new leader
+ * activates the witness briefly.
  *
  * @module
  */
@@ -19,7 +22,7 @@ import { hasOneCopy, type WitnessStatus } from "../../../core/wire/messages/node
 import type { ThisNode } from "../this_node.ts";
 import type { NodeService } from "../node_service.ts";
 
-/** What a node says of the witness where it knows nothing. */
+/** Default values for the witness status fields that a node does not know. */
 export const UNKNOWN_WITNESS: Omit<WitnessStatus, "id"> = {
   isCalled: false,
   isFull: false,
@@ -33,7 +36,7 @@ export const UNKNOWN_WITNESS: Omit<WitnessStatus, "id"> = {
   electionTimeoutMs: 0,
 };
 
-/** What was committed at a time of the day. */
+/** The commit index at a given wall-clock time. */
 interface Look {
   readonly index: Index;
   readonly wallMs: number;
@@ -50,15 +53,17 @@ export class WitnessWatch implements NodeService {
   #timer: TimerHandle | null = null;
   #isClosed = false;
   #last: Look;
-  /** A server that lacks this entry has been behind for an election timeout. */
+  /** A server that lacks this entry has been behind for at least one election timeout. */
   #dueIndex: Index = 0;
-  /** When another server had everything; null where this node has not seen that. */
+  /**
+   * The last wall-clock time at which another server had all committed entries. Null if this node
+   * has not observed that since it started.
+   */
   #copiedMs: number | null = null;
   readonly #startedMs: number;
-  /** What was told and has not ended. */
+  /** The conditions that have begun and not yet ended. Used to log each transition only once. */
   readonly #told = new Set<string>();
 
-  /** Looks at nothing before {@linkcode WitnessWatch.follow}. */
   constructor(node: ThisNode, parts: WitnessWatchParts) {
     this.#node = node;
     this.#parts = parts;
@@ -66,7 +71,9 @@ export class WitnessWatch implements NodeService {
     this.#last = { index: 0, wallMs: this.#startedMs };
   }
 
-  /** The members may have changed. */
+  /**
+   * Starts the periodic check if the cluster has a witness. Call this after each membership change.
+   */
   follow(): void {
     const { clock, running, timing } = this.#node;
     if (this.#timer !== null || this.#isClosed) return;
@@ -78,13 +85,12 @@ export class WitnessWatch implements NodeService {
     }, timing.electionTimeoutMs);
   }
 
-  /** Looks no more. */
   close(): void {
     this.#isClosed = true;
     if (this.#timer !== null) this.#node.clock.clearTimer(this.#timer);
   }
 
-  /** What this node knows of the witness; null where there is none. */
+  /** Returns the witness status as this node sees it, or null if the cluster has no witness. */
   statusOf(core: ConsensusStatus): WitnessStatus | null {
     const own = this.#node.running?.driver.witness?.status;
     if (own !== undefined) return { ...UNKNOWN_WITNESS, ...own, id: core.nodeId };
@@ -111,7 +117,7 @@ export class WitnessWatch implements NodeService {
     };
   }
 
-  /** Whether a server is there, and known to have the log up to `index`. */
+  /** True if the server is connected and is known to have the log up to `index`. */
   #has({ followers }: ConsensusStatus, id: NodeId, index: Index): boolean {
     return this.#node.transport.isConnected(id) &&
       followers.some((follower) => follower.id === id && follower.matchIndex >= index);
@@ -156,9 +162,10 @@ export class WitnessWatch implements NodeService {
       logger.info("The witness is idle again", { event: "witness_at_rest", witness });
     }
     ends("called", state === "no_vote");
-    // No events: the change of the members is one.
+    // These messages have no `event` field, because the membership change is already an event.
     for (const { id: node, voter: isListed } of status.members) {
-      // While its vote is being taken, it is still a voter of the old configuration.
+      // A server that is being demoted is still listed as a voter of the old configuration. Treat
+      // it as a non-voter.
       const voter = isListed && !status.promotions.includes(node);
       const wasMissed = this.#told.has(`missed ${node}`);
       if (begins(`vote ${node}`, wasMissed && status.promotions.includes(node))) {

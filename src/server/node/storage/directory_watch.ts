@@ -1,18 +1,21 @@
 /**
- * A periodic check that the data directory of a running node is still where it was. What is open is
- * written on wherever it is, and succeeds: all that is acknowledged would be gone with the process,
- * or with the next start. So the node takes no more writes until the directory is back. It does not
- * end: what it holds in memory may be all that is left.
+ * Periodically checks that the data directory of a running node has not been moved or deleted.
+ *
+ * Writes to open files still succeed after the directory is gone. The node would then acknowledge
+ * writes that are lost when the process exits or restarts. The node therefore accepts no writes
+ * until the directory is back. The node does not exit, because its memory may hold the only
+ * remaining copy of the data.
  *
  * @module
  */
 import type { TimerHandle } from "../../../base/runtime/runtime.ts";
 import type { Running, ThisNode } from "../this_node.ts";
 
-/** How often it looks, in milliseconds. */
 const LOOK_MS = 1_000;
 
-/** Reports each change to the driver, until the node has stopped. */
+/**
+ * Notifies the driver each time the directory disappears or comes back, until the node has stopped.
+ */
 export function watchDirectory({ clock, directory, stopped }: ThisNode, { driver }: Running): void {
   const place = directory.watchPlace((loss) => driver.placeChanged(loss));
   let hasStopped = false;

@@ -1,7 +1,10 @@
 /**
- * The past that a node hands out for a rehearsal: its oldest snapshot from which the log goes on,
- * and the committed entries behind that. Nothing is written or held back for it: entries that the
- * log forgets meanwhile are gone, and their reader begins again.
+ * Reads the history that a node provides for `raft rehearse`. The history consists of the oldest
+ * snapshot from which the log continues without a gap, and the committed entries after that
+ * snapshot.
+ *
+ * The node writes nothing extra and does not delay compaction for a reader. If compaction removes
+ * entries during the read, the reader must start again.
  *
  * @module
  */
@@ -12,7 +15,10 @@ import { earliestStart } from "../../../core/storage/snapshots/older_snapshots.t
 import type { RaftStorage } from "../../../core/storage/stores.ts";
 import type { Index, MachineVersion } from "../../../base/types.ts";
 
-/** Opens it, for machines that lack the versions before `version`; the caller closes it. */
+/**
+ * Opens the history for replay by state machines whose oldest supported version is `version`. The
+ * caller must close the returned snapshot reader.
+ */
 export async function openKeptRecording(
   { log, snapshots }: RaftStorage,
   { version, commitIndex }: { readonly version: MachineVersion; readonly commitIndex: Index },

@@ -1,6 +1,6 @@
 /**
- * The opening of a node's black box. Nothing needs its file, so no fault of that keeps a node from
- * starting.
+ * Opens a node's flight recorder. The recorder's file is not essential, so an error with that file
+ * never prevents the node from starting.
  *
  * @module
  */
@@ -10,7 +10,10 @@ import { BLACK_BOX_BYTES_DEFAULT } from "../../../base/limits.ts";
 import type { File } from "../../../base/runtime/runtime.ts";
 import type { ThisNode } from "../this_node.ts";
 
-/** Opens it, and has it told the node's events; null where the node is to keep none. */
+/**
+ * Opens the flight recorder and subscribes it to the node's events. Returns null if recording is
+ * disabled.
+ */
 export async function openBlackBox(node: ThisNode): Promise<BlackBox | null> {
   const { blackBoxBytes: bytesMax = BLACK_BOX_BYTES_DEFAULT, savesBlackBox } = node.options;
   if (bytesMax === 0) return null;

@@ -1,5 +1,6 @@
 /**
- * The opening of a node's storage on disk, with the check that its parts belong together.
+ * Opens a node's storage on disk, and checks that the identity, log, hard state and snapshots are
+ * consistent with each other.
  *
  * @module
  */
@@ -40,7 +41,8 @@ import type { NodeOptions } from "../options/node_options.ts";
 import { allowPromises } from "./remembered_promises.ts";
 
 /**
- * Opens the data directory with its log and hard state; rejects with the reason where it cannot.
+ * Opens the data directory, log, hard state and snapshots. On failure, closes the parts that are
+ * already open and rethrows the error.
  */
 export async function openStorage(runtime: Runtime, options: NodeOptions): Promise<RaftStorage> {
   const { segmentBytes } = options;
@@ -67,8 +69,8 @@ export async function openStorage(runtime: Runtime, options: NodeOptions): Promi
       : await options.openLog(directory);
     checkObject("the result of openLog", log, "a log");
     opened.unshift(log);
-    // A birth that was cut off may have left the first entry of another list of nodes.
-    // What a node that joins has got of the log it has acknowledged, so that stays.
+    // An interrupted bootstrap may have left a first entry with a different list of peers, so clear
+    // the log. A joining node keeps its log, because it has acknowledged those entries.
     const isForming = startupAction(directory.identity, options).action === "bootstrap";
     if (isForming) await log.truncateSuffix(log.firstIndex - 1);
     const { tornTailBytes } = log.recovery;
@@ -125,40 +127,44 @@ async function openSnapshots(
   return await openSnapshotObjects(clock, store);
 }
 
-/** Closes everything, the port as well; returns the first failure, if there is one. */
+/** Closes the storage and the port. Returns the first error, or null if there was none. */
 export async function closeStorage(
   { log, hardState, snapshots, directory }: RaftStorage,
   port: { close(): Promise<void> },
 ): Promise<Error | null> {
   const steps = [port, log, hardState, snapshots].map((part) => part.close());
   const ends = await Promise.allSettled(steps);
-  // Last, for whoever gets the directory next must not meet what this node still does to it.
+  // Release the directory last, so that the next node to open it cannot overlap with this node's
+  // writes.
   ends.push(...await Promise.allSettled([directory.close()]));
   const failed = ends.find((step) => step.status === "rejected");
   return (failed?.reason as Error | undefined) ?? null;
 }
 
-/** Refuses a state machine that lacks a version which the log or the snapshot needs. */
+/** Throws if the state machine does not support a version that the log or the snapshot requires. */
 async function checkMachine(
   { dataPath, stateMachine }: NodeOptions,
   { log, meta }: { readonly log: Log; readonly meta: SnapshotMeta | null },
 ): Promise<void> {
   const own = versionsOf(stateMachine) ?? ONE_MACHINE_VERSION;
-  // Only one that has deleted rules has to know what the log begins with.
+  // The exact version at the start of the log matters only if the state machine has dropped support
+  // for old versions.
   const needed = await neededVersions(log, meta, { isExact: own.oldest > MACHINE_VERSION_MIN });
   if (needed !== null) checkVersions(`use "${dataPath}"`, { needed, own });
 }
 
 /**
- * A format that the directory was prepared for may never have come: then the node can go back to
- * the program that reads what the log and the snapshot hold.
+ * Lowers the format in the identity file to the highest format that the log and the snapshot use.
+ * The directory may have been prepared for a format upgrade that never happened. Lowering the
+ * format lets the operator roll back to the older release.
  */
 async function lowerFormat(
   directory: DataDirectory,
   configurations: readonly Configuration[],
 ): Promise<void> {
   const { identity } = directory;
-  // An older program would take the directory of a witness for that of a server.
+  // Never lower the format of a witness: an older release would mistake its directory for a
+  // server's.
   if (identity.formatVersion === FORMAT_MIN || identity.isWitness === true) return;
   const formatVersion = Math.max(FORMAT_MIN, ...configurations.map(({ format }) => format));
   if (formatVersion >= identity.formatVersion) return;
@@ -169,7 +175,10 @@ async function lowerFormat(
   }
 }
 
-/** Gives a directory without a cluster the id of the one that it is to form. */
+/**
+ * If the node is about to bootstrap, validates the options and stores the id of the new cluster in
+ * the identity file.
+ */
 async function chooseCluster(
   runtime: Runtime,
   directory: DataDirectory,
@@ -190,17 +199,22 @@ async function chooseCluster(
     );
   }
   if (identity.isAgreed) return;
-  // Who founds a cluster alone has nobody to agree with. An id that follows from the list would
-  // make a directory that was lost look like the one that takes its place.
+  // A node that bootstraps alone needs no agreement with peers, so it uses a random id. With a
+  // derived id, a cluster on a replacement directory would look the same as the cluster on the lost
+  // one.
   const clusterId = formation.kind === "peers" && formation.peers.length > 1
     ? deriveClusterId(identity.clusterName, formation.peers)
     : randomHexId(runtime.random);
   if (clusterId === identity.clusterId) return;
-  // Another list than before: what was learned under the old one is void.
+  // The cluster id has changed, so discard the members that were recorded for the previous list of
+  // peers.
   await directory.saveIdentity({ ...identity, clusterId, members: [] });
 }
 
-/** A snapshot of another cluster is not the state of this one. */
+/**
+ * Throws if the snapshot belongs to another cluster, or to the wrong kind of node (server or
+ * witness).
+ */
 function checkSnapshot(directory: DataDirectory, snapshot: SnapshotMeta | null): void {
   const { clusterId, isWitness } = directory.identity;
   if (snapshot !== null && snapshot.isBase !== isWitness) {
@@ -221,7 +235,10 @@ function checkSnapshot(directory: DataDirectory, snapshot: SnapshotMeta | null):
   );
 }
 
-/** The log of another directory is not that of this one, though it may look like its beginning. */
+/**
+ * Throws if the log and snapshots come from another data directory of the same node. Such a log can
+ * look like a valid prefix of this directory's log.
+ */
 function checkOwner(
   { path, identity }: DataDirectory,
   configurations: readonly Configuration[],

@@ -1,9 +1,9 @@
 /**
- * The deletion of quarantined data (`replaced-…/`) when the node needs the space.
+ * Deletes quarantined data (`replaced-…/`) when the node needs the disk space.
  *
  * Nothing is deleted unless the node is in contact with a leader. A leader has every committed
  * entry of its cluster, so quarantined data of that cluster is redundant. Any other data may be the
- * only copy, and is deleted only when the node cannot work otherwise.
+ * only copy, and is deleted only if the node cannot work otherwise.
  *
  * @module
  */
@@ -18,10 +18,11 @@ import type { Running, ThisNode } from "../this_node.ts";
 
 const CHECK_INTERVAL_MS = 500;
 
-/** Checks the free space until no quarantined data is left, or until `signal` aborts. */
+/** Periodically checks the free space until no quarantined data is left or the node stops. */
 export async function cleanQuarantine(node: ThisNode): Promise<void> {
   const { clock, directory, logger, runtime, stopping: signal, timing } = node;
-  // Files are quarantined only while no node runs, so a node without any needs no timer.
+  // Files are quarantined only while the node is not running, so the loop can end as soon as none
+  // are left.
   let hasMore = true;
   let lastFailure = "";
   let folders: Quarantined[] | null = null;
@@ -47,7 +48,10 @@ export async function cleanQuarantine(node: ThisNode): Promise<void> {
   }
 }
 
-/** Empties one folder if space is short, redundant data first. Returns whether it did. */
+/**
+ * Empties one quarantine folder if disk space is low, preferring redundant data. Returns true if
+ * data was deleted.
+ */
 async function deleteOne(
   node: ThisNode,
   { driver }: Running,

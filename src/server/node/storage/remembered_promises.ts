@@ -1,15 +1,18 @@
 /**
- * A node's promises to leaders (see consensus/confirmation.ts), as it remembers them for its next
- * start: the longest one that may last. A node that starts elects nobody for as long; one that runs
- * without lease reads promises nothing, so it notes that it need not wait. Neither need one that
- * never ran, as its new directory says.
+ * Persists the duration of a node's lease promises across restarts.
  *
- * The note is durable before the node takes part with a longer promise than noted. It gets shorter
- * only when the node has run for as long as it says, and has promised no more than the new one. So
- * it covers every promise that lasts, whatever the election timeouts of the lives before were.
+ * With lease reads, a follower promises the leader not to vote for a certain time (see
+ * consensus/confirmation.ts). The identity file stores the longest promise that may still be
+ * active. After a restart, the node does not vote for that long. A node without lease reads makes
+ * no promises, so it stores 0 and does not need to wait. A new data directory also stores 0.
  *
- * So nodes may differ in their timeouts, and need no setting of the cluster, each change of which
- * would take a protocol of its own.
+ * A longer duration is made durable before the node makes a longer promise. A shorter duration is
+ * stored only after the node has run for the old duration, and has made only the shorter promises
+ * in that time. The stored value therefore covers every active promise, whatever election timeouts
+ * earlier runs used.
+ *
+ * As a result, nodes can use different election timeouts. A cluster-wide setting would need its own
+ * protocol for every change.
  *
  * @module
  */
@@ -22,12 +25,18 @@ import type { NodeId } from "../../../base/types.ts";
 import type { Members } from "../cluster/members.ts";
 import type { RaftTiming } from "../options/derived_options.ts";
 
-/** What a node with lease reads promises: it grants nothing for an election timeout. Else 0. */
+/**
+ * Returns how long the node promises not to vote: one election timeout (at most `PROMISE_MS_MAX`)
+ * with lease reads, and 0 without.
+ */
 export function promiseMsOf({ leaseReads, electionTimeoutMs }: RaftTiming): number {
   return !leaseReads ? 0 : Math.min(PROMISE_MS_MAX, Math.floor(electionTimeoutMs));
 }
 
-/** Before a node takes part: it may promise as much as its timing says from now on. */
+/**
+ * Stores the configured promise duration if it is longer than the stored one. Must complete before
+ * the node responds to a leader.
+ */
 export async function allowPromises(
   directory: Pick<DataDirectory, "identity" | "saveIdentity">,
   timing: RaftTiming,
@@ -45,8 +54,9 @@ export async function allowPromises(
 }
 
 /**
- * How long after its start a node elects nobody, for a promise of before may last; 0 where none
- * does. A promise that nobody noted is taken for one of the election timeout.
+ * Returns how long a node must not vote after it starts, because a promise from its previous run
+ * may still be active. Returns 0 if the node made no promises. If no duration is stored, one
+ * election timeout is assumed.
  */
 export function owedMsOf(
   { promiseMs }: Pick<DataDirectory["identity"], "promiseMs">,
@@ -55,7 +65,9 @@ export function owedMsOf(
   return promiseMs === 0 ? 0 : Math.max(promiseMs ?? 0, electionTimeoutMs);
 }
 
-/** Notes what this life promises at most, once what an earlier life may have promised is over. */
+/**
+ * Stores the promise duration of the current run, after all promises of earlier runs have expired.
+ */
 export function notePromises(
   { clock, identity, members, stopped, ...timing }: RaftTiming & {
     readonly clock: Clock;
@@ -72,8 +84,9 @@ export function notePromises(
 }
 
 /**
- * Whether a node is, and always was, the only voter. No other node has ever led its cluster with a
- * committed entry, so it has promised nothing that matters, and need not wait before it leads.
+ * True if the node has been the only voter since bootstrap. No other node has ever committed an
+ * entry as leader of this cluster. The node therefore has no promise to keep, and can become leader
+ * without waiting.
  */
 export function isAloneFromBirth(nodeId: NodeId, contents: LogContents): boolean {
   const latest = contents.configurations[contents.configurations.length - 1];

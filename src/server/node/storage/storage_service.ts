@@ -1,5 +1,5 @@
 /**
- * The background tasks that look after the data directory of a node.
+ * The background tasks that monitor and maintain a node's data directory.
  *
  * @module
  */

@@ -1,11 +1,11 @@
 /**
- * The periodic check that the disk of a witness accepts writes. An idle witness writes no entries,
+ * Periodically checks that the disk of a witness accepts writes. An idle witness writes no entries,
  * so without this check a broken disk would be found only after a server has failed.
  *
- * A witness often runs on a flash card, so most checks write nothing (write_probe.ts).
+ * A witness often runs on a flash card, so most checks write nothing (see write_probe.ts).
  *
- * A failed check does not stop the node: the witness holds no data in the probe file, and a running
- * witness can report the cause.
+ * A failed check does not stop the node. The probe file holds no data, and a running witness can
+ * report the cause.
  *
  * @module
  */
@@ -21,7 +21,7 @@ import type { DataDirectory } from "../../../core/storage/directory/data_directo
 export interface WitnessDiskWatchOptions {
   readonly clock: Clock;
   readonly directory: Pick<DataDirectory, "probeWrites">;
-  /** Ends the watch. */
+  /** Aborting this signal stops the checks. */
   readonly signal: AbortSignal;
   /** Receives the result of each check; null if the disk accepts writes. */
   readonly report: (fault: WriteFault | null) => void;
@@ -36,7 +36,8 @@ const STALLED: WriteFault = {
 export function watchWitnessDisk(
   { clock, directory, signal, report }: WitnessDiskWatchOptions,
 ): void {
-  // Both durations count timer intervals, so that a paused process does not report a stall.
+  // Both durations are counted in timer ticks, not clock time, so that a paused process does not
+  // report a stalled disk.
   let sinceWriteMs = Infinity;
   let pendingMs: number | null = null;
   let hasFailed = false;
@@ -55,7 +56,7 @@ export function watchWitnessDisk(
   const tick = (): void => {
     schedule();
     sinceWriteMs += WITNESS_PROBE_MS;
-    // One probe at a time: each hanging call occupies a thread of the runtime.
+    // Run one probe at a time, because each hanging call occupies a thread of the runtime.
     if (pendingMs === null) return void probe();
     pendingMs += WITNESS_PROBE_MS;
     if (pendingMs >= WITNESS_PROBE_STALL_MS) report(STALLED);
