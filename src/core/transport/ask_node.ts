@@ -1,5 +1,5 @@
 /**
- * One question to a node, said as a client says it, on a connection of its own.
+ * Sends a single request to a node over a new connection, using the client protocol.
  *
  * @module
  */
@@ -13,26 +13,27 @@ import type { ClientMessage } from "../wire/messages/client_messages.ts";
 import type { Hello, HelloReply } from "../wire/messages/hello.ts";
 import { type AnsweredConnection, Dial } from "./dial.ts";
 
-/** Whom to ask what, and for how long. */
+/** The target, the request and the timeouts for {@linkcode askNode}. */
 export interface Question {
   readonly address: Address;
   readonly hello: Hello;
-  /** What to ask a node that has answered the hello so; null asks nothing more. */
+  /** Builds the request from the node's handshake response. Returning null sends no request. */
   readonly ask: (reply: HelloReply) => ClientMessage | null;
-  /** How long the connection may take, in milliseconds. */
+  /** The timeout for establishing the connection. */
   readonly connectTimeoutMs: number;
-  /** How long the answers may take after that, in milliseconds. */
+  /** The total timeout for the handshake and the response, counted after connecting. */
   readonly timeoutMs: number;
-  /** Ends the conversation as if its time were over. */
+  /** Aborting fails the call in the same way as a timeout. */
   readonly signal?: AbortSignal;
 }
 
 /**
- * Asks, and closes the connection.
+ * Connects to a node, performs the handshake, sends one request, and closes the connection.
  *
- * @returns The answers to the hello and to the question, null where none was asked.
- * @throws {NetworkError} Where the node is not reached.
- * @throws {ProtocolError} Where the time is over before, or what answers is no node.
+ * @returns The handshake response (`reply`) and the response to the request (`answer`). `answer` is
+ *   null if no request was sent.
+ * @throws {NetworkError} If the node is unreachable.
+ * @throws {ProtocolError} If the response times out, or the other side is not a Raft node.
  */
 export async function askNode(
   runtime: DialingRuntime,
@@ -57,7 +58,8 @@ export async function askNode(
     return { reply, answer: question === null ? null : await exchange(connection, question) };
   });
   signal?.addEventListener("abort", expire);
-  // Who says nothing may not close its side either, and would keep this process for a while.
+  // Destroy the socket on failure. An unresponsive node may never close its side, and a graceful
+  // close would then delay the exit of this process.
   let ending: "close" | "destroy" = "destroy";
   try {
     const answers = await Promise.race([answered, expired]);
@@ -70,7 +72,7 @@ export async function askNode(
   }
 }
 
-/** Sends a message, and waits for the next one that comes. */
+/** Sends a message and returns the next message received. */
 function exchange(
   { stream, decoder, handOver }: AnsweredConnection,
   question: ClientMessage,

@@ -1,30 +1,29 @@
 /**
- * Randomized exponential delays between attempts, so that nodes that lost each other at one moment
- * do not redial at one moment, nor clients that lost one leader.
+ * Exponential backoff with jitter. The jitter keeps nodes that were disconnected together, or
+ * clients that lost the same leader, from all reconnecting at the same moment.
  *
  * @module
  */
 import { assert } from "../../base/assert.ts";
 import type { Random } from "../../base/runtime/runtime.ts";
 
-/** The bounds of the delays, in milliseconds. */
+/** The upper bounds of the first delay and of all later delays, in milliseconds. */
 export interface BackoffOptions {
   readonly firstMs: number;
   readonly maxMs: number;
-  /** Whether there is no delay before the first attempt. */
+  /** If true, the first delay is 0, so the first attempt runs immediately. */
   readonly isFirstAtOnce?: boolean;
 }
 
 const TWO_POW_32 = 4294967296;
 
-/** The delays of one series of attempts. */
+/** Generates the delays for one series of attempts. */
 export class Backoff {
   readonly #random: Random;
   readonly #options: BackoffOptions;
-  /** The bound of the next delay. */
+  /** The upper bound of the next delay. */
   #nextMs = 0;
 
-  /** Starts a series. */
   constructor(random: Random, options: BackoffOptions) {
     assert(options.firstMs > 0, () => `first delay is ${options.firstMs}`);
     assert(options.maxMs >= options.firstMs, () => `largest delay is ${options.maxMs}`);
@@ -33,7 +32,10 @@ export class Backoff {
     this.reset();
   }
 
-  /** The delay before the next attempt: between half and all of a bound that doubles each time. */
+  /**
+   * Returns the next delay: a random value between 50% and 100% of a bound that doubles with each
+   * call, up to `maxMs`.
+   */
   nextMs(): number {
     const boundMs = this.#nextMs;
     const { firstMs, maxMs } = this.#options;
@@ -41,7 +43,7 @@ export class Backoff {
     return boundMs * (0.5 + this.#random.uint32() / TWO_POW_32 / 2);
   }
 
-  /** Starts anew, after a success. */
+  /** Restarts from the first delay. Call this after a successful attempt. */
   reset(): void {
     this.#nextMs = this.#options.isFirstAtOnce === true ? 0 : this.#options.firstMs;
   }

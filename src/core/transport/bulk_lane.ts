@@ -1,17 +1,20 @@
 /**
- * The second connection to one peer, for large messages. Small ones do not wait for them: on a slow
- * line heartbeats behind a value of 8 MB would come too late, and what a kernel has taken cannot be
- * overtaken on the same connection.
+ * The bulk lane: a second connection to a peer for large messages, which prevents head-of-line
+ * blocking. On a slow network, a heartbeat queued after an 8 MB value would arrive too late. It
+ * cannot overtake data that the kernel has already accepted on the same connection.
  *
- * Entries stay in order. While some are under way here, all that come after them go here as well. A
- * heartbeat among them is said twice: here in its place, and on the first connection at once. That
- * one claims no more than what comes before the entries here, so the follower can say yes to it. So
- * promises, reads and ages rest on messages that were answered, never on bytes that arrive.
+ * Entries stay in order. While any entries are in flight on the bulk lane, all later entries use it
+ * too. A heartbeat during that time is sent twice: in order on the bulk lane, and immediately on
+ * the main connection. The second copy refers to the log position before the in-flight entries, so
+ * the follower can accept it. Leases, reads and staleness bounds therefore always rely on
+ * acknowledged messages, never on the mere arrival of bytes.
  *
- * The connection is dialed when it is needed, and closed when it was not for a while. Where it does
- * not come about, everything goes on the first one. If it breaks, both end: what was sent on either
- * may be lost. A peer of protocol version 2 takes one connection only: with it, a large value on a
- * slow line can still cost an election.
+ * The bulk connection is opened on demand and closed when idle. If it cannot be established, all
+ * messages use the main connection. If it breaks, both connections are closed, and messages sent on
+ * either may be lost.
+ *
+ * A peer with protocol version 2 accepts only one connection. With such a peer, a large value on a
+ * slow network can still cause an election.
  *
  * @module
  */
@@ -22,63 +25,69 @@ import type { Hello } from "../wire/messages/hello.ts";
 import { PeerConnection, type PeerConnectionOwner } from "./peer_connection.ts";
 import type { PeerAddress, PeerCounts, TransportHandler } from "./transport.ts";
 
-/** A message of which the next one of its kind must not come before it. */
+/** A message that must be delivered in order with other messages of its type. */
 export type OrderedMessage = AppendEntriesRequest | InstallSnapshotRequest;
 
-/**
- * Bytes here may be under way for that silence divided by this: a quarter of an election timeout.
- */
+/** `silenceMs` divided by this is the maximum queueing delay: a quarter of an election timeout. */
 const DELAYS_PER_SILENCE = 12;
 
-/** Among entries, a heartbeat goes ahead so many times in the silence that ends a connection. */
+/**
+ * While entries are in flight on the bulk lane, this many heartbeats per `silenceMs` are sent ahead
+ * of them on the main connection.
+ */
 const AHEAD_PER_SILENCE = 30;
 
-/** The connection is closed where nothing went over it for so many times that silence. */
+/** The bulk connection is closed after being idle for this many times `silenceMs`. */
 const UNUSED_SILENCES = 5;
 
-/** What a lane works with: that of the link, but for who hears of it where it breaks. */
 export interface BulkLaneOptions {
   readonly runtime: Runtime;
   readonly peer: PeerAddress;
   readonly counts: PeerCounts;
-  /** A connection that shows no sign of life for so long is given up, in milliseconds. */
+  /** The liveness timeout. A connection is closed after this long without a keepalive. */
   readonly silenceMs: number;
-  /** With more under way on the first connection, entries go here. */
+  /** Entries use the bulk lane if the main connection would have more bytes than this in flight. */
   readonly unreceivedBytesMax: number;
   readonly handler: Pick<TransportHandler, "hello" | "wentAhead">;
-  /** What was sent here may be lost. */
+  /** Called if an established bulk connection ends. Messages sent on it may be lost. */
   readonly broken: (error: Error) => void;
 }
 
-/** The large messages to one peer. */
+/**
+ * Sends large messages to one peer over a second connection, so that they do not delay heartbeats.
+ */
 export class BulkLane implements PeerConnectionOwner {
   readonly #options: BulkLaneOptions;
   #connection: PeerConnection | null = null;
-  /** What waits for the connection to stand. */
+  /** Messages that are waiting for the bulk connection to be established. */
   #held: { readonly message: OrderedMessage; readonly records: readonly Uint8Array[] }[] = [];
-  /** Where held messages go if it does not come about. */
+  /**
+   * The main connection. Held messages are sent there if the bulk connection cannot be established.
+   */
   #first: PeerConnection | null = null;
-  /** No other dial before this moment. */
+  /** After a failed dial, the bulk connection is not dialed again before this time. */
   #refusedUntilMs = -Infinity;
   #usedAtMs = 0;
-  /** Why the connection ends, where that is known. */
+  /** The error that is ending the bulk connection, or null if none was reported. */
   #failure: Error | null = null;
-  /** What comes before the entries that are under way here, in the log of that term's leader. */
+  /**
+   * The log position just before the entries in flight on the bulk lane, and the term of the leader
+   * that sent them. Null if no entries are in flight.
+   */
   #start: { readonly leaderTerm: Term; readonly index: Index; readonly term: Term } | null = null;
-  /** The latest heartbeat that went ahead of entries: its round, and when. */
+  /** The `readSequence` and the send time of the last heartbeat that was sent ahead of entries. */
   #aheadRound = 0;
   #aheadAtMs = -Infinity;
 
-  /** Creates a lane without a connection. */
   constructor(options: BulkLaneOptions) {
     this.#options = options;
   }
 
-  /** Whether a message goes here; `bytes` is what its entries take. */
+  /** True if the message should use the bulk lane. `bytes` is the size of its entries. */
   takes(first: PeerConnection, message: OrderedMessage, bytes: number): boolean {
     if (this.#start !== null && this.#isThrough) this.#start = null;
     const { silenceMs, unreceivedBytesMax } = this.#options;
-    // On a quick line more is on its way at any time, and is there as soon.
+    // Raise the limit on a fast network, which delivers more in-flight bytes within the same delay.
     const quickBytes = first.bytesPerMs * silenceMs / DELAYS_PER_SILENCE;
     const isLarge = (message.type === "installSnapshotRequest" && !isOneSmallPiece(message)) ||
       (bytes > 0 && first.unreceivedBytes + bytes > Math.max(unreceivedBytesMax, quickBytes));
@@ -87,7 +96,7 @@ export class BulkLane implements PeerConnectionOwner {
     return first.givesSigns && this.#nowMs >= this.#refusedUntilMs;
   }
 
-  /** Queues a message. */
+  /** Queues a message on the bulk connection, and dials that connection if necessary. */
   send(first: PeerConnection, message: OrderedMessage, records: readonly Uint8Array[]): void {
     this.#first = first;
     const nowMs = this.#nowMs;
@@ -102,12 +111,14 @@ export class BulkLane implements PeerConnectionOwner {
     else this.#held.push({ message, records });
   }
 
-  /** Writes what was queued. */
   flush(): void {
     this.#connection?.flush();
   }
 
-  /** Gives up a connection that may be half open, and closes one that nobody needs. */
+  /**
+   * Closes the bulk connection if it is unresponsive, is too slow to connect, or has been idle for
+   * long.
+   */
   checkSilence(): void {
     const { silenceMs } = this.#options;
     const connection = this.#connection;
@@ -121,39 +132,38 @@ export class BulkLane implements PeerConnectionOwner {
     this.#forget();
   }
 
-  /** The first connection has ended: what waits here is void. */
+  /**
+   * Drops the bulk connection and all held messages. Called after the main connection has ended.
+   */
   reset(): void {
     this.#connection?.abandon();
     this.#forget();
     this.#refusedUntilMs = -Infinity;
   }
 
-  /** Sends what was written, and ends the lane for good. */
+  /** Closes the lane permanently, after sending the data that was already flushed. */
   close(): void {
     this.#connection?.close();
     this.#forget();
   }
 
-  /** See {@linkcode PeerConnectionOwner}. */
   connectionReached(): Hello {
     const { handler, peer } = this.#options;
     return { ...handler.hello(peer.id), role: "bulk" };
   }
 
-  /** See {@linkcode PeerConnectionOwner}. */
   connectionAnswered(connection: PeerConnection): void {
-    // What was held follows as soon as the connection stands.
+    // Defer sending the held messages, because the connection counts as established only after this
+    // callback returns.
     this.#options.runtime.clock.defer(() => {
       if (connection === this.#connection && connection.isStanding) this.#release(connection);
     });
   }
 
-  /** See {@linkcode PeerConnectionOwner}. */
   connectionFailed(_connection: PeerConnection, error: Error): void {
     this.#failure = error;
   }
 
-  /** See {@linkcode PeerConnectionOwner}. */
   connectionEnded(connection: PeerConnection): void {
     const failure = this.#failure ?? new Error("The connection for large messages was closed");
     if (connection.wasAccepted) {
@@ -168,7 +178,7 @@ export class BulkLane implements PeerConnectionOwner {
     return this.#options.runtime.clock.nowMs();
   }
 
-  /** Whether the peer has received everything that was sent here. */
+  /** True if the peer has acknowledged all bytes sent on the bulk connection. */
   get #isThrough(): boolean {
     const connection = this.#connection;
     return connection !== null && connection.isStanding && this.#held.length === 0 &&
@@ -181,9 +191,13 @@ export class BulkLane implements PeerConnectionOwner {
     return new PeerConnection({ runtime, peer, counts, owner: this, delayMsMax });
   }
 
-  /** A heartbeat that overtakes what is under way here. */
+  /**
+   * If a heartbeat is due, sends it on the main connection, where it overtakes the entries in
+   * flight on the bulk lane.
+   */
   #sendAhead(first: PeerConnection, message: AppendEntriesRequest): void {
-    // Only the log of one leader is sure to hold what was before.
+    // The saved position is valid only within one leader term, because the log may change between
+    // terms.
     if (this.#start?.leaderTerm !== message.term) {
       const { term: leaderTerm, prevLogIndex: index, prevLogTerm: term } = message;
       this.#start = { leaderTerm, index, term };
@@ -200,7 +214,9 @@ export class BulkLane implements PeerConnectionOwner {
     first.send(heartbeat, []);
   }
 
-  /** The connection does not come about: what was held goes the way of all others. */
+  /**
+   * Sends the held messages on the main connection, after the bulk connection failed to connect.
+   */
   #fallBack(): void {
     this.#refusedUntilMs = this.#nowMs + this.#options.silenceMs;
     this.#release(this.#first);
@@ -222,10 +238,12 @@ export class BulkLane implements PeerConnectionOwner {
   }
 }
 
-/** The most bytes of a file that holds up nothing behind it. */
+/** The maximum size of a snapshot that is small enough for the main connection. */
 const SMALL_PIECE_BYTES_MAX = 16 * 1024;
 
-/** Whether a file comes whole and unasked, as the base of a witness does. */
+/**
+ * True if the request contains a complete, small snapshot file, such as the snapshot of a witness.
+ */
 function isOneSmallPiece({ data, totalBytes }: InstallSnapshotRequest): boolean {
   return data.length === totalBytes && totalBytes <= SMALL_PIECE_BYTES_MAX;
 }

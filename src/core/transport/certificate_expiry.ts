@@ -1,5 +1,5 @@
 /**
- * The expiry of certificates, in words for people, and the time at which to renew them.
+ * Decides when a certificate is due for renewal, and formats messages about certificate expiry.
  *
  * @module
  */
@@ -9,15 +9,16 @@ const HOUR_MS = 60 * 60 * 1000;
 const DAY_MS = 24 * HOUR_MS;
 
 /**
- * People are told so long before a certificate ends; and before a fifth of its time is left, as
- * some are made for hours. Whoever renews by a timer does so before: at a third as a rule.
+ * Renewal is due if the remaining validity is below both `WARN_MS_MAX` and `WARN_SHARE` of the
+ * total lifetime. The share matters for certificates that are valid for only hours. Automatic
+ * renewal usually happens earlier, when a third of the lifetime is left.
  */
 const WARN_MS_MAX = 21 * DAY_MS;
 const WARN_SHARE = 1 / 5;
-/** An authority takes longer to replace: everybody has to get the new one first. */
+/** Warn earlier for a CA certificate, because every node and client must get the new CA first. */
 const AUTHORITY_WARN_MS_MAX = 90 * DAY_MS;
 
-/** Whether a certificate, or that of an authority, ends so soon that somebody must act. */
+/** True if a certificate or CA certificate expires soon enough to warn the operator. */
 export function isRenewalDue(
   { startsAtMs, expiresAtMs }: { readonly startsAtMs: number; readonly expiresAtMs: number },
   { nowMs, isAuthority }: { readonly nowMs: number; readonly isAuthority: boolean },
@@ -26,19 +27,23 @@ export function isRenewalDue(
   return expiresAtMs - nowMs < Math.min(warnMsMax, (expiresAtMs - startsAtMs) * WARN_SHARE);
 }
 
-/** Why the certificate of this side is not valid at some moment. */
+/** The reason why the local certificate is not valid at a given time. */
 export interface DateObjection {
   readonly reason: string;
-  /** Whether a renewal mends it; else time does. */
+  /** True if the certificate has expired. False if it is not valid yet. */
   readonly hasExpired: boolean;
-  /** Whether that is so of an authority above it. */
+  /** True if the problem is in a CA certificate of the chain, not in the local certificate. */
   readonly isOfAuthority: boolean;
 }
 
-/** What dates say against the certificate of this side, or one above it; null for nothing. */
+/**
+ * Checks the validity periods of the local certificate and its CA chain. Returns null if all are
+ * valid at `nowMs`.
+ */
 export function dateObjection(facts: TlsFacts, nowMs: number): DateObjection | null {
   const { own, signers = [] } = facts;
-  // What stands in its file counts also where no way leads through it.
+  // The last item covers CA certificates that are in the chain file but not on the path to the
+  // trusted CA.
   for (const one of [own, ...signers, { ...own, expiresAtMs: facts.expiresAtMs }]) {
     const hasExpired = one.expiresAtMs <= nowMs;
     if (!hasExpired && one.startsAtMs <= nowMs) continue;
@@ -55,14 +60,14 @@ export function dateObjection(facts: TlsFacts, nowMs: number): DateObjection | n
   return null;
 }
 
-/** How long a certificate is still valid: `364 days`, `5 hours`. */
+/** Formats the remaining validity of a certificate, such as `364 days` or `5 hours`. */
 export function formatTimeLeft(leftMs: number): string {
   const days = Math.floor(leftMs / DAY_MS);
   const hours = Math.floor(leftMs / HOUR_MS);
   return days > 1 ? `${days} days` : hours > 1 ? `${hours} hours` : "an hour or less";
 }
 
-/** Why a connection ends that has outlived this certificate. */
+/** Returns the message for a connection that is closed because this certificate has expired. */
 export function expiryReason(
   { commonName, expiresAtMs }: Pick<PeerCertificate, "commonName" | "expiresAtMs">,
 ): string {
@@ -70,7 +75,7 @@ export function expiryReason(
   return `the certificate of "${commonName}", or of its CA, expired at ${time}`;
 }
 
-/** The day of a moment, as people write it everywhere. */
+/** Formats a timestamp as a UTC date, YYYY-MM-DD. */
 export function dayOf(wallMs: number): string {
   return new Date(wallMs).toISOString().slice(0, 10);
 }

@@ -1,9 +1,10 @@
 /**
- * The credentials of a node or a client: texts, or files, which are read again, so that a new
- * certificate is taken without a new start.
+ * The TLS credentials of a node or a client, given as PEM strings or as files. Files are reloaded,
+ * so a certificate can be rotated without a restart.
  *
- * Files are replaced while they are read: by a rename of each, or of the directory that holds them
- * all. So they are taken together or not at all: what cannot be used leaves what was.
+ * Files can be replaced during a reload, by renaming each file or their directory. So the CA, the
+ * certificate and the key are accepted only as a set. If the new set is unusable, the previous set
+ * stays in use.
  *
  * @module
  */
@@ -23,50 +24,58 @@ import {
 } from "../../base/runtime/runtime.ts";
 import { type PemContent, readPem } from "./pem_file.ts";
 
-/** Where the files of a certificate are. What is not named is in the directory. */
+/** The locations of the TLS files. Any file without its own path is read from `directory`. */
 export interface TlsFiles {
   /**
-   * Holds `ca.crt`, and the certificate and key of a node, `node.crt` and `node.key`, or of a
-   * client, `client.crt` and `client.key`; where only one such pair is there, it is taken. The
-   * names `tls.crt` and `tls.key` mean either.
+   * A directory with `ca.crt` and a certificate and key: `node.crt` and `node.key` for a node, or
+   * `client.crt` and `client.key` for a client. If only one of these pairs exists, it is used. The
+   * names `tls.crt` and `tls.key` work for both nodes and clients.
    */
   readonly directory?: string;
-  /** The certificate authorities that the other side must chain to. */
+  /**
+   * The file with the trusted CA certificates. The other side's certificate must chain to one of
+   * them.
+   */
   readonly caFile?: string;
-  /** This side's certificate, and those between it and the authority. */
+  /** The file with this side's certificate, followed by any intermediate certificates. */
   readonly certificateFile?: string;
-  /** Its private key. */
+  /** The file with the private key of the certificate. */
   readonly keyFile?: string;
 }
 
-/** A certificate with its key, and whom to trust: as PEM texts, or as files that may change. */
+/**
+ * A certificate, its private key and the trusted CAs, either as PEM strings or as files. Files are
+ * reloaded after they change.
+ */
 export type TlsSource = TlsOptions | TlsFiles;
 
-/** The pairs that a directory may hold, the first one first, by who has the certificate. */
+/** The base names of the certificate and key files in a directory, in order of preference. */
 const PAIRS = { node: ["node", "tls", "client"], client: ["client", "tls", "node"] } as const;
 
-/** More of a file is not read: no certificates are so large. */
+/** The maximum number of bytes read from a file. No real certificate file is this large. */
 const FILE_BYTES_MAX = 1024 * 1024;
 
-/** How often files that do not fit each other are read again, and the pause before, in ms. */
+/** The number of attempts to read a consistent set of files, and the delay between attempts. */
 const READ_AGAIN_TIMES = 3;
 const READ_AGAIN_MS = 50;
 
-/** What credentials are read with. */
 export interface CredentialsOptions {
-  /** By that a directory is read. */
+  /** Selects the preferred file names in a directory (see `PAIRS`). */
   readonly holder: "node" | "client";
   readonly clock: Clock;
   readonly network: Pick<Network, "examineTls">;
-  /** Where the source is files: those of a runtime, or what loads no more than reads them. */
+  /** The file system to read from, or a function that lazily loads a minimal read-only one. */
   readonly files: FileSystem | (() => Promise<ReadableFiles>);
-  /** Throws where they are not to be used for what they say. */
+  /** Validates newly loaded certificates. Throws to reject them. */
   readonly check?: (facts: TlsFacts) => void;
 }
 
-/** The credentials of one node or client. */
+/** Loads, validates and reloads the TLS credentials of one node or client. */
 export class Credentials {
-  /** What they say; null before they are read, and where nobody can tell. */
+  /**
+   * Details of the current certificates. Null before the first read, or if the network
+   * implementation cannot parse certificates.
+   */
   facts: TlsFacts | null = null;
   readonly #source: TlsSource;
   readonly #options: CredentialsOptions;
@@ -74,30 +83,30 @@ export class Credentials {
   #current: TlsOptions | null = null;
   #reading: Promise<boolean> | null = null;
 
-  /** Reads nothing yet. */
+  /** Does not read any file. Call `read` or `latest` to load the credentials. */
   constructor(source: TlsSource, options: CredentialsOptions) {
     this.#source = source;
     this.#options = options;
   }
 
   /**
-   * Reads them, again where they were read before.
+   * Loads or reloads the credentials. Concurrent calls share one read.
    *
-   * @returns Whether they are others than before.
-   * @throws {InvalidRequestError} Where they cannot be used; what was read before stays.
+   * @returns True if the credentials have changed.
+   * @throws {InvalidRequestError} If they are unusable. The previous credentials then stay in use.
    */
   read(): Promise<boolean> {
     this.#reading ??= this.#read().finally(() => this.#reading = null);
     return this.#reading;
   }
 
-  /** The same for who knows of a change: a reading that is under way may have missed it. */
+  /** Like `read`, but never shares a read in progress, which may have missed a recent change. */
   async readAfresh(): Promise<boolean> {
     const wasNew = await this.#reading?.catch(() => false) ?? false;
     return await this.read() || wasNew;
   }
 
-  /** What there is now, or what could be used last. */
+  /** Reloads and returns the credentials. If that fails, returns the last usable credentials. */
   async latest(): Promise<TlsOptions> {
     try {
       await this.read();
@@ -107,7 +116,9 @@ export class Credentials {
     return this.#current!;
   }
 
-  /** Hears of each change from now on; call what it returns to hear no more. */
+  /**
+   * Registers a callback for changes of the credentials. Returns a function that unregisters it.
+   */
   follow(follower: (current: TlsOptions) => void): () => void {
     this.#followers.add(follower);
     return () => void this.#followers.delete(follower);
@@ -126,7 +137,8 @@ export class Credentials {
         for (const follower of this.#followers) follower(read);
         return true;
       } catch (error) {
-        // One file may be the new one already, and the other not yet.
+        // Retry, because the files may be in the middle of a rotation, with only some of them
+        // replaced.
         if (isTexts(this.#source) || time === READ_AGAIN_TIMES) throw error;
       }
       await sleep(clock, READ_AGAIN_MS);
@@ -175,9 +187,9 @@ export class Credentials {
 }
 
 /**
- * Refuses an option `tls` that names no credentials.
+ * Validates the shape of the `tls` option.
  *
- * @throws {InvalidRequestError} If it does not.
+ * @throws {InvalidRequestError} If it specifies neither PEM strings nor files.
  */
 export function checkTlsSource(source: TlsSource): void {
   const wanted = "{ directory }, or { ca, certificate, key } as PEM texts";
@@ -193,7 +205,7 @@ export function checkTlsSource(source: TlsSource): void {
 const FILES_FIX = "give a directory with ca.crt, node.crt and node.key (for a client: client.crt " +
   "and client.key), or all three files";
 
-/** Whether credentials are PEM texts, and not files. */
+/** True if the credentials are PEM strings instead of file paths. */
 function isTexts(source: TlsSource): source is TlsOptions {
   return "ca" in source;
 }
@@ -202,7 +214,7 @@ function isSame(one: TlsOptions, other: TlsOptions): boolean {
   return one.ca === other.ca && one.certificate === other.certificate && one.key === other.key;
 }
 
-/** Reads whole files of a runtime. */
+/** Adapts a runtime's file system to the `ReadableFiles` interface. */
 function readingFiles(files: FileSystem): ReadableFiles {
   return {
     readDirectory: (path) => files.readDirectory(path),
@@ -229,7 +241,7 @@ async function readFile(
   }
 }
 
-/** A file that is not there is an option that cannot be meant. */
+/** Reports a file error as an invalid option. Returns other errors unchanged. */
 function unreadable(cause: unknown): unknown {
   if (!(cause instanceof FileError)) return cause;
   return new InvalidRequestError(cause.message, { cause, fix: [FILES_FIX, MAKE_CERTIFICATES_FIX] });

@@ -1,6 +1,6 @@
 /**
- * The dial of a node: the connection, the hello, and the answer to it, each within its time.
- * Whoever dials gets the connection with that answer, and takes it over.
+ * Connects to a node and performs the handshake (a hello and its reply), with a timeout for each
+ * step. The caller receives the connection with the reply, and then takes over the stream.
  *
  * @module
  */
@@ -25,31 +25,34 @@ import { decodeHelloReplyFrame } from "../wire/messages/hello_codec.ts";
 import { nameObjection } from "./node_identity.ts";
 import { isTlsRefusal, writeTlsRefusal } from "./tls_refusal.ts";
 
-/** Whom to dial, and what to say. */
 export interface DialOptions {
   readonly address: Address;
-  /** How long the connection may take, in milliseconds. */
+  /** The timeout for establishing the connection. */
   readonly timeoutMs: number;
-  /** How long the answer to the hello may; whoever does not say so gives the dial up itself. */
+  /**
+   * The timeout for the handshake response. If omitted, the caller must enforce its own timeout
+   * with `abandon`.
+   */
   readonly answerTimeoutMs?: number;
   /**
-   * What is said first, as it is when the node is reached: a hello, and what needs no answer. With
-   * null the connection is closed, and nothing more is heard of it.
+   * Called once the connection is established. Returns the first bytes to send: the hello, and any
+   * messages that need not wait for its reply. Returning null closes the connection, and `answered`
+   * never settles.
    */
   readonly greeting: () => Uint8Array | null;
 }
 
-/** A connection whose hello was answered; the answer may be a refusal. */
+/** A connection whose handshake response has arrived. The response may be a refusal. */
 export interface AnsweredConnection {
   readonly stream: ByteStream;
   readonly reply: HelloReply;
-  /** What came behind the answer. */
+  /** Holds any bytes that arrived after the handshake response. */
   readonly decoder: FrameDecoder;
-  /** Takes the stream over, at once: what arrives from now on goes to `handler`. */
+  /** Routes all further data to `handler`. Must be called immediately. */
   readonly handOver: (handler: ByteStreamHandler) => void;
 }
 
-/** The hello of somebody who asks as a client does; `targetNodeId` 0 asks whoever is there. */
+/** Builds the hello of a client. A `targetNodeId` of 0 accepts any node at the address. */
 export function helloOfClient(
   { clusterId, clusterName }: { readonly clusterId: ClusterId | ""; readonly clusterName: string },
   targetNodeId: NodeId = 0,
@@ -72,8 +75,9 @@ export function helloOfClient(
 }
 
 /**
- * Whoever answers as a node is that one by its certificate, where it shows one; and has judged that
- * of this side, which with TLS 1.3 it does after the connection stands here.
+ * Throws if the reply reports a TLS failure, or if the peer's certificate does not match the node
+ * id in the reply. With TLS 1.3, the peer checks our certificate only after our side of the TLS
+ * handshake has completed, so its rejection arrives in the reply.
  */
 function checkAnswerer({ certificate = null }: ByteStream, reply: HelloReply): void {
   if (isTlsRefusal(reply)) {
@@ -89,18 +93,21 @@ function checkAnswerer({ certificate = null }: ByteStream, reply: HelloReply): v
   );
 }
 
-/** One try to reach a node; it begins at once. */
+/** One attempt to connect to a node and complete the handshake. It starts on construction. */
 export class Dial {
   /**
-   * The connection, once the hello was answered. Rejects with a NetworkError or a RaftError; stays
-   * as it is where the dial was abandoned before.
+   * Resolves to the connection after the handshake response arrives. Rejects with a NetworkError or
+   * a RaftError. Never settles if the dial is abandoned first.
    */
   readonly answered: Promise<AnsweredConnection>;
-  /** When the node was reached, and the hello said; null before. */
+  /** The time at which the connection was established and the hello was sent. Null until then. */
   reachedAtMs: number | null = null;
   readonly #runtime: DialingRuntime;
   readonly #options: DialOptions;
-  /** Calls the attempt to connect off, which takes microseconds; null once that has ended. */
+  /**
+   * Cancels the connection attempt. Set to null after the attempt ends, to avoid the cost of a
+   * needless abort (some microseconds).
+   */
   #connecting: AbortController | null = new AbortController();
   #isAbandoned = false;
   readonly #decoder = new FrameDecoder();
@@ -108,12 +115,11 @@ export class Dial {
   #timer: TimerHandle | null = null;
   #isAnswered = false;
   #answer: (connection: AnsweredConnection) => void = () => {};
-  /** Why the connection is being closed from this side. */
+  /** The error for which this side is closing the connection, or null. */
   #failure: unknown = null;
-  /** Whoever took the connection over. */
+  /** The handler passed to `handOver`, or null before the handover. */
   #handler: ByteStreamHandler | null = null;
 
-  /** Dials. */
   constructor(runtime: DialingRuntime, options: DialOptions) {
     this.#runtime = runtime;
     this.#options = options;
@@ -131,7 +137,9 @@ export class Dial {
     });
   }
 
-  /** Gives the dial up, and ends what it led to: nothing is heard of an answer any more. */
+  /**
+   * Cancels the dial and closes its connection, if any. A pending `answered` then never settles.
+   */
   abandon(how: "close" | "destroy" = "destroy"): void {
     this.#isAbandoned = true;
     this.#connecting?.abort();
@@ -176,7 +184,7 @@ export class Dial {
     }, answerTimeoutMs);
   }
 
-  /** Waits for the answer; what comes behind it waits for whoever takes the connection over. */
+  /** Parses the handshake response. Later bytes stay in the decoder until the handover. */
   #listen(stream: ByteStream, chunk: Uint8Array): void {
     const decoder = this.#decoder;
     try {

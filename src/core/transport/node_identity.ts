@@ -1,10 +1,9 @@
 /**
- * The identity of a node in its certificate: the binding between the id of a node and what it
- * proves.
+ * Checks that a TLS certificate belongs to the node that presents it.
  *
- * The common name `node-N` is that of node N, and of no other. A certificate that somebody else has
- * named speaks for the node whose address has one of its hosts. One that is for clients only speaks
- * for no node.
+ * A certificate with the common name `node-N` is valid only for node N. A certificate with any
+ * other common name is valid for a node if it lists the host of that node's address. A client-only
+ * certificate is not valid for any node.
  *
  * @module
  */
@@ -12,16 +11,16 @@ import { splitAddress } from "../../base/address.ts";
 import type { PeerCertificate } from "../../base/runtime/runtime.ts";
 import { type Address, ANY_ID, type NodeId } from "../../base/types.ts";
 
-/** The node whose certificate this is by its name; null where the name says nothing of it. */
+/** Returns N if the certificate's common name is `node-N`, or else null. */
 export function nodeNamedBy({ commonName }: Pick<PeerCertificate, "commonName">): NodeId | null {
   const [, id] = /^node-([1-9]\d*)$/.exec(commonName) ?? [];
   return id === undefined ? null : Number(id);
 }
 
-/** What begins the common name of those that `raft tls host` makes; the host follows. */
+/** `raft tls host` creates certificates whose common name is this prefix followed by the host. */
 export const HOST_NAME_PREFIX = "host-";
 
-/** The host that a certificate was made for by that command; null for any other. */
+/** Returns the host of a certificate created by `raft tls host`, or null for other certificates. */
 export function hostNamedBy(
   { commonName, isForServers }: Pick<PeerCertificate, "commonName" | "isForServers">,
 ): string | null {
@@ -30,8 +29,8 @@ export function hostNamedBy(
 }
 
 /**
- * Why a certificate does not speak for node `id`; null where it does, as far as its name and its
- * purpose say.
+ * Returns the reason why the certificate's common name or key usage rules out node `id`, or null if
+ * both are acceptable.
  */
 export function nameObjection(certificate: PeerCertificate, id: NodeId): string | null {
   const named = nodeNamedBy(certificate);
@@ -43,7 +42,10 @@ export function nameObjection(certificate: PeerCertificate, id: NodeId): string 
   return certificate.isForServers ? null : `${what} is for clients, not for a node`;
 }
 
-/** The same for a node that dials, and is known to be reached at `address`. */
+/**
+ * Like {@linkcode nameObjection}, for an incoming connection from the node at `address`. A
+ * certificate that is not named `node-N` must also list the host of that address.
+ */
 export function dialerObjection(
   certificate: PeerCertificate,
   { id, address }: { readonly id: NodeId; readonly address: Address | "" },
@@ -56,7 +58,9 @@ export function dialerObjection(
     : `${host} (the host of node ${id}), and its common name is not node-${id}`;
 }
 
-/** Why nobody who dials `address` can take a certificate; null where it is valid there. */
+/**
+ * Returns an error message if the certificate is not valid for the host of `address`, or else null.
+ */
 export function hostObjection(
   { commonName, hosts }: PeerCertificate,
   address: Address | "",
@@ -67,7 +71,10 @@ export function hostObjection(
     `not for "${host}"`;
 }
 
-/** Why two nodes do not belong together by their certificates, which both name a cluster. */
+/**
+ * Returns an error message if two `node-N` certificates name different clusters in their
+ * organization field, or else null.
+ */
 export function clusterObjection(own: PeerCertificate, other: PeerCertificate): string | null {
   const areNodes = nodeNamedBy(own) !== null && nodeNamedBy(other) !== null;
   const [here, there] = [own.organization, other.organization];
@@ -76,7 +83,7 @@ export function clusterObjection(own: PeerCertificate, other: PeerCertificate): 
     `certificate of "${own.commonName}" for cluster "${here}"`;
 }
 
-/** Whether a name of a certificate is that of a host; `*` stands for one part, the first. */
+/** True if a name in a certificate matches `host`. A leading `*` matches exactly one DNS label. */
 function isHostOf(pattern: string, host: string): boolean {
   const [name, wanted] = [pattern.toLowerCase(), host.toLowerCase().replace(/\.$/, "")];
   if (name === wanted) return true;
@@ -85,7 +92,7 @@ function isHostOf(pattern: string, host: string): boolean {
   return dot > 0 && wanted.slice(dot) === name.slice(1);
 }
 
-/** One of the ways to write an IPv6 address; other names stay as they are. */
+/** Normalizes an IPv6 address for comparison. Returns other names unchanged. */
 function canonical(host: string): string {
   if (!host.includes(":")) return host;
   const [head = "", tail] = host.split("::");

@@ -1,13 +1,16 @@
 /**
- * One connection that this node dials to a peer: the dial, the hello, what is sent on it, and
- * whether it still stands.
+ * One outgoing connection to a peer: dialing, the handshake, sending, and liveness detection.
  *
- * A connection may die without a word: a firewall forgets it, or the other machine loses its power
- * and comes back elsewhere. What the peer says on connections that it dialed proves nothing of this
- * one. So from protocol version 3 on the peer gives signs of life on it, which say how much has
- * come in there; the connection counts as dead where they stay out, or tell that nothing arrives of
- * what is sent. An older peer says nothing here: there it is taken for dead where something that is
- * answered was sent, and the peer is heard on no connection.
+ * A connection can die silently, for example if a firewall drops its state, or if the peer's host
+ * loses power and comes back at another address. Traffic on connections that the peer dialed does
+ * not prove that this connection works.
+ *
+ * So from protocol version 3 on, the peer sends keepalives on this connection. Each keepalive
+ * reports how many bytes the peer has received on it. The connection is considered dead if the
+ * keepalives stop, or if they show that sent data is not arriving.
+ *
+ * An older peer sends no keepalives. Its connection is considered dead if a message that expects a
+ * response was sent, and nothing then arrives from the peer on any connection.
  *
  * @module
  */
@@ -34,88 +37,101 @@ import { type AnsweredConnection, Dial } from "./dial.ts";
 import { SendWindow } from "./send_window.ts";
 import type { PeerAddress, PeerCounts } from "./transport.ts";
 
-/** The peer has refused the hello. */
+/** The error for a handshake that the peer rejected. */
 export class HelloRefusedError extends DeniedError {
-  /** Why, for programs. */
+  /** The machine-readable reason for the rejection. */
   readonly refusal: HelloRefusal;
 
-  /** Creates the error with the reason that the peer gave. */
   constructor({ refusal, reason }: HelloReply) {
     super(reason);
     this.refusal = refusal;
   }
 }
 
-/** Records from this size on are not copied into the buffer of a turn. */
+/**
+ * Records of at least this total size are queued by reference instead of copied into the send
+ * buffer.
+ */
 const LARGE_RECORDS_BYTES = 64 * 1024;
 
-/** How many signs of life in a row may stay out. */
+/** The number of consecutive keepalives that may be missed before the connection is closed. */
 const SIGNS_MISSED_MAX = 4;
 
-/** Over how long the rate of a connection is measured at least, in milliseconds. */
+/** The minimum interval over which throughput is measured. */
 const RATE_MS_MIN = 50;
 
-/** Hears of what becomes of a connection. */
+/** Callbacks for the lifecycle events of a {@linkcode PeerConnection}. */
 export interface PeerConnectionOwner {
-  /** The peer is reached: the hello to say, as it is now. */
+  /** Called when the socket is connected. Returns the hello to send. */
   connectionReached(connection: PeerConnection): Hello;
   /**
-   * The peer accepts, or refuses, and the connection ends. Throws where it is not who it should be:
-   * the connection is closed.
+   * Called with the peer's handshake response. If the response is a refusal, the connection is
+   * closed afterwards. Throw to close the connection if the peer has the wrong identity.
    */
   connectionAnswered(connection: PeerConnection, reply: HelloReply): void;
-  /** Something went wrong, for the log; the connection ends, if it has not. */
+  /** Reports an error for logging. The connection has ended or is about to end. */
   connectionFailed(connection: PeerConnection, error: Error): void;
-  /** It is over, or never came about: called once, unless it was closed from this side. */
+  /**
+   * Called once when the connection ends or fails to connect. Not called after `close` or
+   * `abandon`.
+   */
   connectionEnded(connection: PeerConnection): void;
 }
 
-/** What a connection works with. */
 export interface PeerConnectionOptions {
   readonly runtime: Runtime;
   readonly peer: PeerAddress;
   readonly owner: PeerConnectionOwner;
   readonly counts: PeerCounts;
   /**
-   * Holds back what would be under way for longer, in milliseconds, the way itself not counted; for
-   * a connection whose peer gives signs. Nothing is held back unless given.
+   * Enables flow control (send_window.ts), which limits the queueing delay on top of the round-trip
+   * time to this value. Works only if the peer sends keepalives. Default: no flow control.
    */
   readonly delayMsMax?: number;
 }
 
-/** A connection; it is dialed as soon as it is created, and once. */
+/** An outgoing connection to a peer. It dials on construction, and never reconnects. */
 export class PeerConnection {
   readonly #options: PeerConnectionOptions;
   readonly #dialedAtMs: number;
   readonly #dial: Dial;
-  /** Once the hello was answered. */
+  /** Null until the handshake response has arrived. */
   #stream: ByteStream | null = null;
-  /** When the hello was accepted, or null. */
+  /** The time at which the peer accepted the handshake, or null if it has not. */
   #acceptedAtMs: number | null = null;
-  /** Whether it is over, or was given up. */
+  /** True after the connection has ended or was closed by this side. */
   #isOver = false;
-  /** The small frames at the end of this turn's queue, joined: a flush costs one system call. */
+  /**
+   * Batches the small frames at the end of the send queue, so that a flush needs one system call.
+   */
   readonly #builder = new ByteBuilder();
-  /** What comes before them. */
+  /** Buffers that are sent before the contents of `#builder`. */
   #queue: Uint8Array[] = [];
   #queuedBytes = 0;
-  /** What was written behind the hello, and what the peer has told to have received of it. */
+  /**
+   * The bytes written since the hello. `#receivedBytes` is how many of them the peer has
+   * acknowledged.
+   */
   #sentBytes = 0;
   #receivedBytes = 0;
-  /** What the peer had received when the rate was measured last, and when that was. */
+  /** The value of `#receivedBytes`, and the time, at the last throughput measurement. */
   #ratedBytes = 0;
   #ratedAtMs = 0;
   #bytesPerMs = 0;
   #window: SendWindow | null = null;
-  /** Whether the peer gives signs of life here; how soon the next one comes, at the latest. */
+  /**
+   * True if the peer sends keepalives. The next field is the maximum interval that it announced.
+   */
   #givesSigns = false;
   #signIntervalMs = 0;
-  /** Something that is answered was queued since the last write. */
+  /** True if a message that expects a response was queued since the last flush. */
   #isAnswerDue = false;
-  /** Since when there is a reason to doubt that the connection stands; null for none. */
+  /**
+   * The start of the liveness timeout: the last keepalive that showed progress or, for a peer
+   * without keepalives, the first unanswered request. Null if no timeout is running.
+   */
   #doubtedSinceMs: number | null = null;
 
-  /** Starts to dial. */
   constructor(options: PeerConnectionOptions) {
     this.#options = options;
     const { runtime, peer, owner } = options;
@@ -133,52 +149,53 @@ export class PeerConnection {
     answered.then((connection) => this.#takeOver(connection), (error) => this.#closed(error));
   }
 
-  /** Whether the peer has accepted it, and what is sent now goes out. */
+  /** True if the peer has accepted the handshake and the connection is still open. */
   get isStanding(): boolean {
     return this.#acceptedAtMs !== null && !this.#isOver;
   }
 
-  /** Whether the machine of the peer was reached: the hello is under way, or was answered. */
+  /** True once the socket has connected and the hello was sent. */
   get isReached(): boolean {
     return this.#dial.reachedAtMs !== null;
   }
 
-  /** Whether the peer has ever accepted it. */
+  /** True if the peer accepted the handshake, even if the connection has ended since. */
   get wasAccepted(): boolean {
     return this.#acceptedAtMs !== null;
   }
 
-  /** Milliseconds since it was dialed. */
+  /** The time since dialing started. */
   get ageMs(): number {
     return this.#options.runtime.clock.nowMs() - this.#dialedAtMs;
   }
 
-  /** Milliseconds since the peer accepted it; 0 where it did not. */
+  /** The time since the peer accepted the handshake, or 0 if it has not. */
   get standingMs(): number {
     return this.#acceptedAtMs === null
       ? 0
       : this.#options.runtime.clock.nowMs() - this.#acceptedAtMs;
   }
 
-  /** Whether the peer says on this connection what it has received. */
+  /** True if the peer sends keepalives, which acknowledge the bytes that it has received. */
   get givesSigns(): boolean {
     return this.#givesSigns;
   }
 
-  /** What was sent or queued and the peer has not told to have received, in bytes. */
+  /** The number of bytes that are queued or sent, but not yet acknowledged by the peer. */
   get unreceivedBytes(): number {
     return this.#sentBytes + this.#queuedBytes + this.#builder.length - this.#receivedBytes;
   }
 
-  /** How much the peer has received in a millisecond lately, by its signs of life. */
+  /** The recent throughput, measured from the byte counts in the peer's keepalives. */
   get bytesPerMs(): number {
     return this.#bytesPerMs;
   }
 
-  /** Queues a message; dropped where the connection does not stand. */
+  /** Queues a message. Drops it if the connection is not established. */
   send(message: PeerWord, records: readonly Uint8Array[]): void {
     if (!this.isStanding) return;
-    // A peer that is silent after a hash or a notice may be well.
+    // State hashes, `stuck` messages and notices expect no response, so they must not start the
+    // liveness timeout.
     const isNotice = message.type === "appendEntriesRequest" && message.isNotice;
     if (message.type !== "stateHash" && message.type !== "stuck" && !isNotice) {
       this.#isAnswerDue = true;
@@ -193,7 +210,7 @@ export class PeerConnection {
     for (const part of encodeAppendEntries({ message, records })) this.#enqueue(part);
   }
 
-  /** Writes what was queued. */
+  /** Writes the queued messages to the socket, as far as the send window allows. */
   flush(): void {
     const builder = this.#builder;
     if (this.#queue.length === 0 && builder.length === 0) return;
@@ -215,18 +232,25 @@ export class PeerConnection {
     this.#checkWaiting(stream.writeBufferedBytes);
   }
 
-  /** The peer was heard on another connection: where it gives signs, that says nothing of this. */
+  /**
+   * Records that data from the peer arrived on another connection. This resets the liveness timeout
+   * only for an older peer that sends no keepalives.
+   */
   heardElsewhere(): void {
     if (this.#givesSigns) return;
     this.#doubtedSinceMs = null;
   }
 
-  /** Gives the connection up where it was doubted for `silenceMs`: it may be half open. */
+  /**
+   * Fails the connection if the peer has been unresponsive for `silenceMs`, because it may be half
+   * open.
+   */
   checkSilence(silenceMs: number): void {
     const sinceMs = this.#doubtedSinceMs;
     if (sinceMs === null || !this.isStanding) return;
     const silentMs = this.#options.runtime.clock.nowMs() - sinceMs;
-    // The peer may have longer timeouts than this node.
+    // Allow for the peer's keepalive interval, because the peer may use longer timeouts than this
+    // node.
     if (silentMs < Math.max(silenceMs, SIGNS_MISSED_MAX * this.#signIntervalMs)) return;
     const { id } = this.#options.peer;
     this.fail(
@@ -236,24 +260,26 @@ export class PeerConnection {
     );
   }
 
-  /** Ends the connection for a reason, of which the owner hears, as of the end. */
+  /**
+   * Reports `error` to the owner and destroys the socket. The owner then gets `connectionEnded`.
+   */
   fail(error: Error): void {
     this.#options.owner.connectionFailed(this, error);
     this.#stream?.destroy();
   }
 
-  /** Nothing was sent for a while. */
+  /** Resets the send window. Called after the connection has been idle. */
   rested(): void {
     this.#window?.reset();
   }
 
-  /** Sends what was written, and closes; the owner hears nothing more. */
+  /** Closes gracefully, after sending the flushed data. The owner gets no further callbacks. */
   close(): void {
     this.#isOver = true;
     this.#dial.abandon("close");
   }
 
-  /** Closes at once; the owner hears nothing more. */
+  /** Closes immediately. The owner gets no further callbacks. */
   abandon(): void {
     this.#isOver = true;
     this.#dial.abandon();
@@ -277,7 +303,10 @@ export class PeerConnection {
     this.#receive(decoder);
   }
 
-  /** Behind the answer to the hello come signs of life alone. */
+  /**
+   * Processes incoming frames. After the handshake, the peer may send only keepalives on this
+   * connection.
+   */
   #receive(decoder: FrameDecoder): void {
     if (!this.isStanding) return;
     try {
@@ -306,7 +335,7 @@ export class PeerConnection {
     if (!this.#givesSigns) return;
     this.#doubtedSinceMs = this.#acceptedAtMs;
     const { delayMsMax } = this.#options;
-    // To dial and to say hello took two ways there and back.
+    // Estimate the round-trip time. Connecting and the handshake took two round trips.
     const wayMs = (this.#acceptedAtMs - this.#dialedAtMs) / 2;
     if (delayMsMax === undefined) return;
     this.#window = new SendWindow(runtime.clock, { wayMs, delayMsMax });
@@ -315,7 +344,8 @@ export class PeerConnection {
   #takeSign({ receivedBytes, intervalMs }: SignOfLife): void {
     this.#signIntervalMs = intervalMs;
     const isNews = receivedBytes > this.#receivedBytes || receivedBytes >= this.#sentBytes;
-    // The way to the peer may be cut where the way back is not.
+    // Count a keepalive only if sent data is arriving, because the network can fail in one
+    // direction.
     if (isNews) this.#doubtedSinceMs = this.#options.runtime.clock.nowMs();
     this.#receivedBytes = receivedBytes;
     this.#measureRate();
@@ -324,7 +354,10 @@ export class PeerConnection {
     this.flush();
   }
 
-  /** A line that has little to carry for a moment is no slower for it. */
+  /**
+   * Updates the throughput estimate. It drops by at most half per measurement, because a briefly
+   * idle connection is not slower.
+   */
   #measureRate(): void {
     const nowMs = this.#options.runtime.clock.nowMs();
     const passedMs = nowMs - this.#ratedAtMs;
@@ -341,7 +374,7 @@ export class PeerConnection {
     this.fail(new Error(`Peer ${id} reads too slowly: closing the connection`));
   }
 
-  /** Writes as much of the queue as may be under way. */
+  /** Writes as much of the queue as the send window allows. */
   #sendWindow(window: SendWindow): void {
     if (this.#builder.length > 0) this.#enqueue(this.#builder.take());
     const queue = this.#queue;
@@ -350,7 +383,7 @@ export class PeerConnection {
     for (; taken < queue.length; taken += 1) {
       const room = window.bytes - (this.#sentBytes - this.#receivedBytes);
       const piece = queue[taken]!;
-      // Only what never fits is cut.
+      // Split a buffer only if it is larger than the whole window. Otherwise wait until it fits.
       const wanted = piece.length <= window.bytes ? piece.length : window.bytes / 2;
       if (room < wanted) break;
       const part = piece.length <= room ? piece : piece.subarray(0, room);

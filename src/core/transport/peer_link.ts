@@ -1,9 +1,11 @@
 /**
- * The link to one peer: everything that this node sends to it goes out on the connection that it
- * dials, and dials again whenever that ends; what is large has a second one (bulk_lane.ts). The
- * peer's answers come on the connection that the peer dials, so no two nodes have to agree on who
- * connects to whom, and a reset has one meaning: what this node sent and was not answered is in
- * doubt. It costs a second socket a pair.
+ * The outgoing link to one peer. This node sends all messages for the peer over a connection that
+ * it dials itself, and redials whenever that connection ends. Large messages use a second
+ * connection (bulk_lane.ts).
+ *
+ * The peer's responses arrive on the connection that the peer dials. This costs one more socket per
+ * pair of nodes, but the nodes need not agree on which of them connects. It also gives a connection
+ * reset a single meaning: any unanswered message from this node may be lost.
  *
  * @module
  */
@@ -17,39 +19,40 @@ import { BulkLane, type BulkLaneOptions } from "./bulk_lane.ts";
 import { PeerConnection, type PeerConnectionOwner } from "./peer_connection.ts";
 import type { TransportHandler } from "./transport.ts";
 
-/** The first and the longest pause between dials, in milliseconds. */
+/** The initial and the maximum backoff between dials. */
 const REDIAL_FIRST_MS = 50;
 const REDIAL_MAX_MS = 1_000;
 
-/** What a link works with. */
 export interface PeerLinkOptions extends Omit<BulkLaneOptions, "handler" | "broken"> {
   readonly handler: Omit<TransportHandler, "message" | "gone" | "failed">;
-  /** A connection failed or was refused. */
+  /** Called if a connection fails or the peer rejects it. */
   readonly failed: (error: Error) => void;
 }
 
-/** One peer, dialed for as long as the link lives. */
+/** Maintains an outgoing connection to one peer, and reconnects until the link is closed. */
 export class PeerLink implements PeerConnectionOwner {
   readonly #options: PeerLinkOptions;
   readonly #backoff: Backoff;
-  /** The connection that stands, or the latest that was dialed; null in a pause. */
+  /** The established connection or the latest dial. Null while waiting to redial. */
   #connection: PeerConnection | null = null;
-  /** One that was dialed before it and may still come about: whichever reaches the peer is used. */
+  /**
+   * An earlier dial that is still pending. It races with `#connection`, and the first to connect is
+   * used.
+   */
   #hanging: PeerConnection | null = null;
-  /** A way of its own for large messages. */
+  /** The second connection, for large messages. */
   readonly #bulk: BulkLane;
   #closed = false;
   #redialTimer: TimerHandle | null = null;
-  /** The latest round of confirmation that the peer was sent, and the term of that. */
+  /** The latest `readSequence` (leadership confirmation round) sent to the peer, and its term. */
   #round = 0;
   #roundTerm = 0;
-  /** The round whose answer is timed, 0 for none; and when it was sent. */
+  /** The round whose round-trip time is being measured (0 if none), and its send time. */
   #timedRound = 0;
   #timedAtMs = 0;
-  /** What the peer said of itself last. */
+  /** The peer's latest handshake response, or null if there was none. */
   reply: HelloReply | null = null;
 
-  /** Creates a link and dials. */
   constructor(options: PeerLinkOptions) {
     this.#options = options;
     this.#backoff = new Backoff(options.runtime.random, {
@@ -63,17 +66,15 @@ export class PeerLink implements PeerConnectionOwner {
     this.#dial();
   }
 
-  /** The address that is dialed. */
   get address(): string {
     return this.#options.peer.address;
   }
 
-  /** Whether what is sent now goes out. */
   get isConnected(): boolean {
     return this.#connection !== null && this.#connection.isStanding;
   }
 
-  /** Queues a message; dropped where no connection stands. */
+  /** Queues a message. Drops it if there is no established connection. */
   send(message: PeerWord, records: readonly Uint8Array[]): void {
     const connection = this.#connection;
     if (connection === null || !connection.isStanding) {
@@ -92,19 +93,18 @@ export class PeerLink implements PeerConnectionOwner {
     connection.send(message, records);
   }
 
-  /** Writes what was queued. */
   flush(): void {
     this.#connection?.flush();
     this.#bulk.flush();
   }
 
-  /** So many bytes have come on a connection that the peer dialed. */
+  /** Records that `bytes` bytes arrived on a connection that the peer dialed. */
   heard(bytes: number): void {
     this.#options.counts.receivedBytes += bytes;
     this.#connection?.heardElsewhere();
   }
 
-  /** The peer has answered entries or a heartbeat. */
+  /** Records the round-trip time if this response acknowledges the heartbeat being timed. */
   answered({ term, readSequence }: AppendEntriesResponse): void {
     if (this.#timedRound === 0 || term !== this.#roundTerm) return;
     if (readSequence < this.#timedRound) return;
@@ -114,8 +114,9 @@ export class PeerLink implements PeerConnectionOwner {
   }
 
   /**
-   * The peer has just shown that it is there: ends a pause between dials, and does not wait for a
-   * dial or a hello that may have met the machine without power, and hangs.
+   * Reconnects early, because the peer has just connected to this node and so is running. Skips the
+   * backoff. Also starts a new dial if the current dial or handshake seems stuck, because it may
+   * have started while the peer's host was down.
    */
   hurry(): void {
     const connection = this.#connection;
@@ -138,7 +139,7 @@ export class PeerLink implements PeerConnectionOwner {
     this.#dial();
   }
 
-  /** Ends a connection that would not be accepted any more: `check` throws for the peer's reply. */
+  /** Validates the peer's handshake response again, and closes the connection if `check` throws. */
   recheck(check: (reply: HelloReply) => void): void {
     if (!this.isConnected || this.reply === null) return;
     try {
@@ -148,13 +149,13 @@ export class PeerLink implements PeerConnectionOwner {
     }
   }
 
-  /** Gives up a connection that may be half open. */
+  /** Closes connections that are unresponsive and may be half open. */
   checkSilence(): void {
     this.#connection?.checkSilence(this.#options.silenceMs);
     this.#bulk.checkSilence();
   }
 
-  /** Ends the link for good. */
+  /** Closes the link permanently. */
   close(): void {
     this.#closed = true;
     this.#endPause();
@@ -163,10 +164,9 @@ export class PeerLink implements PeerConnectionOwner {
     this.#connection?.close();
   }
 
-  /** See {@linkcode PeerConnectionOwner}. */
   connectionReached(connection: PeerConnection): Hello {
     if (connection === this.#hanging) {
-      // It got through before the later one.
+      // The earlier dial connected first, so abandon the later one.
       this.#connection?.abandon();
       this.#endPause();
       this.#connection = connection;
@@ -175,7 +175,6 @@ export class PeerLink implements PeerConnectionOwner {
     return this.#options.handler.hello(this.#options.peer.id);
   }
 
-  /** See {@linkcode PeerConnectionOwner}. */
   connectionAnswered(_connection: PeerConnection, reply: HelloReply): void {
     const { handler, peer } = this.#options;
     this.reply = reply;
@@ -184,12 +183,10 @@ export class PeerLink implements PeerConnectionOwner {
     this.#backoff.reset();
   }
 
-  /** See {@linkcode PeerConnectionOwner}. */
   connectionFailed(_connection: PeerConnection, error: Error): void {
     this.#options.failed(error);
   }
 
-  /** See {@linkcode PeerConnectionOwner}. */
   connectionEnded(connection: PeerConnection): void {
     if (connection === this.#hanging) {
       this.#hanging = null;
@@ -200,13 +197,16 @@ export class PeerLink implements PeerConnectionOwner {
     this.#timedRound = 0;
     this.#bulk.reset();
     if (connection.wasAccepted) this.#options.handler.lost(this.#options.peer.id);
-    // Whether the other side is gone, or the connection only, is worth to be known at once.
+    // Redial immediately after a long-lived connection ends, to find out quickly whether the peer
+    // is down or only the connection broke.
     this.#redial(connection.standingMs > REDIAL_MAX_MS ? 0 : this.#backoff.nextMs());
   }
 
   /**
-   * Times one heartbeat at a time that is the first message of its round, so that no answer to an
-   * earlier one is taken for its own. Not entries: their answer waits for the peer's disk.
+   * Starts a round-trip measurement if none is running. Only a heartbeat that is the first message
+   * of its round is timed, so that a response to an earlier message cannot be mistaken for its
+   * response. Requests with entries are not timed, because their response waits for the peer's
+   * disk.
    */
   #timeRound({ term, readSequence, entries, isNotice }: AppendEntriesRequest): void {
     if (term !== this.#roundTerm) this.#timedRound = 0;

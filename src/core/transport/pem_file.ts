@@ -1,20 +1,21 @@
 /**
- * Files with certificates and keys as people have them: PEM among other text, with the line ends of
- * any system, in UTF-8 or UTF-16, or DER. What comes out is plain PEM, which every runtime reads in
- * the same way. What cannot be used is called by its name.
+ * Reads certificate and key files in the forms that users commonly have: DER, or PEM with
+ * surrounding text, any line endings, and UTF-8 or UTF-16 encoding. The output is normalized PEM,
+ * which every runtime parses the same way. If a file is unusable, the error states what it contains
+ * instead.
  *
  * @module
  */
 import { InvalidRequestError } from "../../base/errors.ts";
 
-/** What is looked for in a file; it may hold other things besides. */
+/** The kind of item to extract from a file. The file may contain other items too. */
 export type PemContent = "certificate" | "private key";
 
-/** One part of a file. */
+/** One PEM block, or the contents of a DER file. */
 interface Part {
-  /** What PEM calls it, such as `EC PRIVATE KEY`. */
+  /** The PEM label, such as `EC PRIVATE KEY`. */
   readonly label: string;
-  /** Its bytes in base64, without line ends. */
+  /** The contents in base64, without line breaks. */
   readonly base64: string;
   readonly isEncrypted: boolean;
 }
@@ -24,10 +25,10 @@ const CERTIFICATE = /^(?:X509 )?CERTIFICATE$/;
 const PRIVATE_KEY = /^(?:RSA |EC )?PRIVATE KEY$/;
 const LINE = /.{1,64}/g;
 
-/** How DER begins. */
+/** The ASN.1 SEQUENCE tag, which is the first byte of a DER file. */
 const DER_SEQUENCE = 0x30;
 
-/** The form of each kind of DER: the tags of the parts of its outermost sequence. */
+/** Maps the ASN.1 tags inside the outermost sequence of a DER file to the matching PEM label. */
 const DER_FORMS: readonly (readonly [RegExp, string])[] = [
   [/^30 30 03$/, "CERTIFICATE"],
   [/^02 30 04/, "PRIVATE KEY"],
@@ -39,7 +40,10 @@ const DER_FORMS: readonly (readonly [RegExp, string])[] = [
   [/^06 a0$/, "PKCS7"],
 ];
 
-/** What other things are, and the way out; PATH stands for the file. */
+/**
+ * Common wrong file types, as label pattern, error reason and advice. PATH in the advice is
+ * replaced by the file's path.
+ */
 const OTHERS: readonly (readonly [RegExp, string, string])[] = [
   [/^OPENSSH/, "it is an SSH key", "use the key that belongs to the certificate"],
   [
@@ -71,12 +75,12 @@ const OTHERS: readonly (readonly [RegExp, string, string])[] = [
 ];
 
 /**
- * The certificates, or the private key, in a file.
+ * Extracts the certificates or the private key from the contents of a file.
  *
- * @param content What the file holds.
- * @param file Where it is, for errors, and what is looked for.
- * @returns PEM: all certificates in their order, or the first key.
- * @throws {InvalidRequestError} Where there is none; says what there is instead.
+ * @param file The path for error messages, and the kind of item to extract.
+ * @returns PEM text with all certificates in their original order, or with the first key.
+ * @throws {InvalidRequestError} If the file has no such item. The message states what it has
+ *   instead.
  */
 export function readPem(
   content: Uint8Array,
@@ -119,7 +123,7 @@ export function readPem(
   );
 }
 
-/** Windows saves text with a mark of its encoding. */
+/** Decodes UTF-8, or UTF-16 if there is a byte order mark, as in some files saved on Windows. */
 function decodeText(content: Uint8Array): string {
   const [first, second] = content;
   const encoding = first === 0xff && second === 0xfe
@@ -132,7 +136,7 @@ function decodeText(content: Uint8Array): string {
 
 function partsOf(text: string): Part[] {
   return Array.from(text.matchAll(BLOCK), ([, label = "", body = ""]) => {
-    // Older keys have headers, which an empty line ends.
+    // Legacy keys have header lines, followed by an empty line.
     const headers = /^\s*(?:[\w-]+:.*\r?\n)+\s*\n/.exec(body)?.[0] ?? "";
     return {
       label,
@@ -149,7 +153,10 @@ function derPart(content: Uint8Array): Part {
   return { label, base64: btoa(characters.join("")), isEncrypted: label.startsWith("ENCRYPTED") };
 }
 
-/** The tags of the parts of the outermost sequence; of what is cut off those that are there. */
+/**
+ * Returns the tags of the elements in the outermost sequence, in hexadecimal. For a truncated file,
+ * returns the tags that are present.
+ */
 function derTags(content: Uint8Array): string {
   const tags: string[] = [];
   let { start, end } = derElement(content, 0);
@@ -162,7 +169,7 @@ function derTags(content: Uint8Array): string {
   return tags.join(" ");
 }
 
-/** Where the contents of the element at `position` start and end. */
+/** Returns the start and end offsets of the contents of the DER element at `position`. */
 function derElement(content: Uint8Array, position: number): { start: number; end: number } {
   const first = content[position + 1] ?? 0;
   const lengthBytes = first < 0x80 ? 0 : first - 0x80;

@@ -1,6 +1,6 @@
 /**
- * A network on which every connection is encrypted, and both sides prove who they are. Whoever
- * dials or listens on it need not know.
+ * Wraps a network so that every connection uses mutual TLS. This is transparent to the code that
+ * connects or listens.
  *
  * @module
  */
@@ -14,12 +14,14 @@ import {
 } from "../../base/runtime/runtime.ts";
 import type { Credentials } from "./credentials.ts";
 
-/** Whether those who cannot encrypt are taken too. */
+/** If `isOptional` is true, plaintext connections are also allowed for peers without TLS. */
 export interface SecurityOptions {
   readonly isOptional?: boolean;
 }
 
-/** Encrypts what goes over `network`, with what the credentials hold when a connection begins. */
+/**
+ * Adds TLS to `network`. Each new connection uses the credentials that are current at that time.
+ */
 export function securedNetwork(
   network: Network,
   credentials: Credentials,
@@ -36,7 +38,7 @@ export function securedNetwork(
   };
 }
 
-/** Dials; the certificate of the other side must be for the host that is dialed. */
+/** Connects with TLS. The other side's certificate must be valid for the dialed host. */
 export async function connectSecured(
   network: Pick<Network, "connect">,
   credentials: Credentials,
@@ -44,7 +46,7 @@ export async function connectSecured(
 ): Promise<ByteStream> {
   if (options.isTcpOnly === true) return await network.connect(options);
   const tls = await credentials.latest();
-  // Whoever has stopped meanwhile must not have the modules of TLS loaded for it.
+  // Check for cancellation first, so that a caller that has stopped does not load the TLS modules.
   if (options.signal?.aborted === true) {
     throw new NetworkError("ECANCELED", "The connection attempt was canceled");
   }
@@ -52,12 +54,15 @@ export async function connectSecured(
   return await network.connect({ ...options, tls: serverName ? { ...tls, serverName } : tls });
 }
 
-/** What a dial ends with where nobody is there, or nobody who can be trusted. */
+/**
+ * Errors that rule out a plaintext retry: the dial was canceled, the peer is unreachable, or a
+ * certificate was rejected.
+ */
 const FINAL_CODES = ["ECANCELED", "ECONNREFUSED", "ENOTFOUND", "ETIMEDOUT", "ETLSCERTIFICATE"];
 
 /**
- * Dials without encryption whoever does not understand it: a program of before says so by ending
- * the connection.
+ * Tries TLS first, and falls back to plaintext if the peer does not support it. An older release
+ * without TLS simply closes the connection.
  */
 async function connectEither(
   network: Network,

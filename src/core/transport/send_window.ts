@@ -1,39 +1,38 @@
 /**
- * The send window: the bytes that may be in flight on a connection for large messages, so that
- * small ones on another connection are not held up in the queues that both share: those of the
- * kernel and of the routers between. TCP fills them.
+ * Flow control for the connection that carries large messages. The send window limits the bytes in
+ * flight. Without it, TCP would fill the kernel and router queues that this connection shares with
+ * the main connection, and delay small messages such as heartbeats.
  *
- * What the peer tells to have received says how long bytes are under way. Where that is longer than
- * it may be, so much less is sent ahead (by Little's law bytes under way are rate times delay);
- * else twice as much, wherever the window was what held bytes back.
+ * The peer's acknowledgements show how long bytes take to arrive. If that time exceeds the limit,
+ * the window shrinks in proportion (by Little's law, bytes in flight equal rate times delay). If
+ * the time is well below the limit and data is waiting for the window, the window doubles.
  *
  * @module
  */
 import { SEND_WINDOW_BYTES_FIRST, SEND_WINDOW_BYTES_MIN } from "../../base/limits.ts";
 import type { Clock } from "../../base/runtime/runtime.ts";
 
-/** The bytes up to a place in what was sent. */
+/** A record of one write: the stream offset at which it ended, and its time. */
 interface Mark {
   readonly endBytes: number;
   readonly sentAtMs: number;
-  /** What was under way then, these included. */
+  /** The bytes in flight at that time, including this write. */
   readonly underWayBytes: number;
 }
 
-/** The window of one connection. */
 export class SendWindow {
   readonly #clock: Clock;
   readonly #wayMs: number;
   readonly #delayMsMax: number;
-  /** What was sent and not told to be received, oldest first. */
+  /** The writes that the peer has not acknowledged yet, oldest first. */
   #marks: Mark[] = [];
   #bytes = SEND_WINDOW_BYTES_FIRST;
 
   /**
-   * Creates the window of a new connection.
+   * Creates the window for a new connection.
    *
-   * @param options `wayMs` is how long a byte takes there and an answer back where nothing waits;
-   * `delayMsMax` by how much more bytes may be late.
+   * @param options `wayMs` is the round-trip time without queueing. `delayMsMax` is the additional
+   *   delay that queueing may add.
    */
   constructor(clock: Clock, options: { readonly wayMs: number; readonly delayMsMax: number }) {
     this.#clock = clock;
@@ -41,17 +40,20 @@ export class SendWindow {
     this.#delayMsMax = options.delayMsMax;
   }
 
-  /** How many bytes may be under way. */
+  /** The maximum number of bytes in flight. */
   get bytes(): number {
     return this.#bytes;
   }
 
-  /** Notes that everything up to `endBytes` was sent. */
+  /** Records that the stream was written up to the offset `endBytes`. */
   sent(endBytes: number, underWayBytes: number): void {
     this.#marks.push({ endBytes, sentAtMs: this.#clock.nowMs(), underWayBytes });
   }
 
-  /** The peer has everything up to `endBytes`; `isHolding` tells that more waits for the window. */
+  /**
+   * Adjusts the window after the peer has acknowledged the stream up to `endBytes`. `isHolding` is
+   * true if more data is waiting for space in the window.
+   */
   received(endBytes: number, isHolding: boolean): void {
     let last: Mark | null = null;
     while (this.#marks.length > 0 && this.#marks[0]!.endBytes <= endBytes) {
@@ -66,7 +68,10 @@ export class SendWindow {
     } else if (isHolding && takenMs <= this.#wayMs + this.#delayMsMax / 2) this.#bytes *= 2;
   }
 
-  /** Nothing was sent for a while: the line may be another one. */
+  /**
+   * Shrinks the window to at most its initial size after an idle period, because network conditions
+   * may have changed.
+   */
   reset(): void {
     this.#bytes = Math.min(this.#bytes, SEND_WINDOW_BYTES_FIRST);
   }

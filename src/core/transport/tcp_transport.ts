@@ -1,6 +1,7 @@
 /**
- * The transport of a real node: the connections that it dials to each peer, one and now and then a
- * second for what is large, for what it sends; and those that peers dialed for what it receives.
+ * The TCP transport between nodes. A node sends messages on connections that it dials: one per
+ * peer, plus a second one for large messages when needed. It receives messages on connections that
+ * the peers dial.
  *
  * @module
  */
@@ -31,8 +32,9 @@ import type {
 } from "./transport.ts";
 
 /**
- * Signs of life go out with the next heartbeat, which wakes both sides anyway, when so much has
- * passed of the silence for which a connection is given up; and without one a while later.
+ * Keepalive timing, as fractions of the liveness timeout `silenceMs`. After the first fraction,
+ * keepalives are sent with the next heartbeat, which wakes both sides anyway. After the second, a
+ * timer sends them without waiting for a heartbeat.
  */
 const SIGN_DUE_SHARE = 1 / 8;
 const SIGN_LATEST_SHARE = 1 / 6;
@@ -40,54 +42,58 @@ const SIGN_LATEST_SHARE = 1 / 6;
 /** A connection that a peer dialed. */
 interface Inbound {
   readonly stream: ByteStream;
-  /** Whether the peer is told that it stands. */
+  /** True if the peer's protocol version supports keepalives. */
   readonly isToldSigns: boolean;
-  /** What came behind the hello, and what of it was told to the peer. */
+  /**
+   * The bytes received since the hello. The next field is the count last acknowledged to the peer.
+   */
   receivedBytes: number;
   toldBytes: number;
   isSignDue: boolean;
-  /** The peer has dialed anew: what still comes here is void. */
+  /**
+   * True if the connection was replaced or closed by this node. Further messages on it are ignored.
+   */
   isReplaced: boolean;
 }
 
-/** With so much more received, a peer is told at once: it may hold something back. */
+/**
+ * A keepalive is sent immediately once this many received bytes are unacknowledged, because the
+ * peer may be waiting for space in its send window.
+ */
 const TOLD_BYTES = SEND_WINDOW_BYTES_FIRST;
-/** Where large messages come, it is told of less after so many milliseconds. */
+/** The maximum delay before received bytes are acknowledged on a bulk connection. */
 const TOLD_MS_MAX = 5;
 
-/** What a transport works with. */
 export interface TcpTransportOptions {
   readonly runtime: Runtime;
   readonly nodeId: NodeId;
-  /** A connection without a sign of life for this long is given up, in milliseconds. */
+  /** The liveness timeout. A connection is closed after this long without a keepalive. */
   readonly silenceMs: number;
   /**
-   * With so many bytes under way to a peer that it has not received, large messages and entries go
-   * on a second connection; UNRECEIVED_BYTES_MAX unless given.
+   * If more unacknowledged bytes than this are in flight to a peer, entries use a second connection
+   * (bulk_lane.ts). Default: `UNRECEIVED_BYTES_MAX`.
    */
   readonly unreceivedBytesMax?: number | undefined;
   readonly handler: TransportHandler;
-  /** Where is counted what goes to a peer and comes from it; nowhere unless given. */
+  /** Returns the traffic counters to update for a peer. Default: traffic is not counted. */
   readonly countsOf?: (peer: NodeId) => PeerCounts;
 }
 
-/** Peers by TCP. */
 export class TcpTransport implements Transport {
   watcher: SendWatcher | null = null;
   readonly #options: TcpTransportOptions;
   readonly #links = new Map<NodeId, PeerLink>();
-  /** The latest connection that each peer dialed, and the latest one for its large messages. */
+  /** The latest incoming connection of each peer. `#inboundBulk` has those for large messages. */
   readonly #inbound = new Map<NodeId, Inbound>();
   readonly #inboundBulk = new Map<NodeId, Inbound>();
   #signTimer: TimerHandle | null = null;
-  /** When signs of life were last given. */
+  /** The time at which keepalives were last sent. */
   #signsAtMs: number;
-  /** How long after that they are due, and how long at the latest, in milliseconds. */
+  /** The earliest and the latest time for the next keepalives, relative to `#signsAtMs`. */
   readonly #signsDueMs: number;
   readonly #signsLatestMs: number;
   #closed = false;
 
-  /** Creates a transport without peers. */
   constructor(options: TcpTransportOptions) {
     this.#options = options;
     this.#signsAtMs = options.runtime.clock.nowMs();
@@ -97,8 +103,8 @@ export class TcpTransport implements Transport {
   }
 
   /**
-   * Dials these peers from now on, and no others. The connection that one dialed who is none any
-   * more ends too: it dials again, and hears that it was removed.
+   * Sets the peers to stay connected to. Also closes the incoming connections of removed peers. A
+   * removed peer then redials, and learns from the handshake that it was removed.
    */
   setPeers(peers: readonly PeerAddress[]): void {
     const wanted = new Map(peers.map((peer) => [peer.id, peer]));
@@ -116,45 +122,44 @@ export class TcpTransport implements Transport {
     }
   }
 
-  /** Queues a message. */
   send(to: NodeId, message: PeerWord, records: readonly Uint8Array[]): void {
     if (message.type === "appendEntriesRequest" && message.entries === null) this.#heartbeat();
     if (this.watcher !== null && this.isConnected(to)) this.watcher.sent(to, message);
     this.#links.get(to)?.send(message, records);
   }
 
-  /** Writes what was queued. */
   flush(): void {
     for (const link of this.#links.values()) link.flush();
   }
 
-  /** Whether a connection to `peer` stands. */
   isConnected(peer: NodeId): boolean {
     return this.#links.get(peer)?.isConnected ?? false;
   }
 
-  /** What `peer` last answered a hello with. */
+  /** Returns the latest handshake response from `peer`, or null if there was none. */
   peerReply(peer: NodeId): HelloReply | null {
     return this.#links.get(peer)?.reply ?? null;
   }
 
-  /** The address at which `peer` is dialed, or null if it is not a peer. */
+  /** Returns the address at which `peer` is dialed, or null if it is not a peer. */
   dialedAddress(peer: NodeId): Address | null {
     return this.#links.get(peer)?.address ?? null;
   }
 
-  /** Ends the connections that `peer` dialed. Messages that still arrive on them are dropped. */
+  /** Closes the connections that `peer` dialed. Messages that still arrive on them are dropped. */
   endAccepted(peer: NodeId): void {
     endInbound(this.#inboundBulk, peer);
     endInbound(this.#inbound, peer);
   }
 
-  /** Ends the connection to each peer for whose answer to the hello `check` throws by now. */
+  /**
+   * Validates each peer's handshake response again, and closes the connection if `check` throws.
+   */
   recheck(check: (peer: NodeId, reply: HelloReply) => void): void {
     for (const [id, link] of this.#links) link.recheck((reply) => check(id, reply));
   }
 
-  /** Serves a connection that a peer dialed and that `reply` accepts. */
+  /** Accepts an incoming peer connection: sends `reply`, then starts receiving messages. */
   accept(connection: GreetedConnection, reply: HelloReply): void {
     const { stream, hello, decoder } = connection;
     const from = hello.nodeId;
@@ -168,13 +173,13 @@ export class TcpTransport implements Transport {
     };
     const isBulk = hello.role === "bulk";
     const kind = isBulk ? this.#inboundBulk : this.#inbound;
-    // An older connection of the same peer is dead, or will be: a peer keeps one of each kind, and
-    // begins with the first.
+    // Close the connections that this one replaces. A peer has at most one main and one bulk
+    // connection. It dials the main connection first, so a new main connection replaces both.
     endInbound(this.#inboundBulk, from);
     if (!isBulk) endInbound(kind, from);
     kind.set(from, inbound);
     stream.write(encodePeerMessage({ type: "helloReply", reply }));
-    // The peer may have shorter timeouts: it is to know how long to wait for the next one.
+    // Send a keepalive now to announce our interval, because the peer may use shorter timeouts.
     this.#giveSign(inbound);
     decoder.frameBytesMax = FRAME_BYTES_MAX;
     connection.handOver({
@@ -195,7 +200,6 @@ export class TcpTransport implements Transport {
     this.#receive(from, inbound, decoder);
   }
 
-  /** Ends every connection to and from peers. */
   close(): void {
     this.#closed = true;
     if (this.#signTimer !== null) this.#options.runtime.clock.clearTimer(this.#signTimer);
@@ -211,7 +215,8 @@ export class TcpTransport implements Transport {
     const { handler, unreceivedBytesMax = UNRECEIVED_BYTES_MAX } = this.#options;
     const failed = (error: Error): void => {
       handler.failed(peer.id, error);
-      // A host that is out of reach answers nothing: only one that is there refuses.
+      // ECONNREFUSED shows that the host is up but the process is not. An unreachable host would
+      // not respond at all.
       const isRefused = error instanceof NetworkError && error.code === "ECONNREFUSED";
       if (isRefused && !this.#inbound.has(peer.id)) handler.gone(peer.id);
     };
@@ -238,13 +243,13 @@ export class TcpTransport implements Transport {
         this.#options.handler.message(from, message);
       }
     } catch (error) {
-      // Whatever a peer sends ends its connection at most.
+      // Invalid input from a peer only closes its connection. It must not crash the node.
       this.#options.handler.failed(from, error instanceof Error ? error : new Error(String(error)));
       inbound.stream.destroy();
     }
   }
 
-  /** A heartbeat goes out or has come in. */
+  /** Sends keepalives if they are due. Called whenever a heartbeat is sent or received. */
   #heartbeat(): void {
     const sinceMs = this.#options.runtime.clock.nowMs() - this.#signsAtMs;
     if (sinceMs >= this.#signsDueMs && !this.#closed) this.#giveSigns(sinceMs);
@@ -260,20 +265,23 @@ export class TcpTransport implements Transport {
   }
 
   /**
-   * Tells every peer that knows of it that the connection which it dialed stands, and looks at
-   * those that this node dialed. `sinceMs` is the time since that was done last.
+   * Sends a keepalive on each incoming connection that supports them, and checks the liveness of
+   * the outgoing connections. `sinceMs` is the time since the previous call.
    */
   #giveSigns(sinceMs: number): void {
     this.#signsAtMs += sinceMs;
     this.#armSignTimer();
     for (const inbound of this.#inbound.values()) this.#giveSign(inbound);
     for (const inbound of this.#inboundBulk.values()) this.#giveSign(inbound);
-    // Where this process stood still, what came meanwhile waits to be read.
+    // Skip the check if this process was paused, because the peers' keepalives may still be unread.
     if (sinceMs > 2 * this.#signsLatestMs) return;
     for (const link of this.#links.values()) link.checkSilence();
   }
 
-  /** What the peer holds back must not wait for the next round of signs. */
+  /**
+   * Schedules an early keepalive, so that a peer with a full send window need not wait for the next
+   * regular one.
+   */
   #giveSignSoon(inbound: Inbound): void {
     if (inbound.isSignDue) return;
     inbound.isSignDue = true;
@@ -292,7 +300,7 @@ export class TcpTransport implements Transport {
   }
 }
 
-/** Ends the connection that a peer dialed before, if there is one. */
+/** Closes the incoming connection from the peer `from`, if there is one. */
 function endInbound(kind: Map<NodeId, Inbound>, from: NodeId): void {
   const old = kind.get(from);
   if (old === undefined) return;

@@ -1,7 +1,7 @@
 /**
- * The refusal by which one side tells the other why TLS brings no connection about: the answer to a
- * hello, which programs of every version read, whether or not they can encrypt. Whoever dials says
- * it likewise.
+ * The message that reports to the other side why a TLS connection failed. It is encoded as a
+ * handshake response, which every release can read, with or without TLS support. Both the dialing
+ * and the listening side send it.
  *
  * @module
  */
@@ -9,13 +9,15 @@ import type { ReasonCode } from "../../base/reason_codes.ts";
 import { type HelloReply, refuseHello } from "../wire/messages/hello.ts";
 import { encodeGreeting } from "../wire/messages/hello_codec.ts";
 
-/** Nothing is said of this side but the reason: the other one has not shown who it is. */
+/**
+ * Encodes a TLS refusal. It reveals only the reason, because the other side is not authenticated.
+ */
 export function writeTlsRefusal(reason: string, reasonCode?: ReasonCode): Uint8Array {
   const reply: HelloReply = { ...refuseHello("noCommonVersion", reason), reasonCode };
   return encodeGreeting({ type: "helloReply", reply });
 }
 
-/** Whether that is what somebody answers: a node that speaks for itself has an id. */
+/** True if the reply is a TLS refusal. A real protocol version mismatch has a non-zero node id. */
 export function isTlsRefusal({ refusal, nodeId }: HelloReply): boolean {
   return refusal === "noCommonVersion" && nodeId === 0;
 }

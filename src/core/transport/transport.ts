@@ -1,13 +1,12 @@
 /**
- * The interface by which a node talks to its peers: messages in order on each connection, or not at
- * all.
+ * The interface through which a node exchanges messages with its peers.
  *
  * # Contract
  *
- * A message may be lost, at any time and without a word; Raft sends again. It is never changed.
- * Those to one peer that do arrive do so in their order, but that small ones may overtake large
- * ones. `lost` tells that a connection ended, so that what was sent on it and not answered is known
- * to be in doubt.
+ * A message may be lost at any time without notification. Raft retransmits it. A message is never
+ * altered. Messages to one peer arrive in order, except that small messages may overtake large
+ * ones. The `lost` callback reports that a connection has ended, so any unanswered message sent on
+ * it may have been lost.
  *
  * No method blocks, waits or throws.
  *
@@ -20,85 +19,92 @@ import type { FrameDecoder } from "../wire/format/frame.ts";
 import type { Hello, HelloReply } from "../wire/messages/hello.ts";
 import type { PeerFrame, PeerWord } from "../wire/messages/peer_codec.ts";
 
-/** A peer and where it is dialed. */
 export interface PeerAddress {
   readonly id: NodeId;
   readonly address: Address;
 }
 
-/** What a transport counts of one peer, over all connections; whoever makes it reads it. */
+/**
+ * Traffic counters for one peer, over all its connections. The transport updates them, and their
+ * creator reads them.
+ */
 export interface PeerCounts {
-  /** Messages, without hellos and signs of life. */
+  /** The bytes of messages sent, excluding handshakes and keepalives. */
   sentBytes: number;
   receivedBytes: number;
-  /** Messages that were dropped as no connection stood. */
+  /** The number of messages dropped because there was no established connection. */
   droppedCount: number;
-  /** Takes the time from a heartbeat to its answer. */
+  /** Collects the round-trip times of heartbeats. */
   readonly roundTrips: { add(durationMs: number): void };
 }
 
-/** A connection that somebody dialed, and whose hello was read. */
+/** An incoming connection whose hello (handshake request) has been read. */
 export interface GreetedConnection {
   readonly stream: ByteStream;
   readonly hello: Hello;
-  /** What came behind the hello. */
+  /** Holds any bytes that arrived after the hello. */
   readonly decoder: FrameDecoder;
-  /** Takes the stream over: what arrives from now on goes to `handler`. */
+  /** Routes all further data on the stream to `handler`. */
   readonly handOver: (handler: ByteStreamHandler) => void;
 }
 
-/** Receives what comes from peers, and speaks for this node. */
+/** The callbacks through which a transport delivers messages and connection events to the node. */
 export interface TransportHandler {
-  /** The hello for a peer, as it is when it is said. */
+  /** Returns the hello for a new connection to `peer`. Called just before the hello is sent. */
   hello(peer: NodeId): Hello;
   /**
-   * A message of a peer that said hello, its records not yet verified. Throws a ProtocolError for
-   * what cannot be: the connection is closed.
+   * Delivers a message from a peer that has completed the handshake. Its log records are not
+   * verified yet. Throw a ProtocolError for an invalid message to close the connection.
    */
   message(from: NodeId, frame: PeerFrame): void;
   /**
-   * `peer` accepts: from the next turn on, what is sent goes out. Throws where the peer is not who
-   * it should be: the connection is closed.
+   * Called when `peer` accepts the handshake. Messages can be sent from the next event loop
+   * iteration on. Throw to close the connection if the peer has the wrong identity.
    */
   connected(peer: NodeId, reply: HelloReply): void;
-  /** The connection to `peer` ended: what was sent and not answered may be lost. */
+  /** Called when the connection to `peer` ends. Unanswered messages may have been lost. */
   lost(peer: NodeId): void;
   /**
-   * The process of `peer` is gone: no connection with it stands, and nobody listens where it is
-   * dialed. Comes again with every dial while that lasts.
+   * Called if the process of `peer` is down: there is no connection to or from it, and its address
+   * refuses connections. Called again for each refused dial.
    */
   gone(peer: NodeId): void;
-  /** A heartbeat goes ahead of entries that are under way to `peer`: one more than was given. */
+  /**
+   * Called when the transport sends an extra heartbeat to `peer`, ahead of entries that are still
+   * in flight (bulk_lane.ts).
+   */
   wentAhead?(peer: NodeId, message: AppendEntriesRequest): void;
-  /** `peer` answered the hello with a refusal; the transport goes on dialing. */
+  /** Called if `peer` rejects the handshake. The transport keeps redialing. */
   refused(peer: NodeId, reply: HelloReply): void;
-  /** A connection to or from `peer` failed or did not come about, for the log. */
+  /**
+   * Reports, for logging, that a connection to or from `peer` failed or could not be established.
+   */
   failed(peer: NodeId, error: Error): void;
 }
 
-/** Hears of each message that goes to a peer. It changes nothing. */
+/** A read-only observer of the messages that are sent to peers. */
 export interface SendWatcher {
-  /** This message goes out, on a connection that stands. */
+  /** Called for each message that is queued on an established connection. */
   sent(to: NodeId, message: PeerWord): void;
 }
 
-/** A way to send to peers. */
+/** Sends messages to peers. The delivery guarantees are at the top of this file. */
 export interface Transport {
-  /** Who wants to hear of what is sent; null or left out for nobody. */
+  /** An optional observer of sent messages. */
   watcher?: SendWatcher | null;
-  /** Dials these peers from now on, and no others. */
+  /** Sets the peers to stay connected to, and disconnects from all others. */
   setPeers(peers: readonly PeerAddress[]): void;
   /**
-   * Queues a message for `to`, with the records that an AppendEntries carries. Dropped where no
-   * connection stands.
+   * Queues a message for the peer `to`. `records` are the entries of an AppendEntries request. The
+   * message is dropped if there is no established connection.
    */
   send(to: NodeId, message: PeerWord, records: readonly Uint8Array[]): void;
-  /** Sends what was queued: one socket write a connection. */
+  /** Sends the queued messages, batched into one socket write per connection. */
   flush(): void;
-  /** Whether a connection to `peer` stands. */
+  /** True if the outgoing connection to `peer` is established. */
   isConnected(peer: NodeId): boolean;
-  /** What `peer` said of itself when it last answered a hello, or null. */
+  /** Returns the latest handshake response from `peer`, or null if there was none. */
   peerReply(peer: NodeId): HelloReply | null;
-  /** Ends every connection to and from peers. */
+  /** Closes all connections to and from peers. */
   close(): void;
 }
