@@ -1,5 +1,5 @@
 /**
- * The log text for an error that ended a connection while the node was reading from it.
+ * Formats the log message for an error that closed a connection while the node was reading from it.
  *
  * @module
  */
@@ -7,7 +7,10 @@ import { ProtocolError } from "../../base/errors.ts";
 import { ForeignBytesError } from "./format/frame.ts";
 import { RefusedByDialerError } from "./messages/hello_codec.ts";
 
-/** A decoder's message names only the defect, so this adds that the sender caused it. */
+/**
+ * Returns the text to log. A decoder error describes only the malformed data, so this function adds
+ * that the other side of the connection sent that data.
+ */
 export function describeReceiveFailure(error: Error): string {
   const explainsItself = error instanceof ForeignBytesError ||
     error instanceof RefusedByDialerError;

@@ -1,6 +1,6 @@
 /**
- * The messages of etcd's services Cluster, Maintenance and Auth, and of gRPC's own about health, as
- * far as they are answered here.
+ * The protobuf messages of etcd's Cluster, Maintenance and Auth services, and of the gRPC health
+ * service. Only the messages and fields that this server supports are defined.
  *
  * @module
  */
@@ -96,5 +96,5 @@ export const AuthStatusResponse = messageType("AuthStatusResponse", {
 export const HealthCheckRequest = messageType("HealthCheckRequest", { service: text(1) });
 export const HealthCheckResponse = messageType("HealthCheckResponse", { status: short(1) });
 
-/** What is not read of a request, and what an answer without a word is. */
+/** A message without fields, for requests whose fields are ignored and for empty responses. */
 export const Empty = messageType("Empty", {});

@@ -1,11 +1,10 @@
 /**
- * The messages of etcd's service KV that run tens of thousands of times a second, read and written
- * by hand: a plain put, the range of one key, and the transaction that puts a key where nobody has
- * changed it meanwhile, which Kubernetes writes everything by.
+ * Hand-written protobuf codec for the most frequent messages of etcd's KV service: a plain put, a
+ * read of one key, and the compare-and-swap transaction that Kubernetes uses for its writes.
  *
- * Whatever has another field is left to the tables of protobuf/binary.ts, which read and write
- * these as well, to the same values and bytes. By them such a transaction takes a node 19 µs in
- * place of 13.
+ * A message with any other field falls back to the generic codec in protobuf/binary.ts. The generic
+ * codec handles these three messages too, and produces the same values and bytes. It is slower:
+ * with it, a node needs 19 µs for such a transaction instead of 13 µs.
  *
  * @module
  */
@@ -22,7 +21,7 @@ import type {
 const TWO_POW_32 = 4294967296;
 const NO_BYTES = new Uint8Array(0);
 
-/** Goes through the fields of a message; `isGood` is false once it is anything but expected. */
+/** Reads protobuf fields in order. Unexpected input sets `isGood` to false and does not throw. */
 class Cursor {
   bytes: Uint8Array = NO_BYTES;
   at = 0;
@@ -36,7 +35,7 @@ class Cursor {
     this.isGood = true;
   }
 
-  /** Goes past a tag of one byte, if it is there. */
+  /** Consumes the next byte if it equals `tag`. Returns true if the byte was consumed. */
   takes(tag: number): boolean {
     if (this.at >= this.end || this.bytes[this.at] !== tag) return false;
     this.at += 1;
@@ -46,7 +45,7 @@ class Cursor {
   integer(): number {
     let value = 0;
     let factor = 1;
-    // Larger ones than 2^49 are left to others.
+    // Read at most 7 bytes. Values of 2^49 or more fall back to the generic codec.
     for (let count = 0; count < 7 && this.at < this.end; count += 1) {
       const byte = this.bytes[this.at]!;
       this.at += 1;
@@ -58,7 +57,7 @@ class Cursor {
     return 0;
   }
 
-  /** Reads a length, and returns where it leads to. */
+  /** Reads a length prefix and returns the offset at which the field's content ends. */
   innerEnd(): number {
     const end = this.integer() + this.at;
     if (end <= this.end) return end;
@@ -73,26 +72,26 @@ class Cursor {
     return chunk;
   }
 
-  /** The bytes of a field that has to come now. */
+  /** Reads a required bytes field. Marks the input as invalid if the next tag is not `tag`. */
   field(tag: number): Uint8Array {
     if (this.takes(tag)) return this.chunk();
     this.isGood = false;
     return NO_BYTES;
   }
 
-  /** Whether all was as expected, up to exactly here. */
+  /** True if the input was valid so far and the cursor is exactly at `end`. */
   isAt(end: number): boolean {
     return this.isGood && this.at === end;
   }
 }
 
 const cursor = new Cursor();
-/** The tags of fields, with how they are laid out. */
+/** Protobuf tags of length-delimited fields: `(field number << 3) | 2`. */
 const FIELD_1_BYTES = 0x0a;
 const FIELD_2_BYTES = 0x12;
 const FIELD_3_BYTES = 0x1a;
 
-/** Reads a put that has nothing but a key and a value; null where it is anything else. */
+/** Decodes a put request that has only a key and a value. Returns null for any other request. */
 export function readHotPut(bytes: Uint8Array): PutRequest | null {
   cursor.begin(bytes);
   const put = readPut();
@@ -105,7 +104,7 @@ function readPut(): PutRequest {
   return { key, value, lease: 0n, prevKv: false, ignoreValue: false, ignoreLease: false };
 }
 
-/** Reads a range of one key; null where it is anything else. */
+/** Decodes a range request for a single key. Returns null for any other request. */
 export function readHotRange(bytes: Uint8Array): RangeRequest | null {
   cursor.begin(bytes);
   const range = readRange();
@@ -131,14 +130,14 @@ function readRange(): RangeRequest {
 }
 
 /**
- * Reads a transaction that compares the revision of a key, and puts one, or else reads one; null
- * where it is anything else.
+ * Decodes a compare-and-swap transaction: one comparison of a key's mod revision, one put on
+ * success, and optionally one single-key read on failure. Returns null for any other transaction.
  */
 export function readHotTransaction(bytes: Uint8Array): TxnRequest | null {
   cursor.begin(bytes);
   if (!cursor.takes(FIELD_1_BYTES)) return null;
   const compareEnd = cursor.innerEnd();
-  // "Equal" is the default, and not sent. The target is the revision that changed the key last.
+  // The operator EQUAL is the protobuf default, so it is not sent. The target must be MOD (2).
   if (!cursor.takes(0x10) || !cursor.takes(2)) return null;
   const key = cursor.field(FIELD_3_BYTES);
   if (!cursor.takes(0x30)) return null;
@@ -176,18 +175,17 @@ function stepOf(
   return { requestRange, requestPut, requestDeleteRange: undefined, requestTxn: undefined };
 }
 
-/** The responses of one node. */
+/** Encodes the most frequent KV responses of one node. */
 export class HotResponses {
-  /** What all headers begin with: who answers. */
+  /** The encoded cluster id and member id, with which every response header starts. */
   readonly #who: Uint8Array;
 
-  /** Creates it for what stands in the header of each. */
   constructor({ clusterId, memberId }: Pick<ResponseHeader, "clusterId" | "memberId">) {
     const bytes = [0x08, ...wideBytes(clusterId), 0x10, ...wideBytes(memberId)];
     this.#who = Uint8Array.from(bytes);
   }
 
-  /** The response to a put. */
+  /** Encodes the response to a put. */
   put(revision: number, raftTerm: number): Uint8Array {
     const headerBytes = this.#headerBytes(revision, raftTerm);
     const bytes = new Uint8Array(2 + headerBytes);
@@ -195,13 +193,13 @@ export class HotResponses {
     return bytes;
   }
 
-  /** The response to a transaction whose one step was to put a key. */
+  /** Encodes the response to a successful transaction whose only operation was a put. */
   transaction(revision: number, raftTerm: number): Uint8Array {
     const headerBytes = this.#headerBytes(revision, raftTerm);
     const revisionBytes = 1 + integerBytes(revision);
     const bytes = new Uint8Array(2 + headerBytes + 2 + 6 + revisionBytes);
     const at = this.#writeHeader(bytes, { revision, raftTerm, headerBytes });
-    // It has succeeded. Then a response, with the response to a put, with a header.
+    // Write `succeeded = true`, then the nested ResponseOp, PutResponse and ResponseHeader.
     bytes[at] = 0x10;
     bytes[at + 1] = 1;
     bytes[at + 2] = FIELD_3_BYTES;
@@ -215,7 +213,7 @@ export class HotResponses {
     return bytes;
   }
 
-  /** The response to a range of one key that belongs to no lease. */
+  /** Encodes the response to a read of a single key. The key must not have a lease. */
   range(
     key: Uint8Array,
     found: KvGetResult,
@@ -240,7 +238,7 @@ export class HotResponses {
       bytes.set(value, at);
       at += value.length;
     }
-    // The count.
+    // Write `count = 1`.
     bytes[at] = 0x20;
     bytes[at + 1] = 1;
     return bytes;
@@ -250,7 +248,7 @@ export class HotResponses {
     return this.#who.length + 2 + integerBytes(revision) + integerBytes(raftTerm);
   }
 
-  /** Headers have less than 128 bytes. */
+  /** A header is always shorter than 128 bytes, so its length prefix is a single byte. */
   #writeHeader(
     bytes: Uint8Array,
     { revision, raftTerm, headerBytes }: {

@@ -1,5 +1,5 @@
 /**
- * The messages of etcd's service KV, as its clients send and expect them.
+ * Protobuf message definitions of etcd's KV service.
  *
  * @module
  */
@@ -19,7 +19,7 @@ import {
   word,
 } from "../protobuf/message_type.ts";
 
-/** Stands in every answer. */
+/** The header that every etcd response includes. */
 export const ResponseHeader = messageType("ResponseHeader", {
   clusterId: wideUnsigned(1),
   memberId: wideUnsigned(2),
@@ -111,7 +111,7 @@ export const Compare = messageType("Compare", {
 });
 export type Compare = MessageValue<typeof Compare>;
 
-/** A step of a transaction, which may be a transaction itself. */
+/** One operation of a transaction. The operation can be a nested transaction. */
 export interface RequestOp {
   readonly requestRange: RangeRequest | undefined;
   readonly requestPut: PutRequest | undefined;
@@ -136,7 +136,7 @@ export const TxnRequest: MessageType<TxnRequest> = messageType("TxnRequest", {
   failure: list(message(3, () => RequestOp)),
 });
 
-/** What a step found. */
+/** The result of one operation of a transaction. */
 export interface ResponseOp {
   readonly responseRange: RangeResponse | undefined;
   readonly responsePut: PutResponse | undefined;
@@ -167,7 +167,7 @@ export const CompactionRequest = messageType("CompactionRequest", {
 });
 export type CompactionRequest = MessageValue<typeof CompactionRequest>;
 
-/** The answer to whatever has nothing else to say. */
+/** The message type for all responses that contain only a header. */
 export const HeaderResponse = messageType("HeaderResponse", {
   header: message(1, () => ResponseHeader),
 });

@@ -1,5 +1,5 @@
 /**
- * The messages of etcd's service Lease. Ids have 64 bits, and may be negative.
+ * Protobuf message definitions of etcd's Lease service. Lease ids are signed 64-bit integers.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * The messages of etcd's services Lock and Election.
+ * Protobuf message definitions of etcd's Lock and Election services.
  *
  * @module
  */
@@ -20,7 +20,7 @@ export const LockResponse = messageType("LockResponse", {
 });
 export const UnlockRequest = messageType("UnlockRequest", { key: bytes(1) });
 
-/** The place of a candidate, who leads with it. */
+/** Identifies the key with which a candidate won an election. It is the proof of leadership. */
 export const LeaderKey = messageType("LeaderKey", {
   name: bytes(1),
   key: bytes(2),

@@ -1,5 +1,5 @@
 /**
- * The messages of etcd's service Watch. One stream carries many watches.
+ * Protobuf message definitions of etcd's Watch service. One stream carries many watches.
  *
  * @module
  */

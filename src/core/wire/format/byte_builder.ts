@@ -1,23 +1,25 @@
 /**
- * A growing buffer that many frames are written into, so that one socket write carries them all.
+ * A growable buffer that batches many frames into one socket write.
  *
  * @module
  */
 import { assert } from "../../../base/assert.ts";
 import type { ByteStream } from "../../../base/runtime/runtime.ts";
 
-/** How much is allocated at a time: many small messages share one allocation. */
+/** Allocation size. Many small messages share one allocation, called a slab. */
 const SLAB_BYTES_DEFAULT = 64 * 1024;
 
-/** The first allocation; each further one is twice as large. Many connections say little. */
+/**
+ * Size of the first slab, which is small because many connections send little data. Each later slab
+ * is twice as large, up to the configured slab size.
+ */
 const FIRST_SLAB_BYTES = 1024;
 
 const EMPTY = new Uint8Array(0);
 
 /**
- * Collects bytes. What {@linkcode take} hands out is never written to again, as a socket needs it:
- * what is written next goes behind it, or into a new allocation.
- *
+ * An append-only byte buffer. Bytes returned by {@linkcode take} are never modified again, so a
+ * socket can safely hold on to them. Later writes go after those bytes or into a new allocation.
  * @example
  * ```ts
  * import { ByteBuilder } from "./byte_builder.ts";
@@ -30,32 +32,32 @@ const EMPTY = new Uint8Array(0);
  */
 export class ByteBuilder {
   readonly #slabBytes: number;
-  /** How much the next allocation takes at least. */
+  /** Minimum size of the next allocation. */
   #nextSlabBytes: number;
   #bytes: Uint8Array = EMPTY;
-  /** Where what was not taken yet starts. */
+  /** Offset of the first byte that `take` has not returned yet. */
   #start = 0;
-  /** Behind the last byte; everything from here on is zero. */
+  /** Offset after the last written byte. All bytes from this offset on are zero. */
   #end = 0;
 
-  /** Creates an empty one; nothing is allocated before the first use. */
+  /** Creates an empty builder. Memory is allocated lazily, on the first write. */
   constructor(slabBytes: number = SLAB_BYTES_DEFAULT) {
     assert(slabBytes > 0, () => `slab of ${slabBytes} bytes is not empty`);
     this.#slabBytes = slabBytes;
     this.#nextSlabBytes = Math.min(FIRST_SLAB_BYTES, slabBytes);
   }
 
-  /** How many bytes {@linkcode take} would hand out. */
+  /** The number of bytes that {@linkcode take} would return. */
   get length(): number {
     return this.#end - this.#start;
   }
 
-  /** Where {@linkcode reserve} gives offsets into; another one after each call of it. */
+  /** The underlying buffer. Read it after {@linkcode reserve}, because that call can replace it. */
   get bytes(): Uint8Array {
     return this.#bytes;
   }
 
-  /** Appends `count` zeros and returns the offset of the first in `bytes`, to be overwritten. */
+  /** Appends `count` zero bytes for the caller to overwrite. Returns their offset in `bytes`. */
   reserve(count: number): number {
     assert(count >= 0, "count {} is not negative", count);
     if (this.#end + count > this.#bytes.length) this.#grow(count);
@@ -64,17 +66,16 @@ export class ByteBuilder {
     return offset;
   }
 
-  /** Appends a copy of `bytes`. */
   append(bytes: Uint8Array): void {
     const offset = this.reserve(bytes.length);
     this.#bytes.set(bytes, offset);
   }
 
-  /** Hands out everything since the last call: a view that is never written to again. */
+  /** Returns a view of all bytes written since the last call. The view is never modified again. */
   take(): Uint8Array {
     const taken = this.#bytes.subarray(this.#start, this.#end);
     this.#start = this.#end;
-    // A large buffer must not stay in memory for the sake of a few small messages.
+    // Release an oversized buffer, so that later small messages do not keep it in memory.
     if (this.#bytes.length > this.#slabBytes) {
       this.#bytes = EMPTY;
       this.#start = 0;
@@ -84,22 +85,23 @@ export class ByteBuilder {
   }
 
   /**
-   * Sends everything since the last call of this or of {@linkcode take}. Where the stream is done
-   * with it at once, its memory is used again: new memory is a page fault for every 4 KiB.
+   * Writes all pending bytes to `stream`. If the stream consumes the bytes synchronously, their
+   * memory is reused, because new memory costs a page fault for every 4 KiB.
    */
   sendTo(stream: Pick<ByteStream, "write">): void {
     const start = this.#start;
     const taken = this.take();
     const end = start + taken.length;
     const isDone = stream.write(taken);
-    // A large buffer is gone, and whoever heard of the write may have written more behind it.
+    // Do not reuse the memory if `take` released the buffer, or if a callback of the write appended
+    // more bytes.
     if (!isDone || this.#bytes.buffer !== taken.buffer || this.#end !== end) return;
     taken.fill(0);
     this.#start = start;
     this.#end = start;
   }
 
-  /** Doubles at least, so that the copies stay linear in what was written. */
+  /** Grows the buffer to at least twice the pending bytes, so that total copying stays linear. */
   #grow(count: number): void {
     const length = this.length;
     const wanted = length + count;

@@ -1,20 +1,21 @@
 /**
- * Frames: the standard stream framing of Cap'n Proto, exactly one segment a message, cut out of a
- * stream of bytes, and their checksum. So `capnp decode` reads what was captured on a connection.
+ * Splits a byte stream into frames, and computes and verifies frame checksums. Frames use the
+ * standard stream framing of Cap'n Proto with exactly one segment per message, so `capnp decode`
+ * can read captured traffic.
  *
  * ```
  * offset  size  field
- *      0     4  segments less one: 0
+ *      0     4  segment count minus one: always 0
  *      4     4  size of the segment in words of 8 bytes
  *      8     n  the segment
  * ```
  *
- * Whatever else arrives (a browser, a TLS client, a port scanner, a flipped bit) is refused by its
- * first bytes, before anything is allocated for it. Memory grows with what has arrived, never with
- * what a header announces.
+ * Other input, such as an HTTP request, a TLS handshake, a port scan or a corrupt header, is
+ * rejected after its first bytes, before memory is allocated for it. Memory use grows with the
+ * bytes received, never with the untrusted size in the header.
  *
- * The checksum is CRC-32 of all bytes of the frame, with the four bytes that hold it as zero. It is
- * the first field of both root structs, PeerMessage and ClientMessage.
+ * The checksum is the CRC-32 of the whole frame, computed with the four checksum bytes set to zero.
+ * It is the first field of both root structs, PeerMessage and ClientMessage.
  *
  * @module
  */
@@ -25,65 +26,68 @@ import { ProtocolError } from "../../../base/errors.ts";
 import { FRAME_BYTES_MAX } from "../../../base/limits.ts";
 import { crc32, crc32OfWords } from "../../../base/runtime/checksum.ts";
 
-/** The bytes in front of the segment. */
+/** Size of the header that precedes the segment. */
 export const FRAME_HEADER_BYTES = 8;
 
-/** The largest first frame on a connection: a hello. */
+/** Size limit for the first frame on a connection, which is the handshake message. */
 export const HELLO_FRAME_BYTES_MAX = 4 * 1024;
 
-/** A root pointer and a word of data: less cannot carry a message. */
+/** The smallest valid message has a root pointer and one data word. */
 const SEGMENT_WORDS_MIN = 2;
 
-/** The least that is allocated for a frame that spans chunks. */
+/** Minimum allocation for reassembling a frame that spans several chunks. */
 const ASSEMBLY_BYTES_MIN = 4 * 1024;
 
 const EMPTY = new Uint8Array(0);
 
 /**
- * Takes chunks as they arrive and hands out whole frames, each with its header. A frame inside one
- * chunk is a view of it; one that spans chunks is copied together, in time linear in its size.
+ * Turns incoming chunks into complete frames, including their headers. A frame that lies within one
+ * chunk is returned as a view of that chunk. A frame that spans chunks is reassembled by copying,
+ * in linear time.
  *
  * @example
  * ```ts
  * import { FrameDecoder, HELLO_FRAME_BYTES_MAX } from "./frame.ts";
  *
  * const decoder = new FrameDecoder();
- * decoder.frameBytesMax = HELLO_FRAME_BYTES_MAX; // until the hello is there
+ * decoder.frameBytesMax = HELLO_FRAME_BYTES_MAX; // until the handshake message has arrived
  * decoder.push(new Uint8Array(7));
- * decoder.next(); // null: the rest of the header is missing
+ * decoder.next(); // null: the header is incomplete
  * ```
  */
 export class FrameDecoder {
   /**
-   * The largest frame that is accepted, in bytes with its header. Looked at when a header is read,
-   * so a change between two calls of `next` is in effect for the next frame.
+   * Maximum frame size in bytes, including the header. The limit is checked when a header is read,
+   * so a change between two calls of `next` applies to the next frame.
    */
   frameBytesMax: number = FRAME_BYTES_MAX;
 
-  /** The chunk that is being cut, and how far. */
+  /** The chunk that is being split into frames. `#offset` is the read position in it. */
   #chunk: Uint8Array = EMPTY;
   #offset = 0;
-  /** The chunks behind it, where the caller stopped before the end of one. */
+  /** Chunks that were pushed before the current chunk was fully consumed. */
   #queue: Uint8Array[] = [];
-  /** The beginning of a frame that spans chunks; never more than that frame. */
+  /** Reassembly buffer for a frame that spans chunks. It never holds bytes of a later frame. */
   #assembly: Uint8Array = EMPTY;
   #assembledBytes = 0;
   #error: ProtocolError | null = null;
 
-  /** Bytes that arrived and are not part of a frame handed out. */
+  /** The number of bytes that were pushed but not yet returned in a frame. */
   get bufferedBytes(): number {
     const queued = this.#queue.reduce((sum, chunk) => sum + chunk.length, 0);
     return this.#assembledBytes + this.#chunk.length - this.#offset + queued;
   }
 
-  /** Bytes of the frame that has begun and is not whole; 0 until {@linkcode next} has met it. */
+  /**
+   * Bytes received of the current incomplete frame. 0 until {@linkcode next} reaches that frame.
+   */
   get partialBytes(): number {
     return this.#assembledBytes;
   }
 
   /**
-   * Takes the next chunk, which nobody may write to afterwards. A caller that does not draw all
-   * frames at once bounds what it pushes by {@linkcode bufferedBytes}.
+   * Adds a received chunk, which must not be modified afterwards. A caller that does not read all
+   * frames at once should use {@linkcode bufferedBytes} to apply backpressure.
    */
   push(chunk: Uint8Array): void {
     if (this.#offset < this.#chunk.length) {
@@ -96,9 +100,10 @@ export class FrameDecoder {
   }
 
   /**
-   * The next whole frame, or null where more bytes are needed.
+   * Returns the next complete frame, or null if more bytes are needed.
    *
-   * @throws {ProtocolError} If the bytes are no frame or a frame that is too large; then always.
+   * @throws {ProtocolError} If the input is not a frame, or the frame is too large. Every later
+   *   call throws the same error.
    */
   next(): Uint8Array | null {
     if (this.#error !== null) throw this.#error;
@@ -119,8 +124,8 @@ export class FrameDecoder {
   }
 
   /**
-   * Hands out what arrived behind the last frame, for whoever takes the connection over; the
-   * decoder is empty afterwards. Only right behind a frame that {@linkcode next} gave.
+   * Removes and returns the bytes received after the last frame, so that another reader can take
+   * over the connection. Call it only directly after {@linkcode next} has returned a frame.
    */
   takeRest(): Uint8Array {
     assert(
@@ -144,12 +149,12 @@ export class FrameDecoder {
       return null;
     }
     this.#offset = start + frameBytes;
-    // A chunk often is one frame: then no view is made.
+    // Common case: the chunk is exactly one frame, so avoid allocating a view.
     if (frameBytes === this.#chunk.length) return this.#chunk;
     return this.#chunk.subarray(start, this.#offset);
   }
 
-  /** Continues the frame that spans chunks. */
+  /** Continues to reassemble a frame that spans chunks. Returns null if it is still incomplete. */
   #nextAssembled(): Uint8Array | null {
     this.#assembleUpTo(Math.max(FRAME_HEADER_BYTES, this.#assembledBytes));
     const frameBytes = this.#frameBytes(this.#assembly, 0, this.#assembledBytes);
@@ -162,14 +167,14 @@ export class FrameDecoder {
     return frame;
   }
 
-  /** Moves bytes from the chunk until the assembly has `targetBytes` or the chunk is used up. */
+  /** Copies from the current chunk until `#assembly` has `targetBytes` bytes or the chunk ends. */
   #assembleUpTo(targetBytes: number): void {
     const start = this.#assembledBytes;
     const count = Math.min(targetBytes - start, this.#chunk.length - this.#offset);
     assert(count >= 0, () => `${start} assembled bytes are at most ${targetBytes}`);
     const total = start + count;
     if (total > this.#assembly.length) {
-      // Fourfold at a time: linear in what arrived, whatever the header announces.
+      // Grow to four times the bytes received. Never allocate from the untrusted header size alone.
       const capacity = Math.min(targetBytes, Math.max(ASSEMBLY_BYTES_MIN, 4 * total));
       const grown = new Uint8Array(capacity);
       grown.set(this.#assembly.subarray(0, start));
@@ -180,7 +185,9 @@ export class FrameDecoder {
     this.#offset += count;
   }
 
-  /** The size of the frame at `start`, or null while its header is not there. */
+  /**
+   * Validates the header at `start` and returns the frame size. Returns null if it is incomplete.
+   */
   #frameBytes(bytes: Uint8Array, start: number, available: number): number | null {
     if (available < 4) return null;
     if (getUint32(bytes, start) !== 0) throw foreignBytes(bytes, start);
@@ -215,19 +222,19 @@ const HTTP_STARTS = [
   "PRI ",
 ];
 
-/** The bytes belong to another protocol that this program recognizes. */
+/** Thrown if the input looks like another known protocol, such as HTTP, TLS or SSH. */
 export class ForeignBytesError extends ProtocolError {
-  /** What the bytes look like. */
+  /** Describes the detected protocol, for example "it looks like SSH". */
   readonly fault: string;
 
-  /** Creates the error. */
+  /** Creates the error from a description of the detected protocol. */
   constructor(fault: string) {
     super(`Cannot decode the data as a Raft message: ${fault}`);
     this.fault = fault;
   }
 }
 
-/** Says what the bytes at `start`, at least four, look like. */
+/** Creates the error for an invalid header. Guesses the protocol from the first four bytes. */
 function foreignBytes(bytes: Uint8Array, start: number): ProtocolError {
   const first = [...bytes.subarray(start, start + 4)];
   const text = String.fromCharCode(...first);
@@ -251,20 +258,22 @@ function foreignBytes(bytes: Uint8Array, start: number): ProtocolError {
   return new ProtocolError(`Cannot read a message of ${count} segments: expected exactly 1`);
 }
 
-/** Where the checksum is in a frame whose root struct follows its pointer, as in all of ours. */
+/**
+ * Offset of the checksum in frames that we write, whose root struct directly follows its pointer.
+ */
 export const CHECKSUM_OFFSET = FRAME_HEADER_BYTES + 8;
 
-/** Computes and writes the checksum of a frame of ours, whose checksum field is still zero. */
+/** Computes and writes the checksum of an outgoing frame. The checksum field must still be zero. */
 export function sealFrame(frame: Uint8Array): void {
   putUint32(frame, CHECKSUM_OFFSET, crc32(frame));
 }
 
-/** The same for a frame that lies among other bytes. */
+/** Like {@linkcode sealFrame}, for a frame at `offset` in a larger buffer. */
 export function sealFrameAt(bytes: Uint8Array, offset: number, frameBytes: number): void {
   putUint32(bytes, offset + CHECKSUM_OFFSET, crc32OfWords(bytes, offset, offset + frameBytes));
 }
 
-/** The same for a frame in parts, of which the first holds the checksum field. */
+/** Like {@linkcode sealFrame}, for a frame split into parts. The first part holds the checksum. */
 export function sealParts(parts: readonly Uint8Array[]): void {
   let checksum = 0;
   for (const part of parts) checksum = crc32(part, checksum);
@@ -272,9 +281,9 @@ export function sealParts(parts: readonly Uint8Array[]): void {
 }
 
 /**
- * Where the data section of the root struct starts, which is also where the checksum is.
+ * Returns the offset of the root struct's data section, which starts with the checksum.
  *
- * @throws {ProtocolError} If the root pointer does not lead to a struct with data.
+ * @throws {ProtocolError} If the root pointer does not point to a struct with a data section.
  */
 export function rootOffset(frame: Uint8Array): number {
   const low = getUint32(frame, FRAME_HEADER_BYTES) | 0;
@@ -292,10 +301,10 @@ export function rootOffset(frame: Uint8Array): number {
 }
 
 /**
- * Verifies the checksum of a received frame. The field is set to zero meanwhile, for one call of
- * crc32 over the frame as it is costs half of three calls over parts of it.
+ * Verifies the checksum of a received frame. Temporarily sets the checksum field to zero, because
+ * one `crc32` call over the whole frame costs half as much as three calls over its parts.
  *
- * @throws {ProtocolError} If it does not match: bytes were changed on the way.
+ * @throws {ProtocolError} If the checksum does not match, which means corruption in transit.
  */
 export function verifyFrame(frame: Uint8Array): void {
   const offset = rootOffset(frame);

@@ -1,9 +1,10 @@
 /**
- * Frames that are placed by hand, because a library object a message costs a microsecond or more
- * on paths that run hundreds of thousands of times a second. The bytes are valid Cap'n Proto; a
- * reader of this layout falls back to struct_view.ts where it meets another valid one.
+ * Helpers for the fast path, which encodes and decodes frequent messages by hand at fixed offsets.
+ * These messages occur hundreds of thousands of times per second, and a Cap'n Proto library object
+ * would cost a microsecond or more for each.
  *
- * All of them look alike:
+ * The frames are valid Cap'n Proto. If a received frame has a different valid layout, the decoder
+ * falls back to struct_view.ts. All fast-path frames share this fixed layout:
  *
  * ```
  * offset
@@ -12,11 +13,11 @@
  *     16  checksum (32 bits), union tag (16 bits), zero (16 bits)
  *     24  term or request id
  *     32  pointer: the struct of the union member follows
- *     40  that struct: data words, then pointers, then what they point to, in their order
+ *     40  that struct: data words, then pointers, then the pointer targets in order
  * ```
  *
- * These functions take positional parameters as the helpers of bytes.ts do: an object a call would
- * cost more than the call.
+ * Like the helpers in bytes.ts, these functions take positional parameters, because allocating an
+ * options object would cost more than the call itself.
  *
  * @module
  */
@@ -26,30 +27,32 @@ import { INTEGER_MAX } from "../../../base/types.ts";
 import type { ByteBuilder } from "./byte_builder.ts";
 import { FRAME_HEADER_BYTES } from "./frame.ts";
 
-/** Where the struct of the union member starts. */
+/** Offset of the union member's struct in a fixed-layout frame. */
 export const MEMBER_OFFSET = 40;
 
-/** Where the tag of the root's union is, with its low byte first. */
+/** Offset of the root struct's union tag (16 bits, little endian). */
 export const TAG_OFFSET = 20;
 
 const ROOT_POINTER_HIGH = 2 | (1 << 16);
 
-/** The high half of a pointer to a struct of these sizes. */
+/** Returns the upper 32 bits of a Cap'n Proto struct pointer, which encode the section sizes. */
 export function structSize(dataWords: number, pointers: number): number {
   return dataWords | (pointers << 16);
 }
 
-/** The high half of a pointer to `count` bytes. */
+/** Returns the upper 32 bits of a Cap'n Proto pointer to a list of `count` bytes. */
 export function byteListSize(count: number): number {
   return (count << 3) | 2;
 }
 
-/** The bytes that `count` bytes take, padding included. */
+/** Rounds `count` up to a multiple of the 8-byte word size. */
 export function paddedBytes(count: number): number {
   return (count + 7) & ~7;
 }
 
-/** Writes an index, term or id, which must be one. */
+/**
+ * Writes a UInt64, such as an index, a term or an id. Asserts that `value` is a safe integer ≥ 0.
+ */
 export function putInteger(bytes: Uint8Array, offset: number, value: number): void {
   if (!(value >= 0 && value <= INTEGER_MAX && Number.isInteger(value))) {
     assert(false, `${value} is an integer from 0 to 2^53 − 1`);
@@ -57,15 +60,14 @@ export function putInteger(bytes: Uint8Array, offset: number, value: number): vo
   putUint64(bytes, offset, value);
 }
 
-/** A member of the union in a root struct. */
+/** Describes one message type, which is a member of the root struct's union. */
 export interface Member {
-  /** Its union tag. */
   readonly tag: number;
-  /** The sizes of its struct: see {@linkcode structSize}. */
+  /** The section sizes of the member's struct, as encoded by {@linkcode structSize}. */
   readonly size: number;
 }
 
-/** Writes the first 40 bytes of a frame of `frameBytes`; the checksum stays zero. */
+/** Writes the 40-byte prefix that all fixed-layout frames share. Leaves the checksum zero. */
 export function putEnvelope(
   bytes: Uint8Array,
   offset: number,
@@ -80,7 +82,9 @@ export function putEnvelope(
   putUint32(bytes, offset + 36, member.size);
 }
 
-/** Appends room for a frame, writes its first 40 bytes and returns its offset in `target.bytes`. */
+/**
+ * Reserves space for a frame and writes its first 40 bytes. Returns its offset in `target.bytes`.
+ */
 export function startFrame(
   target: ByteBuilder,
   frameBytes: number,
@@ -93,8 +97,8 @@ export function startFrame(
 }
 
 /**
- * Whether `frame` holds this member in the layout of a hand-placed frame. The caller has cut the
- * frame by its segment table and verified its checksum.
+ * True if `frame` contains this message type in the fixed layout. The caller must already have
+ * checked the frame's length against its header and verified its checksum.
  */
 export function holdsMember(frame: Uint8Array, member: Member): boolean {
   return frame.length >= MEMBER_OFFSET &&
@@ -103,14 +107,14 @@ export function holdsMember(frame: Uint8Array, member: Member): boolean {
     (frame[TAG_OFFSET]! | (frame[TAG_OFFSET + 1]! << 8)) === member.tag;
 }
 
-/** The term or request id; above INTEGER_MAX where it is not valid. */
+/** Reads the term or request id. The caller must reject a value above `INTEGER_MAX`. */
 export function envelopeId(frame: Uint8Array): number {
   return getUint64(frame, 24);
 }
 
 /**
- * The count of the bytes that follow the pointer at `offset` up to the end of the frame, or -1
- * where the pointer is another one.
+ * Returns the length of the byte list that directly follows the pointer at `offset` and ends the
+ * frame. Returns -1 if the pointer does not describe such a list.
  */
 export function lastBytesCount(frame: Uint8Array, offset: number): number {
   const high = getUint32(frame, offset + 4);

@@ -1,5 +1,6 @@
 /**
- * Cluster and instance ids: 32 hexadecimal digits in memory, 16 bytes in messages and files.
+ * Converts cluster and instance ids between their two forms: 32 hexadecimal digits in memory, and
+ * 16 bytes in messages and files.
  *
  * @module
  */
@@ -7,19 +8,18 @@ import { assert } from "../../../base/assert.ts";
 import { counted } from "../../../base/counted.ts";
 import { ProtocolError } from "../../../base/errors.ts";
 
-/** The bytes of an id. */
 export const ID_BYTES = 16;
 
 const HEX_ID = /^[0-9a-f]{32}$/;
 const EMPTY = new Uint8Array(0);
 
-/** The two digits of each byte: every hello and status carries ids. */
+/** Lookup table from byte to hex digits, for speed: every handshake and status contains ids. */
 const DIGITS: readonly string[] = Array.from(
   { length: 256 },
   (_, byte) => byte.toString(16).padStart(2, "0"),
 );
 
-/** The bytes of `id`; none for the empty one. */
+/** Converts a hexadecimal id to 16 bytes. An empty string gives an empty array. */
 export function idToBytes(id: string): Uint8Array {
   if (id === "") return EMPTY;
   assert(HEX_ID.test(id), () => `id "${id}" is 32 lower-case hexadecimal digits`);
@@ -31,9 +31,9 @@ export function idToBytes(id: string): Uint8Array {
 }
 
 /**
- * The id that `bytes` are; empty where they are.
+ * Converts 16 bytes to a hexadecimal id. An empty array gives an empty string.
  *
- * @throws {ProtocolError} If they are neither 16 nor none.
+ * @throws {ProtocolError} If the length is neither 16 nor 0.
  */
 export function bytesToId(bytes: Uint8Array): string {
   if (bytes.length === 0) return "";
@@ -47,7 +47,7 @@ export function bytesToId(bytes: Uint8Array): string {
   return id;
 }
 
-/** The bytes of several ids, one behind the other. */
+/** Converts hexadecimal ids to bytes and concatenates them. */
 export function idsToBytes(ids: readonly string[]): Uint8Array {
   const bytes = new Uint8Array(ids.length * ID_BYTES);
   for (const [i, id] of ids.entries()) {
@@ -58,9 +58,9 @@ export function idsToBytes(ids: readonly string[]): Uint8Array {
 }
 
 /**
- * The ids that `bytes` are, one behind the other.
+ * Splits concatenated 16-byte ids and converts each to hexadecimal.
  *
- * @throws {ProtocolError} If their length is no multiple of 16.
+ * @throws {ProtocolError} If the length is not a multiple of 16.
  */
 export function bytesToIds(bytes: Uint8Array): string[] {
   if (bytes.length % ID_BYTES !== 0) {
@@ -75,7 +75,9 @@ export function bytesToIds(bytes: Uint8Array): string[] {
   return ids;
 }
 
-/** The value of a digit: "0" to "9" are 48 to 57, "a" to "f" 97 to 102. */
+/**
+ * Parses one hex digit. The character codes are 48 to 57 for "0"–"9", and 97 to 102 for "a"–"f".
+ */
 function digitAt(id: string, position: number): number {
   const code = id.charCodeAt(position);
   return code < 58 ? code - 48 : code - 87;

@@ -1,33 +1,33 @@
 /**
- * The check of a message from a stranger in a single pass over its pointers, before it is read.
+ * Validates an untrusted Cap'n Proto message in a single pass over its pointers, before it is read.
  *
- * A Cap'n Proto library handed raw bytes is a denial of service: lists of nothing with 2^29
- * elements, pointers that meet in one place and multiply the work, nesting without end. Here every
- * pointer must lie within its segment and be of the kind that the schema says, and the words that
- * all pointers lead to must not add up to more than the segment has. So the work is bounded by the
- * bytes that were received.
+ * Without validation, a crafted message could cause a denial of service: with a list of 2^29 empty
+ * elements, with many pointers to the same data, or with unbounded nesting. Therefore every pointer
+ * must stay within the segment and be of the kind that the schema specifies. Also, the total size
+ * of all pointer targets must not exceed the size of the segment. This bounds the work by the
+ * number of bytes received.
  *
- * What passes holds only texts in UTF-8, integers within ±(2^53 − 1), and union members and enum
- * values that this build knows. Data sections and pointer sections may be shorter than the schema's
- * (fields left out are zero) or longer (fields that this build does not know are skipped), but for
- * elements of lists, which must not be shorter: capnp-ts 0.9.3, by which 0.1.0 reads some, widens
- * those wrongly.
+ * A valid message contains only UTF-8 text, integers within ±(2^53 − 1), and union members and enum
+ * values that this build knows. The data and pointer sections of a struct may be shorter than in
+ * the schema (missing fields are zero) or longer (unknown fields are skipped). List elements are
+ * the exception and must not be shorter. Release 0.1.0 reads some lists with capnp-ts 0.9.3, which
+ * widens short elements incorrectly.
  *
- * The tables of what to check (generated/layouts.ts) are generated from schema/*.capnp. A body is a
- * struct's own fields, or those of a group inside it. Fields in which every bit pattern is valid
- * (Bool, integers up to 32 bits, Void) are not listed.
+ * The layout tables in generated/layouts.ts are generated from schema/*.capnp. A "body" is the set
+ * of fields of a struct, or of a group within a struct. The tables omit fields for which every bit
+ * pattern is valid: Bool, Void, and integers of up to 32 bits.
  *
  * @module
  */
 import { getUint32 } from "../../../base/bytes.ts";
 import { ProtocolError } from "../../../base/errors.ts";
 
-/** How deep structs and lists may be nested. The deepest of ours is 4. */
+/** Maximum nesting depth of structs and lists. Our deepest message has depth 4. */
 const DEPTH_MAX = 8;
 
-/** The high half of 2^53 − 1, the largest integer. */
+/** Upper 32 bits of the largest allowed integer, 2^53 − 1. */
 const INTEGER_HIGH_MAX = 0x1fffff;
-/** The high half of −(2^53 − 1), the smallest integer, whose low half is 1. */
+/** Upper 32 bits of the smallest allowed integer, −(2^53 − 1). Its lower 32 bits are 1. */
 const INTEGER_HIGH_MIN = 0xffe00000;
 
 const POINTER_STRUCT = 0;
@@ -37,26 +37,26 @@ const ELEMENT_POINTER = 6;
 const ELEMENT_COMPOSITE = 7;
 
 /**
- * A union member or an enum value that this build does not know: the bytes may well be a message,
- * of a newer build.
+ * Thrown for a union member or enum value that this build does not know. The message may be a valid
+ * message from a newer build.
  */
 export class UnknownMemberError extends ProtocolError {}
 
 const utf8 = new TextDecoder("utf-8", { fatal: true });
 
-/** One field that has something to check. `tag` is its union tag, -1 outside of a union. */
+/** A field that needs validation. `tag` is its union tag, or -1 if the field is not in a union. */
 export type FieldLayout =
   | {
-    /** An integer of 64 bits, which must lie within ±(2^53 − 1). */
+    /** A 64-bit integer, which must be within ±(2^53 − 1). */
     readonly kind: "integer";
     readonly name: string;
     readonly tag: number;
-    /** Its offset in the data section. */
+    /** Byte offset of the field in the data section. */
     readonly byte: number;
     readonly signed: boolean;
   }
   | {
-    /** An enum of 16 bits, which must be one of the first `count` values. */
+    /** A 16-bit enum, whose value must be less than `count`. */
     readonly kind: "enum";
     readonly name: string;
     readonly tag: number;
@@ -64,11 +64,11 @@ export type FieldLayout =
     readonly count: number;
   }
   | {
-    /** A pointer to bytes, to UTF-8, or to a list of UTF-8. */
+    /** A pointer to bytes, to a UTF-8 string, or to a list of UTF-8 strings. */
     readonly kind: "data" | "text" | "textList";
     readonly name: string;
     readonly tag: number;
-    /** Its number in the pointer section. */
+    /** Index of the pointer in the pointer section. */
     readonly slot: number;
   }
   | {
@@ -80,7 +80,7 @@ export type FieldLayout =
     readonly layout: StructLayout;
   }
   | {
-    /** A group: fields that share the sections of the struct around them. */
+    /** A Cap'n Proto group, whose fields are stored in the sections of the enclosing struct. */
     readonly kind: "group";
     readonly name: string;
     readonly tag: number;
@@ -89,37 +89,35 @@ export type FieldLayout =
 
 /** The fields of a struct or a group. */
 export interface BodyLayout {
-  /** The offset of the union tag (16 bits) in the data section, -1 without a union. */
+  /** Byte offset of the 16-bit union tag in the data section, or -1 if there is no union. */
   readonly tagByte: number;
-  /** How many members the union has: tags are below it. */
+  /** The number of union members. A valid tag is less than this number. */
   readonly tagCount: number;
   readonly fields: readonly FieldLayout[];
 }
 
-/** A struct. */
 export interface StructLayout {
-  /** The name in the schema, for error messages. */
+  /** The struct's name in the schema, for error messages. */
   readonly name: string;
-  /** The size of the data section in words. */
+  /** Size of the data section, in 8-byte words. */
   readonly dataWords: number;
-  /** The count of pointers. */
+  /** The number of pointers in the pointer section. */
   readonly pointers: number;
   readonly body: BodyLayout;
 }
 
-/** Where a message lies and what it must be. */
 export interface MessageCheckOptions {
-  /** Where the segment starts in the bytes; it goes on to their end. */
+  /** Byte offset at which the segment starts. The segment extends to the end of the buffer. */
   readonly segmentStart: number;
-  /** The struct at its root. */
+  /** The expected layout of the root struct. */
   readonly layout: StructLayout;
 }
 
 /**
- * Checks the message in `bytes`.
+ * Validates the message in `bytes`.
  *
- * @returns The words that were visited, at most those of the segment: a measure of the work.
- * @throws {ProtocolError} If anything is not as it should be.
+ * @returns The number of words visited, as a measure of the work. At most the size of the segment.
+ * @throws {ProtocolError} If the message is invalid.
  */
 export function checkMessage(bytes: Uint8Array, options: MessageCheckOptions): number {
   const segmentBytes = bytes.length - options.segmentStart;
@@ -131,7 +129,7 @@ export function checkMessage(bytes: Uint8Array, options: MessageCheckOptions): n
   return new MessageCheck(bytes, options.segmentStart).run(options.layout);
 }
 
-/** The sections of one struct or group. */
+/** Position and size of a struct's data and pointer sections, in words, and its nesting depth. */
 interface Sections {
   readonly dataWord: number;
   readonly dataWords: number;
@@ -143,9 +141,9 @@ class MessageCheck {
   readonly #bytes: Uint8Array;
   readonly #start: number;
   readonly #words: number;
-  /** Words that pointers have led to. The root pointer is one. */
+  /** Total number of words reached through pointers. Starts at 1 for the root pointer. */
   #visited = 1;
-  /** The struct and field being checked, for messages. */
+  /** Names of the struct and the field being checked, for error messages. */
   #struct = "";
   #field = "";
 
@@ -229,7 +227,7 @@ class MessageCheck {
     throw this.#fault(`its value is beyond 2^53 − 1`);
   }
 
-  /** Checks a pointer to bytes and returns the offset and count of them. */
+  /** Validates a pointer to a byte list, and returns the offset and length of the list. */
   #checkBytes(word: number, depth: number): { readonly offset: number; readonly count: number } {
     const low = this.#low(word);
     const high = this.#high(word);
@@ -294,7 +292,10 @@ class MessageCheck {
     }
   }
 
-  /** Counts the words that the pointer at `word` leads to, and returns the first of them. */
+  /**
+   * Bounds-checks the target of the pointer at `word` and adds its size to `#visited`. Returns the
+   * index of the target's first word.
+   */
   #visit(
     word: number,
     to: { readonly low: number; readonly count: number; readonly depth: number },
@@ -332,7 +333,7 @@ class MessageCheck {
   }
 }
 
-/** Nearly all texts are ASCII, and short: a decoder is called for the others. */
+/** Fast check that avoids a `TextDecoder` call for most strings, which are short and ASCII. */
 function isAscii(bytes: Uint8Array, start: number, end: number): boolean {
   for (let i = start; i < end; i += 1) {
     if (bytes[i]! > 127) return false;

@@ -1,9 +1,10 @@
 /**
- * The layout of a struct's fields, declared once for both ways: struct_writer.ts writes them, and
- * struct_view.ts reads them in place. Offsets and slots are those of the schema.
+ * Builds codecs for Cap'n Proto structs from field tables. Each field is declared once, with its
+ * offset or pointer slot from the schema. The declaration is used both for writing
+ * (struct_writer.ts) and for reading in place (struct_view.ts).
  *
- * Pointers are written in the order in which a table names their fields: it is the order in which
- * what they lead to lies in the message.
+ * The order of the fields in a table matters: pointer targets are written to the message in that
+ * order.
  *
  * @module
  */
@@ -13,26 +14,29 @@ import { bytesToId, bytesToIds, idsToBytes, idToBytes } from "./id_bytes.ts";
 import { enumName, type StructView } from "./struct_view.ts";
 import { enumValue, type StructSize, type StructWriter, wholeMs } from "./struct_writer.ts";
 
-/** How one field is read and written. */
+/** Reads and writes one field of a struct. */
 export interface Field<Value> {
   readonly read: (struct: StructView) => Value;
   readonly write: (struct: StructWriter, value: Value) => void;
 }
 
-/** The fields of a struct, by the names that they have as data. */
+/** A field table: maps each property of `Value` to the field that stores it. */
 export type Fields<Value> = { readonly [Name in keyof Value]-?: Field<Value[Name]> };
 
-/** Reads and writes a struct as an object. */
+/** Converts between a whole struct and a plain object. */
 export interface Codec<Value> extends Field<Value> {
   readonly size: StructSize;
 }
 
-/** A struct of this size, which its layout has, and where its fields are. */
+/** Creates the codec for a struct from its size and its field table. */
 export function structOf<Value>(size: StructSize, fields: Fields<Value>): Codec<Value> {
   return { size, ...allOf(fields) };
 }
 
-/** All fields as one object. One that is undefined is left out; so is whatever else a value has. */
+/**
+ * Combines a field table into one field whose value is an object. Reading omits properties that are
+ * undefined. Writing ignores properties that are not in the table.
+ */
 function allOf<Value>(fields: Fields<Value>): Field<Value> {
   const entries: readonly (readonly [name: string, field: Field<unknown>])[] = Object.entries(
     fields,
@@ -53,45 +57,45 @@ function allOf<Value>(fields: Fields<Value>): Field<Value> {
   };
 }
 
-/** A UInt64. */
+/** A UInt64 field at the given byte offset. */
 export const integer = (byte: number): Field<number> => ({
   read: (struct) => struct.integer(byte),
   write: (struct, value) => struct.integer(byte, value),
 });
 
-/** An Int64. */
 export const signedInteger = (byte: number): Field<number> => ({
   read: (struct) => struct.signedInteger(byte),
   write: (struct, value) => struct.signedInteger(byte, value),
 });
 
-/** A UInt64 that is a duration: see {@linkcode wholeMs}. */
+/** A UInt64 field for a duration in milliseconds. {@linkcode wholeMs} rounds the value up. */
 export const duration = (byte: number): Field<number> => ({
   read: (struct) => struct.integer(byte),
   write: (struct, value) => struct.integer(byte, wholeMs(value)),
 });
 
-/** A UInt32. */
 export const uint32 = (byte: number): Field<number> => ({
   read: (struct) => struct.uint32(byte),
   write: (struct, value) => struct.uint32(byte, value),
 });
 
-/** A UInt16. */
 export const uint16 = (byte: number): Field<number> => ({
   read: (struct) => struct.uint16(byte),
   write: (struct, value) => struct.uint16(byte, value),
 });
 
-/** The newest format that a node reads. Whoever does not know the field reads the first one. */
+/**
+ * A UInt16 field for the newest data format that a node supports. Older builds do not send the
+ * field, so 0 is read as `FORMAT_MIN`.
+ */
 export const formatMax = (byte: number): Field<Format> => ({
   read: (struct) => struct.uint16(byte) || FORMAT_MIN,
   write: (struct, value) => struct.uint16(byte, value),
 });
 
 /**
- * An enum; `names` has those of its values, in their order. Give it a list `as const`: then a table
- * does not compile where a name of the field's type is missing.
+ * An enum field. `names` lists the enum's values in schema order. Declare that list `as const`, so
+ * that the compiler reports a name that is missing from it.
  */
 export const choice = <Name extends string>(
   byte: number,
@@ -101,49 +105,48 @@ export const choice = <Name extends string>(
   write: (struct, value) => struct.uint16(byte, enumValue(names, value)),
 });
 
-/** A Bool. */
+/** A Bool field at the given bit offset. */
 export const bool = (bit: number): Field<boolean> => ({
   read: (struct) => struct.bool(bit),
   write: (struct, value) => struct.bool(bit, value),
 });
 
-/** A Text. */
+/** A Text field in the given pointer slot. */
 export const text = (slot: number): Field<string> => ({
   read: (struct) => struct.text(slot),
   write: (struct, value) => struct.text(slot, value),
 });
 
-/** A List(Text). */
 export const texts = (slot: number): Field<readonly string[]> => ({
   read: (struct) => struct.texts(slot),
   write: (struct, value) => struct.texts(slot, value),
 });
 
-/** A Data: what is read is a view of the message. */
+/** A Data field. Reading returns a view of the message, not a copy. */
 export const data = (slot: number): Field<Uint8Array> => ({
   read: (struct) => struct.data(slot),
   write: (struct, value) => struct.data(slot, value),
 });
 
-/** A Data that holds an id or, where it is empty, none. */
+/** A Data field that holds a 16-byte id. An empty field is read as the empty string. */
 export const id = (slot: number): Field<string> => ({
   read: (struct) => bytesToId(struct.data(slot)),
   write: (struct, value) => struct.data(slot, idToBytes(value)),
 });
 
-/** A Data that holds ids. */
+/** A Data field that holds concatenated 16-byte ids. */
 export const ids = (slot: number): Field<readonly string[]> => ({
   read: (struct) => bytesToIds(struct.data(slot)),
   write: (struct, value) => struct.data(slot, idsToBytes(value)),
 });
 
-/** A struct; an empty one where it is not there. */
+/** A nested struct. A null pointer is read as a struct with default values. */
 export const structAt = <Value>(slot: number, codec: Codec<Value>): Field<Value> => ({
   read: (struct) => codec.read(struct.struct(slot)),
   write: (struct, value) => codec.write(struct.struct(slot, codec.size), value),
 });
 
-/** A struct; null where it is not there. */
+/** An optional nested struct. A null pointer is read as null. */
 export const nullable = <Value>(slot: number, codec: Codec<Value>): Field<Value | null> => ({
   read: (struct) => struct.has(slot) ? structAt(slot, codec).read(struct) : null,
   write: (struct, value) => {
@@ -151,7 +154,7 @@ export const nullable = <Value>(slot: number, codec: Codec<Value>): Field<Value 
   },
 });
 
-/** A list of structs. */
+/** A list of structs, each encoded with `codec`. */
 export function list<Value>(slot: number, codec: Codec<Value>): Field<readonly Value[]> {
   const { size, read, write } = codec;
   return {
@@ -160,7 +163,7 @@ export function list<Value>(slot: number, codec: Codec<Value>): Field<readonly V
   };
 }
 
-/** A list of structs of this size, and where their fields are. */
+/** Like {@linkcode list}, but builds the element codec from a size and a field table. */
 export function listOf<Value>(
   slot: number,
   size: StructSize,
@@ -169,7 +172,7 @@ export function listOf<Value>(
   return list(slot, structOf(size, fields));
 }
 
-/** A list of structs with one UInt64 each. */
+/** A list of numbers, stored as a list of structs with one UInt64 each. */
 export function integers(slot: number, size: StructSize): Field<readonly number[]> {
   const { read, write } = listOf(slot, size, { value: integer(0) });
   return {
@@ -178,7 +181,7 @@ export function integers(slot: number, size: StructSize): Field<readonly number[
   };
 }
 
-/** A field that is left out of the object where it has its default. */
+/** Makes a field optional. The value `missing` is read as undefined, and written for undefined. */
 export const optional = <Value>(
   { read, write }: Field<Value>,
   missing: Value,
@@ -191,18 +194,17 @@ export const optional = <Value>(
   write: (struct, value) => write(struct, value ?? missing),
 });
 
-/** One member of a union. */
+/** The codec and tag of one member of a Cap'n Proto union. */
 export interface Member<Value> extends Field<Value> {
-  /** The union tag. */
   readonly tag: number;
 }
 
-/** A member whose fields lie in the struct that has the union. */
+/** A union member whose fields are stored directly in the struct that contains the union. */
 export function group<Value>(tag: number, fields: Fields<Value>): Member<Value> {
   return { tag, ...allOf(fields) };
 }
 
-/** A member that is a struct of its own, which the first pointer leads to. */
+/** A union member that is stored as a separate struct, referenced by pointer slot 0. */
 export function member<Value>(
   tag: number,
   size: StructSize,
@@ -211,23 +213,23 @@ export function member<Value>(
   return memberOf(tag, structOf(size, fields));
 }
 
-/** The same for a struct that is not only a table of fields. */
+/** Like {@linkcode member}, but takes an existing codec instead of a field table. */
 export function memberOf<Value>(tag: number, codec: Codec<Value>): Member<Value> {
   return { tag, ...structAt(0, codec) };
 }
 
-/** The members of a union, by the types that they have as data. */
+/** Maps each `type` string of the union `Value` to the codec of that member. */
 export type Members<Value extends { readonly type: string }, Common = unknown> = {
   readonly [Type in Value["type"]]: Member<
     Omit<Extract<Value, { readonly type: Type }>, "type" | keyof Common>
   >;
 };
 
-/** A struct that has a union, as objects with a `type`. */
+/** Creates the codec for a struct with a union. The object's `type` property selects the member. */
 export function unionOf<Value extends { readonly type: string }, Common>(
   size: StructSize,
   union: {
-    /** Where the union tag is. */
+    /** Byte offset of the union tag in the data section. */
     readonly tagByte: number;
     /** The fields that all members have in common. */
     readonly common?: Fields<Common>;
@@ -243,7 +245,7 @@ export function unionOf<Value extends { readonly type: string }, Common>(
       const tag = struct.uint16(union.tagByte);
       const type = types.get(tag);
       assert(type !== undefined, "the check of messages lets member {} pass", tag);
-      // Not by spreading, which costs microseconds on Node 20.
+      // Avoid object spread, which costs microseconds on Node 20.
       const value = Object.assign({ type }, common.read(struct), members[type]!.read(struct));
       return value as unknown as Value;
     },

@@ -1,13 +1,15 @@
 /**
- * A view that reads the structs of a message in place, by the offsets that the schema gives their
- * fields: those that the getters of generated/*.ts name. All messages are read so, but for the
- * hand-placed ones and the commands and queries of the key-value store (kv_codec.ts).
+ * Reads the structs of a Cap'n Proto message in place, using the field offsets from the schema. All
+ * messages are read this way, except for fast-path frames (hot_frame.ts) and the commands and
+ * queries of the key-value store (kv_codec.ts).
  *
- * capnp-ts, which writes them, would make an object for each pointer that it follows and a bigint
- * of each integer: five times the work.
- * Every valid message is read, whatever its layout, for {@linkcode checkMessage} has walked through
- * all of it before: pointers lead into the message, lists are of the elements that the schema
- * names, integers are below 2^53. What a message of an older build does not have is 0 or empty.
+ * The capnp-ts library would allocate an object for each pointer and a bigint for each integer,
+ * which is five times the work.
+ *
+ * A view can read any valid layout. It does no validation of its own, because
+ * {@linkcode checkMessage} has already verified that pointers stay within the message, that lists
+ * have the expected element type, and that integers are below 2^53. Fields that are missing in a
+ * message from an older build are read as 0 or empty.
  *
  * @module
  */
@@ -21,26 +23,26 @@ const NO_BYTES = new Uint8Array(0);
 const TWO_POW_32 = 4294967296;
 const utf8 = new TextDecoder("utf-8", { ignoreBOM: true });
 
-/** Texts that are not longer are often put together faster than a decoder is called. */
+/** Up to this length, building an ASCII string in a loop is often faster than `TextDecoder`. */
 const SHORT_TEXT_BYTES = 64;
 
 /**
- * Checks a message in stream framing and returns its root.
+ * Validates a framed message and returns a view of its root struct.
  *
- * @throws {ProtocolError} If it is no such message.
+ * @throws {ProtocolError} If the message is invalid.
  */
 export function viewFramed(frame: Uint8Array, layout: StructLayout): StructView {
   checkMessage(frame, { segmentStart: FRAME_HEADER_BYTES, layout });
   return StructView.at(frame, FRAME_HEADER_BYTES);
 }
 
-/** The same for one segment without a segment table. */
+/** Like {@linkcode viewFramed}, for a single segment without a frame header. */
 export function viewFlat(bytes: Uint8Array, layout: StructLayout): StructView {
   checkMessage(bytes, { segmentStart: 0, layout });
   return StructView.at(bytes, 0);
 }
 
-/** The name of an enum value, which was checked before. */
+/** Returns the name of an enum value from a validated message. */
 export function enumName<Name extends string>(names: readonly Name[], value: number): Name {
   const name = names[value];
   if (name === undefined) {
@@ -51,7 +53,9 @@ export function enumName<Name extends string>(names: readonly Name[], value: num
   return name;
 }
 
-/** One struct of a checked message; offsets and slots are those of the schema. */
+/**
+ * A read-only view of one struct in a validated message. Offsets and slots come from the schema.
+ */
 export class StructView {
   readonly #bytes: Uint8Array;
   readonly #dataStart: number;
@@ -67,43 +71,41 @@ export class StructView {
     this.#pointers = size >>> 16;
   }
 
-  /** The struct that the pointer at `offset` leads to: an empty one where it is null. */
+  /** Follows the struct pointer at `offset`. A null pointer gives a struct with default values. */
   static at(bytes: Uint8Array, offset: number): StructView {
     assert(offset + 8 <= bytes.length, "a pointer at {} of {} bytes", offset, bytes.length);
     return new StructView(bytes, target(bytes, offset), getUint32(bytes, offset + 4));
   }
 
-  /** A UInt64. */
+  /** Reads a UInt64. */
   integer(byte: number): number {
     return byte < this.#dataBytes ? getUint64(this.#bytes, this.#dataStart + byte) : 0;
   }
 
-  /** An Int64. */
   signedInteger(byte: number): number {
     const high = this.uint32(byte + 4) | 0;
     return this.uint32(byte) + high * TWO_POW_32;
   }
 
-  /** A UInt32. */
   uint32(byte: number): number {
     return byte < this.#dataBytes ? getUint32(this.#bytes, this.#dataStart + byte) : 0;
   }
 
-  /** A UInt16 or an enum. */
+  /** Reads a UInt16 or an enum. */
   uint16(byte: number): number {
     if (byte >= this.#dataBytes) return 0;
     const offset = this.#dataStart + byte;
     return this.#bytes[offset]! | (this.#bytes[offset + 1]! << 8);
   }
 
-  /** A Bool, by the number of its bit in the data section. */
+  /** Reads a Bool at the given bit offset in the data section. */
   bool(bit: number): boolean {
     const byte = bit >>> 3;
     if (byte >= this.#dataBytes) return false;
     return ((this.#bytes[this.#dataStart + byte]! >>> (bit & 7)) & 1) === 1;
   }
 
-  /** A Data: a view of the message. */
+  /** Reads a Data field. Returns a view of the message, not a copy. */
   data(slot: number): Uint8Array {
     const offset = this.#pointer(slot);
     if (offset < 0) return NO_BYTES;
@@ -111,13 +113,11 @@ export class StructView {
     return this.#bytes.subarray(start, start + (getUint32(this.#bytes, offset + 4) >>> 3));
   }
 
-  /** A Text. */
   text(slot: number): string {
     const offset = this.#pointer(slot);
     return offset < 0 ? "" : textAt(this.#bytes, offset);
   }
 
-  /** A List(Text). */
   texts(slot: number): string[] {
     const offset = this.#pointer(slot);
     if (offset < 0) return [];
@@ -131,22 +131,21 @@ export class StructView {
     return texts;
   }
 
-  /** A struct; an empty one where it is not there. */
+  /** Reads a nested struct. A null pointer gives a struct with default values. */
   struct(slot: number): StructView {
     const offset = this.#pointer(slot);
     return offset < 0 ? new StructView(this.#bytes, 0, 0) : StructView.at(this.#bytes, offset);
   }
 
-  /** Whether a pointer is not null. */
+  /** True if the pointer in `slot` is not null. */
   has(slot: number): boolean {
     return this.#pointer(slot) >= 0;
   }
 
-  /** A list of structs. */
   structs(slot: number): StructView[] {
     const offset = this.#pointer(slot);
     if (offset < 0) return [];
-    // In front of the elements stands a word with their count and their size.
+    // The list starts with a tag word that holds the number of elements and their size.
     const tag = target(this.#bytes, offset);
     const count = getUint32(this.#bytes, tag) >>> 2;
     const size = getUint32(this.#bytes, tag + 4);
@@ -158,7 +157,7 @@ export class StructView {
     return views;
   }
 
-  /** Where the pointer in this slot is, or -1 where it is null. */
+  /** Returns the byte offset of the pointer in `slot`, or -1 if the pointer is null or missing. */
   #pointer(slot: number): number {
     if (slot >= this.#pointers) return -1;
     const offset = this.#pointersStart + 8 * slot;
@@ -168,14 +167,14 @@ export class StructView {
   }
 }
 
-/** Where the pointer at `offset` leads to. */
+/** Returns the byte offset of the target of the pointer at `offset`. */
 function target(bytes: Uint8Array, offset: number): number {
   return offset + 8 + ((getUint32(bytes, offset) | 0) >> 2) * 8;
 }
 
 function textAt(bytes: Uint8Array, offset: number): string {
   const start = target(bytes, offset);
-  // The last byte is the NUL that ends every text.
+  // Exclude the terminating NUL byte.
   const end = start + (getUint32(bytes, offset + 4) >>> 3) - 1;
   if (end - start > SHORT_TEXT_BYTES) return utf8.decode(bytes.subarray(start, end));
   let text = "";

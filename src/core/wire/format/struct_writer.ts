@@ -1,10 +1,10 @@
 /**
- * The writer of the messages that are not placed by hand, by the offsets that the schema gives
- * their fields. struct_view.ts reads them.
+ * Writes Cap'n Proto messages, using the field offsets from the schema. All messages that have no
+ * hand-written fast path are written this way. struct_view.ts is the matching reader.
  *
- * What a pointer leads to lies behind all that was written before it: the order of the calls is the
- * order in the message. The bytes are those that capnp-ts 0.9.3 makes of the same calls. They must
- * be: answers of the key-value store are compared between nodes of different builds.
+ * Each pointer target is appended at the end of the message, so the order of the calls determines
+ * the layout. The output must be byte-identical to that of capnp-ts 0.9.3 for the same calls,
+ * because results of the key-value store are compared between nodes that run different builds.
  *
  * @module
  */
@@ -14,25 +14,25 @@ import { LIST_BYTES_MAX } from "../../../base/limits.ts";
 import { INTEGER_MAX } from "../../../base/types.ts";
 import { FRAME_HEADER_BYTES } from "./frame.ts";
 
-/** How large a struct is: the sizes of its two sections, as a `StructLayout` has them. */
+/** The sizes of a struct's data and pointer sections, as in `StructLayout`. */
 export interface StructSize {
   readonly dataWords: number;
   readonly pointers: number;
 }
 
-/** The room that a message gets at first. */
+/** Initial capacity of a message buffer. */
 const MESSAGE_BYTES = 512;
-/** So much is kept for the next one: a page of a long list fits. */
+/** The largest buffer that is kept for reuse. It is large enough for one page of a key listing. */
 const SPARE_BYTES_MAX = 2 * LIST_BYTES_MAX;
 
-/** The element sizes that pointers to lists name. */
+/** Cap'n Proto element size codes, as stored in list pointers. */
 const BYTES = 2;
 const POINTERS = 6;
 const STRUCTS = 7;
 
 const utf8 = new TextEncoder();
 
-/** Builds a message in stream framing: `fill` sets the fields of its root. */
+/** Builds a message with a frame header. `fill` sets the fields of the root struct. */
 export function buildFramed(size: StructSize, fill: (root: StructWriter) => void): Uint8Array {
   const message = new MessageBytes();
   message.allocate(FRAME_HEADER_BYTES);
@@ -42,7 +42,7 @@ export function buildFramed(size: StructSize, fill: (root: StructWriter) => void
   return frame;
 }
 
-/** Builds a message of one segment without a segment table. */
+/** Builds a single-segment message without a frame header. */
 export function buildFlat(size: StructSize, fill: (root: StructWriter) => void): Uint8Array {
   const message = new MessageBytes();
   fill(message.addRoot(size));
@@ -50,12 +50,13 @@ export function buildFlat(size: StructSize, fill: (root: StructWriter) => void):
 }
 
 /**
- * Zeros for the next message. Without them a short one pays more for its room than for its fields,
- * and a long one grows by copies, which are garbage then. Null while a message is made there.
+ * A zeroed buffer that the next message reuses, or null while it is in use. Without reuse,
+ * allocation would dominate the cost of a short message, and a long message would produce garbage
+ * each time it grows.
  */
 let spare: Uint8Array | null = null;
 
-/** A message that grows. Whatever nobody has written to is zero. */
+/** The growable buffer of a message that is being built. Unwritten bytes are zero. */
 class MessageBytes {
   bytes: Uint8Array = spare ?? new Uint8Array(MESSAGE_BYTES);
   length = 0;
@@ -64,7 +65,7 @@ class MessageBytes {
     spare = null;
   }
 
-  /** What was written, in memory of its own. */
+  /** Returns a copy of the message, and keeps the buffer for reuse unless it is too large. */
   take(): Uint8Array {
     const { bytes, length } = this;
     const taken = bytes.slice(0, length);
@@ -72,7 +73,7 @@ class MessageBytes {
     return taken;
   }
 
-  /** Adds whole words with room for so many bytes; returns where they start. */
+  /** Appends `byteCount` zero bytes, rounded up to whole words. Returns their offset. */
   allocate(byteCount: number): number {
     const start = this.length;
     this.length += Math.ceil(byteCount / 8) * 8;
@@ -84,12 +85,14 @@ class MessageBytes {
     return start;
   }
 
-  /** Adds the root pointer and the struct that it leads to. */
+  /** Appends the root pointer and the root struct. */
   addRoot(size: StructSize): StructWriter {
     return new StructWriter(this, this.addStruct(this.allocate(8), size), size);
   }
 
-  /** Adds a struct, to which the pointer at `pointer` leads from now on. */
+  /**
+   * Appends a struct and sets the pointer at offset `pointer` to it. Returns the struct's offset.
+   */
   addStruct(pointer: number, { dataWords, pointers }: StructSize): number {
     const start = this.allocate(8 * (dataWords + pointers));
     this.#point(pointer, start, 0);
@@ -97,7 +100,7 @@ class MessageBytes {
     return start;
   }
 
-  /** Adds a list. `count` is that of its elements; of a list of structs, that of their words. */
+  /** Appends a list. `count` is the number of elements or, for a list of structs, of words. */
   addList(pointer: number, elementSize: number, { count, byteCount }: ListSize): number {
     const start = this.allocate(byteCount);
     this.#point(pointer, start, 1);
@@ -105,7 +108,7 @@ class MessageBytes {
     return start;
   }
 
-  /** Writes the half of a pointer that says where it leads to. */
+  /** Writes the lower 32 bits of a pointer, which hold its kind and the offset of its target. */
   #point(pointer: number, start: number, kind: number): void {
     putUint32(this.bytes, pointer, kind | (((start - pointer) / 8 - 1) << 2));
   }
@@ -116,75 +119,71 @@ interface ListSize {
   readonly byteCount: number;
 }
 
-/** One struct of a message that is being written; offsets and slots are those of the schema. */
+/** Writes the fields of one struct. Offsets and slots come from the schema. */
 export class StructWriter {
   readonly #message: MessageBytes;
   readonly #dataStart: number;
   readonly #pointersStart: number;
 
-  /** Writes to the struct of this size that starts at `start`. */
   constructor(message: MessageBytes, start: number, { dataWords }: StructSize) {
     this.#message = message;
     this.#dataStart = start;
     this.#pointersStart = start + 8 * dataWords;
   }
 
-  /** A UInt64: an index, a term, an id or another count. */
+  /** Writes a UInt64, such as an index, a term or an id. */
   integer(byte: number, value: number): void {
     assert(Number.isSafeInteger(value) && value >= 0, "{} is an integer from 0 to 2^53 − 1", value);
     putUint64(this.#message.bytes, this.#dataStart + byte, value);
   }
 
-  /** An Int64. */
   signedInteger(byte: number, value: number): void {
     assert(Number.isSafeInteger(value), () => `${value} is an integer within ±(2^53 − 1)`);
-    // Both halves are those of the two's complement, also of a negative number.
+    // `putUint64` writes the two's complement, so it also works for negative numbers.
     putUint64(this.#message.bytes, this.#dataStart + byte, value);
   }
 
-  /** A UInt32. */
   uint32(byte: number, value: number): void {
     putUint32(this.#message.bytes, this.#dataStart + byte, value);
   }
 
-  /** A UInt16 or an enum. */
+  /** Writes a UInt16 or an enum. */
   uint16(byte: number, value: number): void {
     const offset = this.#dataStart + byte;
     this.#message.bytes[offset] = value;
     this.#message.bytes[offset + 1] = value >>> 8;
   }
 
-  /** A Bool, by the number of its bit in the data section; false until it is written. */
+  /**
+   * Writes a Bool at the given bit offset. Writing false does not clear a bit that is already set.
+   */
   bool(bit: number, value: boolean): void {
     if (value) this.#message.bytes[this.#dataStart + (bit >>> 3)]! |= 1 << (bit & 7);
   }
 
-  /** A Data. */
   data(slot: number, value: Uint8Array): void {
     const size = { count: value.length, byteCount: value.length };
     const start = this.#message.addList(this.#pointer(slot), BYTES, size);
     this.#message.bytes.set(value, start);
   }
 
-  /** A Text. */
   text(slot: number, value: string): void {
     this.#textAt(this.#pointer(slot), value);
   }
 
-  /** A List(Text). */
   texts(slot: number, values: readonly string[]): void {
     const size = { count: values.length, byteCount: 8 * values.length };
     const start = this.#message.addList(this.#pointer(slot), POINTERS, size);
     for (const [i, value] of values.entries()) this.#textAt(start + 8 * i, value);
   }
 
-  /** Adds a struct, whose fields are to be written. */
+  /** Appends a nested struct and returns the writer for its fields. */
   struct(slot: number, size: StructSize): StructWriter {
     const start = this.#message.addStruct(this.#pointer(slot), size);
     return new StructWriter(this.#message, start, size);
   }
 
-  /** Adds a list of structs: `write` is called for each value, in their order. */
+  /** Appends a list of structs, and calls `write` for each value in order. */
   structs<Value>(
     slot: number,
     list: { readonly size: StructSize; readonly values: readonly Value[] },
@@ -197,7 +196,7 @@ export class StructWriter {
       count,
       byteCount: 8 * (1 + count),
     });
-    // In front of the elements stands a word with their count and their size.
+    // The list starts with a tag word that holds the number of elements and their size.
     putUint32(this.#message.bytes, start, values.length << 2);
     putUint32(this.#message.bytes, start + 4, size.dataWords | (size.pointers << 16));
     for (const [i, value] of values.entries()) {
@@ -211,19 +210,22 @@ export class StructWriter {
 
   #textAt(pointer: number, value: string): void {
     const bytes = utf8.encode(value);
-    // A NUL ends every text.
+    // Include the terminating NUL byte.
     const length = bytes.length + 1;
     const start = this.#message.addList(pointer, BYTES, { count: length, byteCount: length });
     this.#message.bytes.set(bytes, start);
   }
 }
 
-/** A duration as whole milliseconds, rounded up and capped: an age is never told too small. */
+/**
+ * Converts a duration to whole milliseconds between 0 and `INTEGER_MAX`. Rounds up, so that an age
+ * is never under-reported.
+ */
 export function wholeMs(durationMs: number): number {
   return Math.min(Math.ceil(Math.max(durationMs, 0)), INTEGER_MAX);
 }
 
-/** The position of `name` in the schema's enum. */
+/** Returns the numeric value of `name` in a schema enum, which is its index in `names`. */
 export function enumValue<Name extends string>(names: readonly Name[], name: Name): number {
   const value = names.indexOf(name);
   assert(value >= 0, () => `"${name}" is one of ${names.join(", ")}`);

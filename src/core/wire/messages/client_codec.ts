@@ -1,18 +1,23 @@
 /**
- * Messages between clients and nodes as frames and back. client_tables.ts says where their fields
- * are. The five that make up nearly all traffic are placed by hand (see hot_frame.ts), and read by
- * the table only where another build has laid them out otherwise:
+ * Encodes and decodes the messages between clients and nodes, using the field tables in
+ * client_tables.ts.
+ *
+ * Five message types make up nearly all traffic, and have a hand-written fast path with a fixed
+ * layout (see hot_frame.ts). They are decoded with the tables only if the sender used a different
+ * layout. The fixed layouts are:
  *
  * ```
- * propose, 2 pointers          query, 2 words, 1 pointer     answers, 3 words, 1 pointer
- *     40  pointer: commandId       40  consistency (16 bits)     40  index        servedBy
- *     48  pointer: command         48  maxAgeMs                  48  term         index
- *     56  commandId                56  pointer: query            56  duplicate    ageMs
+ * propose, 2 pointers          query, 2 words, 1 pointer     proposeAnswer / queryAnswer,
+ *                                                            3 words, 1 pointer
+ *     40  pointer: commandId       40  consistency (16 bits)     40  index     / servedBy
+ *     48  pointer: command         48  maxAgeMs                  48  term      / index
+ *     56  commandId                56  pointer: query            56  duplicate / ageMs
  *     72  command                  64  query                     64  pointer: result
  *                                                                72  result
  * ```
  *
- * The answer of a watch: 40 servedBy, 48 and 56 the pointers to others and result, which follow.
+ * A watchAnswer has `servedBy` at offset 40 and the pointers to `others` and `result` at offsets 48
+ * and 56. The bytes of `others` and `result` follow.
  *
  * @module
  */
@@ -61,12 +66,15 @@ const WATCH_ANSWER: Member = { tag: Which.WATCH_ANSWER, size: structSize(1, 2) }
 const WATCH_OTHERS_OFFSET = 64;
 
 /**
- * Results up to this size are read as a copy, larger ones as a view of the frame. A copy of so few
- * bytes costs less than a view, and whoever keeps it need not copy it out of the frame again.
+ * The decoder copies results up to this size, and returns larger results as views of the frame. For
+ * so few bytes a copy is cheaper than a view, and a caller that keeps the result does not need to
+ * copy it again.
  */
 export const RESULT_COPIED_BYTES_MAX = 32;
 
-/** Appends any message to what `target` holds, so that one socket write carries many. */
+/**
+ * Encodes `message` and appends the frame to `target`, which batches frames for one socket write.
+ */
 export function writeClientMessage(target: ByteBuilder, message: ClientMessage): void {
   switch (message.type) {
     case "propose":
@@ -91,16 +99,16 @@ export function writeClientMessage(target: ByteBuilder, message: ClientMessage):
 }
 
 /**
- * Decodes one whole frame. What it holds may be views of the frame.
+ * Decodes one complete frame. Byte arrays in the message may be views of the frame.
  *
- * @throws {ProtocolError} If it is not a valid message: the connection is to be closed.
+ * @throws {ProtocolError} If the message is invalid. The caller must then close the connection.
  */
 export function decodeClientMessage(frame: Uint8Array): ClientMessage {
   verifyFrame(frame);
   return readPlaced(frame) ?? readAnyLayout(frame);
 }
 
-/** A message that is placed by hand, if it is one and lies as this program writes it. */
+/** Fast path of the decoder. Returns null unless the frame has one of the fixed layouts. */
 function readPlaced(frame: Uint8Array): ClientMessage | null {
   switch (frame[TAG_OFFSET]) {
     case Which.PROPOSE:
@@ -121,7 +129,6 @@ function readAnyLayout(frame: Uint8Array): ClientMessage {
   return readGreeting(root) ?? MESSAGES.read(root);
 }
 
-/** Appends a propose to what `target` holds. */
 function writePropose(target: ByteBuilder, request: ProposeRequest): void {
   const { commandId, command } = request;
   if (commandId.length !== ID_BYTES) assert(false, `command id of ${commandId.length} bytes is 16`);
@@ -137,7 +144,7 @@ function writePropose(target: ByteBuilder, request: ProposeRequest): void {
   sealFrameAt(bytes, offset, frameBytes);
 }
 
-/** Reads a propose in the hand-placed layout, or returns null. Holds views of the frame. */
+/** Decodes a fixed-layout propose request, or returns null. The request holds views of `frame`. */
 function readPropose(frame: Uint8Array): ProposeRequest | null {
   if (frame.length < PROPOSE_COMMAND_OFFSET || !holdsMember(frame, PROPOSE)) return null;
   const requestId = envelopeId(frame);
@@ -152,7 +159,6 @@ function readPropose(frame: Uint8Array): ProposeRequest | null {
   return { type: "propose", requestId, commandId, command };
 }
 
-/** Appends a query to what `target` holds. */
 function writeQuery(target: ByteBuilder, request: QueryRequest): void {
   const { query } = request;
   const consistency = CONSISTENCIES.indexOf(request.consistency);
@@ -168,7 +174,7 @@ function writeQuery(target: ByteBuilder, request: QueryRequest): void {
   sealFrameAt(bytes, offset, frameBytes);
 }
 
-/** Reads a query in the hand-placed layout, or returns null. Holds a view of the frame. */
+/** Decodes a fixed-layout query request, or returns null. The request holds a view of `frame`. */
 function readQuery(frame: Uint8Array): QueryRequest | null {
   if (frame.length < QUERY_OFFSET || !holdsMember(frame, QUERY)) return null;
   const requestId = envelopeId(frame);
@@ -181,7 +187,6 @@ function readQuery(frame: Uint8Array): QueryRequest | null {
   return { type: "query", requestId, consistency, maxAgeMs, query };
 }
 
-/** Appends the answer of a propose to what `target` holds; its result is copied. */
 function writeProposeAnswer(target: ByteBuilder, answer: ProposeAnswer): void {
   const { result } = answer;
   const frameBytes = ANSWER_RESULT_OFFSET + paddedBytes(result.length);
@@ -194,7 +199,7 @@ function writeProposeAnswer(target: ByteBuilder, answer: ProposeAnswer): void {
   sealFrameAt(bytes, offset, frameBytes);
 }
 
-/** Reads the answer of a propose in the hand-placed layout, or returns null. */
+/** Decodes a fixed-layout propose response. Returns null for any other frame. */
 function readProposeAnswer(frame: Uint8Array): ProposeAnswer | null {
   const result = readResult(frame, PROPOSE_ANSWER);
   if (result === null) return null;
@@ -207,7 +212,6 @@ function readProposeAnswer(frame: Uint8Array): ProposeAnswer | null {
   return { type: "proposeAnswer", requestId, index, term, duplicate: duplicate === 1, result };
 }
 
-/** Appends the answer of a query to what `target` holds; its result is copied. */
 function writeQueryAnswer(target: ByteBuilder, answer: QueryAnswer): void {
   const { result } = answer;
   const frameBytes = ANSWER_RESULT_OFFSET + paddedBytes(result.length);
@@ -220,7 +224,7 @@ function writeQueryAnswer(target: ByteBuilder, answer: QueryAnswer): void {
   sealFrameAt(bytes, offset, frameBytes);
 }
 
-/** Reads the answer of a query in the hand-placed layout, or returns null. */
+/** Decodes a fixed-layout query response. Returns null for any other frame. */
 function readQueryAnswer(frame: Uint8Array): QueryAnswer | null {
   const result = readResult(frame, QUERY_ANSWER);
   if (result === null) return null;
@@ -233,7 +237,6 @@ function readQueryAnswer(frame: Uint8Array): QueryAnswer | null {
   return { type: "queryAnswer", requestId, servedBy, index, ageMs, result };
 }
 
-/** Appends what watches are told to what `target` holds; the result is copied. */
 function writeWatchAnswer(target: ByteBuilder, answer: WatchAnswer): void {
   const { others, result } = answer;
   const resultOffset = WATCH_OTHERS_OFFSET + 8 * others.length;
@@ -252,7 +255,7 @@ function writeWatchAnswer(target: ByteBuilder, answer: WatchAnswer): void {
   sealFrameAt(bytes, offset, frameBytes);
 }
 
-/** Reads that in the hand-placed layout, or returns null. Holds a view of the frame. */
+/** Decodes a fixed-layout watch response, or returns null. The response holds a view of `frame`. */
 function readWatchAnswer(frame: Uint8Array): WatchAnswer | null {
   if (frame.length < WATCH_OTHERS_OFFSET || !holdsMember(frame, WATCH_ANSWER)) return null;
   const requestId = envelopeId(frame);

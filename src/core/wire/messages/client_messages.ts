@@ -1,6 +1,6 @@
 /**
- * The messages between clients and nodes, as data. `requestId` pairs an answer with its request on
- * one connection; answers come in any order.
+ * Types of the messages between clients and nodes. Responses can arrive in any order. `requestId`
+ * matches a response to its request within one connection.
  *
  * @module
  */
@@ -26,45 +26,55 @@ import type { ToldStatus } from "./node_status.ts";
 export type { MemberAction, MemberChange };
 
 /**
- * How fresh a read must be. `linearizable`: it knows of every write that was acknowledged before it
- * was asked, which a majority confirms. `lease`: the same, and a leader that holds a lease answers
- * without asking the majority. `stale`: what the node that answers has applied.
+ * The consistency level of a read.
+ *
+ * - `linearizable`: The read sees every write that was acknowledged before it started. The leader
+ *   confirms this with a quorum.
+ * - `lease`: The same guarantee, but a leader that holds a leader lease responds without contacting
+ *   a quorum.
+ * - `stale`: The read sees the local state of the responding node, which can be out of date.
  */
 export type Consistency = "linearizable" | "lease" | "stale";
 
-/** How fresh a query must be. */
+/** Specifies how up to date the result of a query must be. */
 export interface QueryFreshness {
-  /** Which writes the answer must know of. */
+  /** The consistency level, which determines the writes that the query is guaranteed to see. */
   readonly consistency: Consistency;
-  /** For a stale read: the oldest state that is good enough, in milliseconds; 0 for any. */
+  /** For a stale read, the maximum age of the node's state in milliseconds. 0 means no limit. */
   readonly maxAgeMs: number;
 }
 
-/** How a command was applied. */
+/** The result of an applied command and its position in the log. */
 export interface ProposalOutcome {
-  /** Where in the log the command stands. */
+  /** The index of the command's log entry. */
   readonly index: Index;
-  /** The term of its entry. */
+  /** The term of the command's log entry. */
   readonly term: Term;
-  /** True if the command had been applied before and this is its first answer. */
+  /**
+   * True if the command was a retry of an applied command. `result` is then the original result.
+   */
   readonly duplicate: boolean;
-  /** What the state machine answered. */
+  /** The result that the state machine returned. */
   readonly result: Uint8Array;
 }
 
 /**
- * How a query was answered.
+ * The result of a query, with information about the node and state that served it.
  *
- * @typeParam Content What its bytes are: {@linkcode Bytes}, unless somebody else made them.
+ * @typeParam Content The type of the result. It is {@linkcode Bytes} if this library allocated the
+ *   array.
  */
 export interface QueryOutcome<Content extends Uint8Array = Bytes> {
-  /** What the state machine answered. */
+  /** The result that the state machine returned. */
   readonly result: Content;
-  /** The node that answered. */
+  /** The id of the node that served the query. */
   readonly servedBy: NodeId;
-  /** The last index that was applied there when it answered. */
+  /** The applied index of that node when it served the query. */
   readonly index: Index;
-  /** For a stale read, milliseconds since the state there held all that was committed; else 0. */
+  /**
+   * For a stale read, the milliseconds since the node's state was last known to include all
+   * committed entries. 0 for other reads.
+   */
   readonly ageMs: number;
 }
 
@@ -75,96 +85,95 @@ interface Envelope<Type extends string> {
   readonly requestId: number;
 }
 
-/** A command for the state machine. */
+/** Submits a command to the state machine. */
 export interface ProposeRequest extends Envelope<"propose"> {
-  /** 16 bytes that name the command (exactly_once/command_id.ts): a retry repeats them. */
+  /** The 16-byte deduplication id (see exactly_once/command_id.ts). A retry uses the same id. */
   readonly commandId: Uint8Array;
   readonly command: Uint8Array;
 }
 
-/** A read-only query for the state machine of the node that is asked. */
+/** Runs a read-only query on the state machine of the receiving node. */
 export interface QueryRequest extends Envelope<"query">, QueryFreshness {
   readonly query: Uint8Array;
 }
 
-/** A question about the node that is asked. */
+/** Requests the status of the receiving node. */
 export type StatusRequest = Envelope<"status">;
 
-/** The same with what the node is doing, from protocol version 6 on. */
+/** Requests the node's status including its recent activity. Requires protocol version 6. */
 export type ActivityRequest = Envelope<"activity">;
 
-/** Has the node that is asked tell what changes, from protocol version 5 on. */
+/** Starts a watch on the receiving node. Requires protocol version 5. */
 export interface WatchRequest extends Envelope<"watch">, QueryFreshness {
-  /** What the state machine gets: what to watch, and from where on. */
+  /** Passed to the state machine. Specifies what to watch and the position to start from. */
   readonly watch: Uint8Array;
 }
 
-/** Ends the watch with this `requestId`; answers that were under way still come. */
+/** Cancels the watch with this `requestId`. Responses that are in flight still arrive. */
 export type CancelWatchRequest = Envelope<"cancelWatch">;
 
-/** The request of an answer that tells all watches of a connection how far they are. */
+/** The `requestId` of a progress notification that applies to all watches of the connection. */
 export const EVERY_WATCH = 0;
 
-/** What a watch has to tell; any number of these follow one request. */
+/** A notification for a watch. One watch request receives any number of notifications. */
 export interface WatchAnswer extends Envelope<"watchAnswer"> {
-  /** The node that answers. */
+  /** The id of the node that serves the watch. */
   readonly servedBy: NodeId;
-  /** More watches of the connection that are told the same, by their request ids. */
+  /** Request ids of other watches on this connection to which the notification also applies. */
   readonly others: readonly number[];
-  /** What the state machine says. */
+  /** The notification as encoded by the state machine. */
   readonly result: Uint8Array;
 }
 
-/** Asks a node what has happened, from protocol version 5 on. */
+/** Requests a node's recent events, with long polling. Requires protocol version 5. */
 export interface EventsRequest extends Envelope<"events"> {
-  /** Only events with a larger number. */
+  /** The node returns only events whose `number` is greater than this value. */
   readonly after: number;
-  /** How long the node waits for one where there is none. */
+  /** How long the node waits for a new event if it has none to return. */
   readonly waitMs: number;
 }
 
-/** Something that happened to a node or its cluster, as the node tells it. */
+/** An event of a node or its cluster, as the node sends it to clients. */
 export interface ToldEvent {
-  /** Ascends, also over restarts of the node. */
+  /** Sequence number of the event. It keeps increasing across restarts of the node. */
   readonly number: number;
   readonly ageMs: number;
-  /** For programs, such as `leader`. */
+  /** Machine-readable event name, such as `leader`. */
   readonly name: string;
-  /** For people. */
+  /** Human-readable description of the event. */
   readonly message: string;
-  /** What belongs to it, as a JSON object. */
+  /** Additional fields of the event, serialized as a JSON object. */
   readonly details: string;
 }
 
-/** What has happened, in order. */
+/** A node's recent events, oldest first. */
 export interface EventsAnswer {
   readonly type: "eventsAnswer";
   readonly requestId: number;
-  /** The node that answers. */
+  /** The id of the responding node. */
   readonly nodeId: NodeId;
   readonly events: readonly ToldEvent[];
 }
 
-/** Reads some of the black box of the node that is asked, from protocol version 9 on. */
+/** Reads a part of the receiving node's flight recorder. Requires protocol version 9. */
 export interface ReadBlackBoxRequest extends Envelope<"readBlackBox"> {
-  /** Only stretches with at least this number. */
+  /** The number of the first range to return. The recording is divided into numbered ranges. */
   readonly fromStretch: number;
 }
 
-/** The pages of whole stretches (black_box/pages.ts). */
+/** Flight recorder pages, always for complete ranges. See black_box/pages.ts for the format. */
 export interface BlackBoxDataAnswer extends Envelope<"blackBoxData"> {
-  /** What to ask for next; 0 where these were the last. */
+  /** The `fromStretch` value for the next request, or 0 if there is no more data. */
   readonly nextStretch: number;
   readonly bytes: Uint8Array;
 }
 
-/** The command was applied, now or (a retry) before. */
+/** The response to a command that was applied, either by this request or by an earlier attempt. */
 export type ProposeAnswer = Envelope<"proposeAnswer"> & ProposalOutcome;
 
-/** The answer of a query. */
 export type QueryAnswer = Envelope<"queryAnswer"> & QueryOutcome<Uint8Array>;
 
-/** A node's view of itself and the cluster: {@linkcode NodeStatus} says what the fields mean. */
+/** A node's view of itself and the cluster. {@linkcode NodeStatus} documents the fields. */
 export type StatusAnswer = ToldStatus;
 
 /** The error codes. A position is the value on the wire, so add new codes only at the end. */
@@ -186,168 +195,171 @@ export const ERROR_CODES = [
   "sessionExpired",
 ] as const;
 
-/** Why a request has no answer. */
 export type ErrorCode = typeof ERROR_CODES[number];
 
-/** The request was not answered. */
+/** The response to a request that failed. */
 export interface ErrorAnswer extends Envelope<"errorAnswer">, CodedReason {
   readonly code: ErrorCode;
   readonly applied: "no" | "yes" | "unknown";
   readonly message: string;
-  /** Whom to ask instead, 0 where unknown. */
+  /** The leader to which the client should redirect the request, or 0 if it is unknown. */
   readonly leaderId: NodeId;
   readonly leaderAddress: Address | "";
-  /** The node's log time, for a new request id. */
+  /** The node's log time. The client needs it to generate a new command id. */
   readonly logTimeMs: LogTimeMs;
-  /** The facts behind a refusal, for people, a line each. */
+  /** Human-readable reasons for the rejection, one per line. */
   readonly why: readonly string[];
-  /** How to mend it, for people, a line each; may be empty. */
+  /** Human-readable steps to fix the problem, one per line. May be empty. */
   readonly fix: readonly Words[];
-  /** With `refused`: whoever asked may not do this. */
+  /** For the code `refused`: true if the client does not have permission for the request. */
   readonly isDenied?: boolean;
-  /** With `refused`: what there would have to be. */
+  /** For the code `refused`: what is missing, such as free space or an upgrade of the nodes. */
   readonly lacks?: Lack;
 }
 
-/** Changes of the members, all at once; only a leader takes it. */
+/** Applies one or more membership changes atomically. Only the leader accepts this request. */
 export interface ChangeMembershipRequest extends Envelope<"changeMembership"> {
-  /** At least one. */
+  /** Must not be empty. */
   readonly changes: readonly MemberChange[];
-  /** Also where too few of the voters that would be left are up to form a quorum. */
+  /** If true, applies the changes even if the resulting voters have no reachable quorum. */
   readonly force: boolean;
-  /** With `rejoin`: the data directories that the member may be known by; empty otherwise. */
+  /** For `rejoin`: the member's possible previous instance ids. Empty for other actions. */
   readonly replaces?: readonly InstanceId[];
-  /** Of a node that asks to join: the configuration that took it in before; 0 unless given. */
+  /**
+   * For a node that requests to join: the index of the configuration that added it earlier.
+   * Default: 0, which means that the node was not added before.
+   */
   readonly joinIndex?: Index;
-  /** With `demote`: for a while only, so that the members are listed as drained. */
+  /** For `demote`: true if the demotion is temporary, so the members are listed as drained. */
   readonly isDrain?: boolean;
-  /** With `rejoin`: the data directory is that of a witness. */
+  /** For `rejoin`: true if the data directory belongs to a witness. */
   readonly isWitness?: boolean;
 }
 
-/** The change is committed. */
+/** Confirms that the membership change is committed. */
 export interface MembershipAnswer extends Envelope<"membershipAnswer"> {
-  /** The index of the configuration that holds now. */
+  /** The log index of the current configuration. */
   readonly configurationIndex: Index;
-  /** The id of a data directory that has asked for any; left out elsewhere. */
+  /** The node id that the leader assigned. Present only if the request left the choice to it. */
   readonly givenId?: NodeId | undefined;
 }
 
-/** The leader is to hand leadership over. */
+/** Requests that the leader transfers leadership to another voter. */
 export interface TransferLeadershipRequest extends Envelope<"transferLeadership"> {
-  /** To whom; 0 for the follower that is furthest. */
+  /** The transfer target. 0 selects the most up-to-date follower. */
   readonly target: NodeId;
 }
 
-/** Another node leads. */
+/** Confirms a leadership transfer, and identifies the new leader. */
 export interface TransferAnswer extends Envelope<"transferAnswer"> {
   readonly leaderId: NodeId;
   readonly term: Term;
 }
 
-/** The node that is asked is to take a snapshot. */
+/** Makes the receiving node take a snapshot. */
 export type TriggerSnapshotRequest = Envelope<"triggerSnapshot">;
 
-/** A snapshot was taken. */
 export interface SnapshotAnswer extends Envelope<"snapshotAnswer"> {
-  /** The last entry that it covers. */
+  /** The index of the last entry that the snapshot includes. */
   readonly index: Index;
 }
 
 /** Retires the node that receives it: the node records that durably, responds, and stops. */
 export interface RetireRequest extends Envelope<"retire"> {
-  /** A node of another cluster refuses. */
+  /** The node rejects the request if it belongs to a different cluster. */
   readonly clusterId: string;
 }
 
-/** The node is retired. */
 export interface RetireAnswer extends Envelope<"retireAnswer"> {
   /** Why the backup destination was not marked; empty if it was, or if the node has none. */
   readonly backupFailure: string;
 }
 
-/** Opens a snapshot of what the node that is asked has applied, for this connection. */
+/** Opens a snapshot of the receiving node's applied state for download on this connection. */
 export interface OpenSnapshotRequest extends Envelope<"openSnapshot"> {
-  /** Linearizable (and lease): with all that was acknowledged before; stale: as it is. */
+  /**
+   * With `linearizable` or `lease`, the snapshot includes all previously acknowledged writes. With
+   * `stale`, it has the node's local state.
+   */
   readonly consistency: Consistency;
 }
 
-/** A snapshot is open. */
+/** Describes the snapshot that was opened for download. */
 export interface SnapshotOpenedAnswer extends Envelope<"snapshotOpened"> {
   readonly nodeId: NodeId;
   readonly snapshotId: SnapshotId;
   readonly clusterId: ClusterId;
-  /** The last entry that it covers, and its term. */
+  /** The index of the last entry that the snapshot includes. `term` is the term of that entry. */
   readonly index: Index;
   readonly term: Term;
-  /** The length of the file. */
+  /** The size of the snapshot file. */
   readonly totalBytes: number;
 }
 
-/** Reads some bytes of the snapshot that is open on this connection. */
+/** Reads one chunk of the snapshot that is open on this connection. */
 export interface ReadSnapshotRequest extends Envelope<"readSnapshot"> {
   readonly offset: number;
 }
 
-/** Bytes of a snapshot file. */
+/** One chunk of a snapshot file. */
 export interface SnapshotDataAnswer extends Envelope<"snapshotData"> {
   readonly offset: number;
-  /** SNAPSHOT_SEND_BYTES_MAX bytes; fewer only at the end, none behind it. */
+  /**
+   * `SNAPSHOT_SEND_BYTES_MAX` bytes, or fewer in the last chunk. Empty past the end of the file.
+   */
   readonly data: Uint8Array;
 }
 
-/** Opens a snapshot that the node has anyway, and the committed entries behind it. */
+/** Opens an existing snapshot and the committed entries after it, for replay in a rehearsal. */
 export interface OpenRecordingRequest extends Envelope<"openRecording"> {
-  /** The oldest version of the state machine that the client has rules for. */
+  /** The oldest state machine version that the client can replay. */
   readonly version: number;
 }
 
-/** A snapshot and entries are open. */
+/** Describes the snapshot and the log entries that were opened for download. */
 export interface RecordingOpenedAnswer extends Envelope<"recordingOpened"> {
   readonly nodeId: NodeId;
-  /** The length of the snapshot's file; 0 where the entries begin with the first of all. */
+  /** The size of the snapshot file. 0 if there is none, because the entries start at index 1. */
   readonly snapshotBytes: number;
-  /** The entry behind the snapshot, and the last one. */
+  /** The index of the first entry after the snapshot. */
   readonly firstIndex: Index;
   readonly lastIndex: Index;
-  /** The log time of now. */
+  /** The node's current log time. */
   readonly logTimeMs: number;
 }
 
-/** Reads some of the entries that are open on this connection. */
+/** Reads a batch of the log entries that are open on this connection, starting at `index`. */
 export interface ReadEntriesRequest extends Envelope<"readEntries"> {
   readonly index: Index;
 }
 
-/** Whole records: APPEND_BYTES_MAX bytes at most, or one that is larger. */
+/** A batch of complete log records. Only a single record can exceed `APPEND_BYTES_MAX` bytes. */
 export interface EntriesDataAnswer extends Envelope<"entriesData"> {
   readonly data: Uint8Array;
 }
 
-/** What a backup or a rehearsal asks for. */
+/** The requests that download data for a backup or a rehearsal. */
 export type BackupRequest =
   | OpenSnapshotRequest
   | ReadSnapshotRequest
   | OpenRecordingRequest
   | ReadEntriesRequest;
 
-/** The answers to {@linkcode BackupRequest}. */
 export type BackupAnswer =
   | SnapshotOpenedAnswer
   | SnapshotDataAnswer
   | RecordingOpenedAnswer
   | EntriesDataAnswer;
 
-/** What operators ask for, beside the status. */
+/** The requests with which an operator administers the cluster. */
 export type AdminRequest =
   | ChangeMembershipRequest
   | TransferLeadershipRequest
   | TriggerSnapshotRequest;
 
-/** The answers to {@linkcode AdminRequest}. */
 export type AdminAnswer = MembershipAnswer | TransferAnswer | SnapshotAnswer;
 
-/** What a client sends. */
+/** Any request from a client to a node. */
 export type ClientRequest =
   | ProposeRequest
   | QueryRequest
@@ -361,7 +373,7 @@ export type ClientRequest =
   | AdminRequest
   | BackupRequest;
 
-/** What a node answers. */
+/** Any response from a node to a client. */
 export type ClientAnswer =
   | ProposeAnswer
   | QueryAnswer
@@ -374,7 +386,7 @@ export type ClientAnswer =
   | BackupAnswer
   | ErrorAnswer;
 
-/** Every message of a client connection, the hello included. */
+/** Any message on a client connection, including the handshake. */
 export type ClientMessage =
   | Greeting
   | ClientRequest

@@ -1,7 +1,7 @@
 /**
- * The table of the messages between clients and nodes: where their fields are (struct_codec.ts).
- * client_codec.ts writes and reads by it, but for those that it places by hand. The places are
- * those that `capnp compile -ocapnp` prints for the schema.
+ * Field tables (see struct_codec.ts) for the messages between clients and nodes. client_codec.ts
+ * uses them for all messages that do not take its fast path. The offsets and slots are those that
+ * `capnp compile -ocapnp` prints for the schema.
  *
  * @module
  */
@@ -62,7 +62,7 @@ import type { Greeting } from "./hello.ts";
 import type { NodeActivity } from "./node_activity.ts";
 import { reasonCodeField } from "./reason_fields.ts";
 
-/** The values of the schema's enum, in its order. */
+/** The values of the `Consistency` enum, in schema order. */
 export const CONSISTENCIES = ["linearizable", "lease", "stale"] as const;
 
 const LACKS = ["nothing", "room", "share", "upgrade"] as const;
@@ -77,7 +77,7 @@ const CHANGES = listOf<MemberChange>(0, layouts.clientMemberChangeLayout, {
   instanceId: id(1),
 });
 
-/** The changes of one request, which are not checked by the schema. */
+/** The list of membership changes in a request, with checks that the schema cannot express. */
 const checkedChanges: Field<readonly MemberChange[]> = {
   read: (struct) => {
     const { length } = struct.structs(0);
@@ -88,7 +88,7 @@ const checkedChanges: Field<readonly MemberChange[]> = {
     }
     const changes = CHANGES.read(struct);
     for (const { id, instanceId } of changes) {
-      // Only a data directory can be given an id.
+      // Id 0 requests an automatically assigned id, which is possible only with an instance id.
       if (id >= 1 || instanceId !== "") continue;
       throw new ProtocolError(`Cannot use the member id ${id}: expected 1 or higher`);
     }
@@ -113,9 +113,10 @@ const checkedCommandId: Field<Uint8Array> = {
 };
 
 /**
- * Reads request ids, 8 bytes each: to a check of the schema they are any bytes.
+ * Decodes concatenated 8-byte request ids. Schema validation treats them as opaque bytes, so they
+ * are validated here.
  *
- * @throws {ProtocolError} If they are none.
+ * @throws {ProtocolError} If an id is truncated or is not below 2^53.
  */
 export function readRequestIds(bytes: Uint8Array): number[] {
   const ids: number[] = [];
@@ -129,7 +130,7 @@ export function readRequestIds(bytes: Uint8Array): number[] {
   return ids;
 }
 
-/** Request ids, 8 bytes each. */
+/** A Data field that holds concatenated 8-byte request ids. */
 const requestIds: Field<readonly number[]> = {
   read: (struct) => readRequestIds(struct.data(0)),
   write: (struct, ids) => {
@@ -139,7 +140,10 @@ const requestIds: Field<readonly number[]> = {
   },
 };
 
-/** Lines for people: those for who types commands, and what is else for who writes a program. */
+/**
+ * A field for lines of advice, stored as two parallel lists: the text for CLI users and the text
+ * for library users. An empty library line means that the CLI line applies to both.
+ */
 function wordsAt(commandSlot: number, programSlot: number): Field<readonly Words[]> {
   return {
     read: (struct) => {
@@ -175,13 +179,13 @@ const MESSAGE_KINDS = [
   "snapshot",
 ] as const;
 
-/** Milliseconds with a fraction, as whole microseconds. */
+/** A duration in fractional milliseconds, stored as whole microseconds. */
 const fineDuration = (byte: number): Field<number> => ({
   read: (struct) => struct.integer(byte) / 1000,
   write: (struct, ms) => struct.integer(byte, Math.round(ms * 1000)),
 });
 
-/** Whether a response agrees; null for what is none. */
+/** True if a Raft response reports success, false for a rejection, null if it is not a response. */
 const agreement: Field<boolean | null> = {
   read: (struct) => struct.bool(80) ? struct.bool(81) : null,
   write: (struct, agrees) => {
@@ -249,7 +253,7 @@ const MACHINE = structOf<MachineStatus>(layouts.clientMachineStatusLayout, {
   waits: waits(0),
 });
 
-/** In the order of their codes, which start at 1. */
+/** The wire code of a disk fault is its index in this list plus 1. Code 0 means no fault. */
 const DISK_FAULTS: readonly WitnessDiskFault[] = ["read_only", "full", "stalled", "failing"];
 
 const diskFault = (byte: number): Field<WitnessDiskFault | undefined> => ({
@@ -368,7 +372,10 @@ const STATUS_ANSWER = structOf<Omit<StatusAnswer, "type" | "requestId">>(
   },
 );
 
-/** Every message with a request id; the hot ones, for other builds may lay them out otherwise. */
+/**
+ * The codec for all messages except the handshake. It includes the fast-path messages, because
+ * another build may send them in a different layout.
+ */
 export const MESSAGES: Codec<Exclude<ClientMessage, Greeting>> = unionOf<
   Exclude<ClientMessage, Greeting>,
   { requestId: number }

@@ -7,7 +7,7 @@
 import type { NodeId } from "../../../base/types.ts";
 import type { NoteCode } from "./note_codes.ts";
 
-/** The reason codes that the verdict derives itself. The others are the codes of nodes' notes. */
+/** Finding codes that the health check computes itself. Nodes report the others (`NoteCode`). */
 export const DERIVED_CODES = [
   "no_response",
   "no_leader",
@@ -36,7 +36,7 @@ export const DERIVED_CODES = [
   "uninitialized_node",
 ] as const;
 
-/** The kind of a finding. Programs may rely on these strings, and must tolerate new ones. */
+/** The kind of a finding. Applications may rely on these strings, and must tolerate new ones. */
 export type FindingCode = typeof DERIVED_CODES[number] | NoteCode;
 
 /** The kind of a recommended action. Only `recover_cluster` can lose acknowledged writes. */
@@ -66,7 +66,7 @@ export type HealthFinding = {
   readonly code: FindingCode;
   /**
    * `critical`: writes fail or data is at risk. `warning`: the cluster works, but needs attention.
-   * `info`: the cluster can be healthy nevertheless.
+   * `info`: the finding does not make the cluster unhealthy.
    */
   readonly severity: "critical" | "warning" | "info";
   /** The nodes that the finding is about; empty if it is about the whole cluster. */
@@ -76,16 +76,16 @@ export type HealthFinding = {
   readonly actions: readonly HealthAction[];
 };
 
-/** Whether the cluster accepts writes, how many failures it survives, and what to do now. */
+/** Reports whether the cluster accepts writes, how many failures it tolerates, and what to do. */
 export type HealthVerdict = {
   readonly status: "healthy" | "degraded" | "no_quorum" | "unknown";
-  /** Null if no node responded. */
+  /** True if the cluster accepts writes. Null if no node responded. */
   readonly canWrite: boolean | null;
   /**
-   * How many more nodes can fail, whichever they are, before writes stop. Null if the number
-   * depends on members that the observer cannot reach.
+   * The number of additional node failures that the cluster tolerates in the worst case before
+   * writes stop. Null if the number depends on members that the observer cannot reach.
    */
   readonly failuresTolerated: number | null;
-  /** The most severe come first. */
+  /** Sorted by severity, most severe first. */
   readonly findings: readonly HealthFinding[];
 };

@@ -1,5 +1,6 @@
 /**
- * The first message on every connection, the same for peers and clients, and its answer.
+ * The handshake that opens every connection, for both peers and clients. The connecting side (the
+ * dialer) sends a `Hello`, and the accepting node responds with a `HelloReply`.
  *
  * @module
  */
@@ -17,79 +18,88 @@ import {
 } from "../../../base/types.ts";
 import type { Newcomer } from "./newcomer.ts";
 
-/** The first eight bytes of a hello read "RAFT2026"; this is "RAFT" as a little-endian number. */
+/** A `Hello` starts with the magic bytes "RAFT2026". This is "RAFT" as a little-endian number. */
 export const HELLO_MAGIC_FIRST = 0x54464152;
 /** "2026" as a little-endian number. */
 export const HELLO_MAGIC_SECOND = 0x36323032;
 
-/** The protocol versions that this build speaks. */
+/** The oldest protocol version that this build supports. */
 export const PROTOCOL_VERSION_MIN = 1;
 /**
- * The newest protocol version that this build speaks. A union member or an enum value that a node
- * does not know ends its connection: so nothing new is sent before both sides speak its version.
+ * The newest protocol version that this build supports. A node closes the connection if it receives
+ * an unknown union member or enum value. Therefore a new message may be sent only if both sides
+ * support the version that introduced it.
  */
 export const PROTOCOL_VERSION_MAX = 10;
 
-/** The protocol version from which on a leader lets a member rejoin on another data directory. */
+/** The first protocol version in which a member can rejoin with a new data directory. */
 export const REJOIN_PROTOCOL = 2;
 
-/** The protocol version from which on peers tell each other hashes of their states. */
+/** The first protocol version in which peers exchange state hashes to detect divergence. */
 export const STATE_HASH_PROTOCOL = 2;
 
 /**
- * The protocol version from which on whoever accepts a connection says on it that it is there, and
- * takes a second one of a peer for large messages.
+ * The first protocol version in which the accepting node sends keepalives, and accepts a second
+ * connection from a peer for large messages.
  */
 export const SIGN_OF_LIFE_PROTOCOL = 3;
 
-/** The protocol version from which on a node hands requests on to the leader if it is asked to. */
+/** The first protocol version in which a client can have its requests forwarded to the leader. */
 export const FORWARDING_PROTOCOL = 4;
 
-/** The protocol version from which on a node takes watches. */
+/** The first protocol version that supports watches. */
 export const WATCH_PROTOCOL = 5;
 
-/** The protocol version from which on a node tells what has happened to it. */
+/** The first protocol version in which clients can request a node's events. */
 export const EVENTS_PROTOCOL = 5;
 
-/** The protocol version from which on a node tells what it is doing. */
+/** The first protocol version in which clients can request a node's recent activity. */
 export const ACTIVITY_PROTOCOL = 6;
 
-/** The protocol version from which on a node tells its peers that it is stuck. */
+/**
+ * The first protocol version in which a node notifies its peers that its state machine is stuck.
+ */
 export const STUCK_PROTOCOL = 7;
 
-/** The protocol version from which on a node hands out its entries, for a rehearsal. */
+/** The first protocol version in which clients can download log entries for a rehearsal. */
 export const RECORDING_PROTOCOL = 7;
 
-/** The protocol version from which on one answer tells all watches of a client how far they are. */
+/** The first protocol version with one progress notification for all watches of a connection. */
 export const EVERY_WATCH_PROTOCOL = 8;
 
-/** The protocol version from which on a leader knows what a witness is. */
+/** The first protocol version in which the leader supports witnesses. */
 export const WITNESS_PROTOCOL = 8;
 
-/** The protocol version from which on a leader gives ids, takes spares, and suspends a vote. */
+/**
+ * The first protocol version in which the leader assigns node ids, accepts spares, and can suspend
+ * a member's vote.
+ */
 export const SPARE_PROTOCOL = 9;
 
-/** The protocol version from which on a node hands out its black box. */
+/** The first protocol version in which clients can download a node's flight recorder. */
 export const BLACK_BOX_PROTOCOL = 9;
 
 /** The first protocol version in which a node can be retired. */
 export const RETIRE_PROTOCOL = 10;
 
-/** What a node says of its state machine when it greets. */
+/** The handshake fields that describe a node's state machine. */
 export interface MachineWord {
-  /** The versions that it can act as; left out where it says none. */
+  /** The versions that the state machine supports. Omitted if it declares no versions. */
   readonly machineVersions?: MachineVersions | undefined;
-  /** The cluster is to keep the version that it has; left out where it is not. */
+  /** True if the node postpones state machine upgrades (`--hold-version`). Omitted otherwise. */
   readonly holdsVersion?: boolean | undefined;
-  /** Its code; left out for the key-value store, and where nothing tells it. */
+  /** A fingerprint of the state machine's code. Omitted for the key-value store, and if unknown. */
   readonly code?: Code | undefined;
 }
 
-/** One run of a node. Copies of a data directory share an instance id, but not a process id. */
+/**
+ * Identifies one run of a node. Copies of a data directory have the same instance id, but their
+ * processes have different ids.
+ */
 export interface NodeProcess {
-  /** Random, chosen at each start. */
+  /** A random id that is generated at each start. */
   readonly id: string;
-  /** The time since that start, on the monotonic clock of the process. */
+  /** The time since the process started, by its monotonic clock. */
   readonly uptimeMs: number;
 }
 
@@ -107,70 +117,82 @@ export interface ClonePair {
   readonly isConfirmed: boolean;
 }
 
-/** The handshake fields that detect clones. Clients and older nodes send none of them. */
+/**
+ * The handshake fields that detect clones, which are processes that run on copies of the same data
+ * directory. Clients and older nodes send none of these fields.
+ */
 export interface CloneFields {
-  /** The process of the sender. */
+  /** The sender's process. */
   readonly process?: NodeProcess | undefined;
-  /** Two processes that the sender has seen with the identity of the receiver. */
+  /** Notifies the receiver that the sender has seen two processes with the receiver's identity. */
   readonly cloneNotice?: ClonePair | undefined;
-  /** Acknowledges a notice of the receiver, with the order that the sender has recorded. */
+  /**
+   * Acknowledges the receiver's `cloneNotice`, with the start order that the sender has recorded.
+   */
   readonly cloneAck?: ClonePair | undefined;
 }
 
 /**
- * What becomes of a client's commands, changes of members and transfers at a node that does not
- * lead: refused, with the leader's address; handed on, as the client `wanted` because it cannot
- * reach the leader; or refused as that was `done` already, by the node that dials.
+ * Controls how a node that is not the leader handles commands, membership changes and leadership
+ * transfers from this connection.
+ *
+ * - `none`: It rejects them and returns the leader's address.
+ * - `wanted`: It forwards them to the leader, because the client cannot reach the leader.
+ * - `done`: It rejects them, because the dialer is a node that has already forwarded them.
  */
 export type Forwarding = "none" | "wanted" | "done";
 
-/** What a certificate lets somebody do, whatever the rules of the cluster. */
+/** The role in a client certificate. It limits the client regardless of the access rules. */
 export type Role = "reader" | "writer" | "operator";
 
-/** Whose requests they are, by the certificate of that client. */
+/** The identity of the client that sent a request, taken from its TLS certificate. */
 export interface Caller {
-  /** The common name. */
+  /** The certificate's common name. */
   readonly name: string;
-  /** Null where it names none: then the rules of the cluster decide alone. */
+  /** Null if the certificate has no role. The cluster's access rules alone then apply. */
   readonly role: Role | null;
 }
 
-/** Who dials, and what it takes the other side for. */
+/**
+ * The handshake request. It identifies the dialer and the node that the dialer expects to reach.
+ */
 export interface Hello extends MachineWord, CloneFields {
   readonly protocolMin: number;
   readonly protocolMax: number;
   /**
-   * `peer` is another node of the cluster; `bulk` as well, on its second connection, for large
-   * messages; `client` sends requests.
+   * The kind of connection. `peer`: from another node of the cluster. `bulk`: a peer's second
+   * connection, used for large messages. `client`: for client requests.
    */
   readonly role: "peer" | "client" | "bulk";
-  /** The cluster that the dialer belongs to or wants; empty where it does not know. */
+  /** The cluster that the dialer belongs to or expects. Empty if unknown. */
   readonly clusterId: ClusterId | "";
-  /** The name that people gave the cluster, for error messages; may be empty. */
+  /** The user-chosen cluster name, for error messages. May be empty. */
   readonly clusterName: string;
-  /** The dialer's id, 0 for a client. */
+  /** The dialer's node id, or 0 for a client. */
   readonly nodeId: NodeId;
-  /** The dialer's data directory, empty for a client. */
+  /** The id of the dialer's data directory. Empty for a client. */
   readonly instanceId: InstanceId | "";
-  /** Where the dialer is reached, empty for a client. */
+  /** The dialer's advertised address. Empty for a client. */
   readonly address: Address | "";
-  /** The id that the dialer expects to reach, 0 for any. */
+  /** The node id that the dialer expects to reach, or 0 for any node. */
   readonly targetNodeId: NodeId;
-  /** The index of the latest configuration that the dialer holds; 0 for a client or for none. */
+  /** The log index of the dialer's latest configuration. 0 if it has none or is a client. */
   readonly configurationIndex: Index;
-  /** The newest format that the dialer reads. */
+  /** The newest data format that the dialer supports. */
   readonly formatMax: Format;
-  /** The cluster is to keep its format, for the dialer's sake. */
+  /** True if the dialer postpones upgrades of the cluster's data format (`--hold-format`). */
   readonly holdsFormat: boolean;
-  /** See {@linkcode Forwarding}; `none` for a peer. */
+  /** Always `none` for a peer. */
   readonly forwarding: Forwarding;
-  /** With `done`: whose requests they are; left out for one who has shown no certificate. */
+  /** If `forwarding` is `done`: the original client. Omitted if that client had no certificate. */
   readonly caller?: Caller;
-  /** The address that a discovery probe has dialed, as the dialer's configuration has it. */
+  /**
+   * For a discovery probe: the address that was dialed, as written in the dialer's configuration.
+   */
   readonly dialedAddress?: Address | undefined;
 }
 
-/** Why a connection is refused. */
+/** The reason for rejecting a connection, or `none` if it is accepted. */
 export type HelloRefusal =
   | "none"
   | "wrongCluster"
@@ -181,43 +203,45 @@ export type HelloRefusal =
   | "tooManyConnections"
   | "notReady"
   | "removedMember"
-  /** The cluster of the dialer lost its quorum, and this one took its place. */
+  /** The dialer's cluster lost its quorum and was replaced by the responding node's cluster. */
   | "formerCluster"
-  /** The dialer is not who it says, by its certificate; programs without TLS never hear it. */
+  /** The dialer's certificate does not match the node that it claims to be. Sent only with TLS. */
   | "wrongCertificate";
 
-/** The answer to a hello: who answers, and whether it accepts. */
+/** The handshake response. It identifies the responding node, and accepts or rejects the dialer. */
 export interface HelloReply extends MachineWord, CloneFields {
-  /** `none` where the connection is accepted. */
+  /** `none` if the connection is accepted. */
   readonly refusal: HelloRefusal;
-  /** What is wrong and how to mend it, for people; empty where accepted. */
+  /** Human-readable reason for the rejection and how to fix it. Empty if accepted. */
   readonly reason: string;
-  /** The reason for programs, if a code is more specific than `refusal`. */
+  /** Machine-readable reason, if there is one that is more specific than `refusal`. */
   readonly reasonCode?: ReasonCode | undefined;
-  /** The version to speak. */
+  /** The negotiated protocol version. */
   readonly protocol: number;
   readonly clusterId: ClusterId | "";
   readonly clusterName: string;
   readonly nodeId: NodeId;
   readonly instanceId: InstanceId | "";
   readonly address: Address | "";
-  /** The log time of the answering node, for request ids. */
+  /** The responding node's log time. Clients need it to generate command ids. */
   readonly logTimeMs: number;
-  /** The version of the program, for `raft status`. */
+  /** The responding node's software version, shown by `raft status`. */
   readonly version: string;
-  /** With `removedMember`: the committed configuration that the dialer is not part of; else 0. */
+  /**
+   * For `removedMember`: the index of a committed configuration without the dialer. Otherwise 0.
+   */
   readonly configurationIndex: Index;
-  /** The newest format that the answering node reads. */
+  /** The newest data format that the responding node supports. */
   readonly formatMax: Format;
-  /** The cluster is to keep its format, for the answering node's sake. */
+  /** True if the responding node postpones upgrades of the data format (`--hold-format`). */
   readonly holdsFormat: boolean;
-  /** Where the answering node serves the API of etcd, for its clients; left out for nowhere. */
+  /** The URL at which the responding node serves the etcd API. Omitted if it does not serve it. */
   readonly etcdUrl?: string;
-  /** What a node that has no id yet says of itself; left out by any other. */
+  /** The bootstrap state of the responding node. Present only if that node has no id yet. */
   readonly newcomer?: Newcomer | undefined;
 }
 
-/** Refuses a hello, and says nothing of whoever answers. */
+/** Builds a reply that rejects a handshake and reveals nothing about the responding node. */
 export function refuseHello(refusal: HelloRefusal, reason: string): HelloReply {
   return {
     refusal,
@@ -236,7 +260,7 @@ export function refuseHello(refusal: HelloRefusal, reason: string): HelloReply {
   };
 }
 
-/** What opens a connection: a hello, and the answer to it. */
+/** A handshake request or response. */
 export type Greeting =
   | { readonly type: "hello"; readonly hello: Hello }
   | { readonly type: "helloReply"; readonly reply: HelloReply };

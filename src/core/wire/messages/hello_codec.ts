@@ -1,5 +1,5 @@
 /**
- * The hello and its reply, which peers and clients share.
+ * Encodes and decodes the handshake messages, which are the same for peers and clients.
  *
  * @module
  */
@@ -45,11 +45,14 @@ import { legacyHandshakeCode } from "./legacy_text.ts";
 import { NEWCOMER } from "./newcomer.ts";
 import { reasonCodeField } from "./reason_fields.ts";
 
-/** Greetings lie at one place in both root structs; that of clients is what each client has. */
+/**
+ * Handshake messages have the same layout in the peer and client root structs. This file uses the
+ * client layout, because every client includes it anyway.
+ */
 const ROOT = clientClientMessageLayout;
-/** The union tag of a hello in both root structs. */
+/** The union tag of `Hello` in both root structs. */
 const HELLO_TAG = 0;
-/** The union tag of its reply in both root structs. */
+/** The union tag of `HelloReply` in both root structs. */
 const HELLO_REPLY_TAG = 1;
 
 const ROLES = ["peer", "client", "bulk"] as const;
@@ -84,7 +87,7 @@ const caller: Field<Caller | undefined> = {
 };
 const callerRole = choice(44, CALLER_ROLES);
 
-/** Two numbers of 16 bits, from this byte on. */
+/** The oldest and newest state machine version, as two UInt16 values. 0 means no versions. */
 const machineVersions = (byte: number): Field<MachineVersions | undefined> => ({
   read: (struct) => {
     const oldest = struct.uint16(byte);
@@ -165,13 +168,13 @@ const HELLO_REPLY = structOf<HelloReply>(peerHelloReplyLayout, {
   reasonCode: reasonCodeField(12, (struct) => legacyHandshakeCode(struct.text(0))),
 });
 
-/** Whoever dials says in place of a hello why it does not trust this node. */
+/** Thrown if the dialer sends a rejection instead of a `Hello`, because it distrusts this node. */
 export class RefusedByDialerError extends ProtocolError {}
 
 /**
- * Reads the first frame of a connection, whoever dialed: a hello of a peer or of a client.
+ * Decodes the first frame of an inbound connection, which is the `Hello` of a peer or a client.
  *
- * @throws {ProtocolError} If it is anything else.
+ * @throws {ProtocolError} If the frame is not a valid `Hello`.
  */
 export function decodeHelloFrame(frame: Uint8Array): Hello {
   const tag = readTag(frame);
@@ -184,9 +187,9 @@ export function decodeHelloFrame(frame: Uint8Array): Hello {
 }
 
 /**
- * Reads the first frame that comes back on a connection, of a peer or for a client.
+ * Decodes the first frame that a peer or a client receives on an outbound connection.
  *
- * @throws {ProtocolError} If it is anything but the reply to a hello.
+ * @throws {ProtocolError} If the frame is not a valid `HelloReply`.
  */
 export function decodeHelloReplyFrame(frame: Uint8Array): HelloReply {
   const tag = readTag(frame);
@@ -194,20 +197,20 @@ export function decodeHelloReplyFrame(frame: Uint8Array): HelloReply {
   throw new ProtocolError(`Unexpected message of type ${tag}: expected the handshake reply`);
 }
 
-/** The union tag of a frame whose checksum is right. */
+/** Verifies the checksum of a frame and returns its union tag. */
 function readTag(frame: Uint8Array): number {
   verifyFrame(frame);
   return getUint32(frame, rootOffset(frame) + 4) & 0xffff;
 }
 
-/** Encodes a greeting as one frame, for a peer or a client. */
+/** Encodes a handshake message as one frame. The result is valid for both peers and clients. */
 export function encodeGreeting(greeting: Greeting): Uint8Array {
   const frame = buildFramed(ROOT, (root) => fillGreeting(root, greeting));
   sealFrame(frame);
   return frame;
 }
 
-/** Sets the fields of a root struct that greets. */
+/** Writes a handshake message into a root struct. */
 export function fillGreeting(root: StructWriter, greeting: Greeting): void {
   if (greeting.type === "helloReply") {
     root.uint16(4, HELLO_REPLY_TAG);
@@ -220,7 +223,7 @@ export function fillGreeting(root: StructWriter, greeting: Greeting): void {
   HELLO.write(struct, greeting.hello);
 }
 
-/** Reads the greeting in a root struct; null where it holds another message. */
+/** Reads the handshake message from a root struct. Returns null for any other message type. */
 export function readGreeting(root: StructView): Greeting | null {
   const tag = root.uint16(4);
   if (tag === HELLO_TAG) return { type: "hello", hello: readHello(root.struct(0)) };

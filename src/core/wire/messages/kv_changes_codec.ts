@@ -1,14 +1,20 @@
 /**
- * The changes that watches are told, as bytes and back, for kv_codec.ts. They are placed by hand,
- * as valid Cap'n Proto: by a table each would cost several times as much.
+ * Encodes and decodes the batches of key changes that are sent to watches. Used by kv_codec.ts. The
+ * encoder writes valid Cap'n Proto by hand, because a field table would be several times slower per
+ * change.
  *
  * ```
- *   0  root pointer                    40  for each change 24 bytes: its kind and deadline, and
- *   8  revision                            pointers to what the key holds and to what it held
- *  16  union tag                       then for each of those, in this order: 4 words of numbers,
- *  24  pointer to the list             pointers to key and value, key, value
- *  32  how many changes, and their size
+ * offset
+ *      0  root pointer
+ *      8  revision
+ *     16  union tag
+ *     24  pointer to the list of changes
+ *     32  list tag: the number of changes and their size
+ *     40  24 bytes per change: operation, deadline, pointers to the new and previous entry
  * ```
+ *
+ * The entries follow in the same order. Each has four integer words, the pointers to its key and
+ * value, the key, and the value.
  *
  * @module
  */
@@ -24,10 +30,9 @@ const OPS = ["put", "delete", "expire"] as const;
 const LIST_OFFSET = 40;
 const CHANGE_BYTES = 24;
 const ENTRY_BYTES = 48;
-/** A pointer to a composite list has this kind of element. */
+/** The Cap'n Proto element size code for a list of structs. */
 const COMPOSITE = 7;
 
-/** Encodes changes and how far they go. */
 export function encodeKvChanges({ revision, changes }: KvChanges): Uint8Array {
   let size = LIST_OFFSET;
   for (const change of changes) {
@@ -59,7 +64,7 @@ function entryBytes({ key, value }: KvEntry): number {
   return ENTRY_BYTES + paddedBytes(key.length) + paddedBytes(value.length);
 }
 
-/** Writes an entry at `start`, and the pointer to it; returns where the next one starts. */
+/** Writes an entry at `start` and a pointer to it at `pointer`. Returns the entry's end offset. */
 function putEntry(bytes: Uint8Array, pointer: number, start: number, entry: KvEntry): number {
   const { key, value } = entry;
   const keyStart = start + ENTRY_BYTES;
@@ -79,14 +84,14 @@ function putEntry(bytes: Uint8Array, pointer: number, start: number, entry: KvEn
   return valueStart + paddedBytes(value.length);
 }
 
-/** The low half of a pointer to a struct. */
+/** Returns the lower 32 bits of a struct pointer at offset `pointer` that points to `target`. */
 function pointerTo(target: number, pointer: number): number {
   return ((target - pointer - 8) >>> 3) << 2;
 }
 
 const previous = nullable(1, ENTRY);
 
-/** Reads them from the root of a result that was checked, whatever its layout. */
+/** Reads a batch of changes from the root of a validated result. Works with any valid layout. */
 export function readKvChanges(root: StructView): KvChanges {
   return { type: "changes", revision: root.integer(0), changes: root.structs(0).map(readChange) };
 }

@@ -1,19 +1,21 @@
 /**
- * The commands, queries and results of the key-value state machine as bytes and back. They are
- * flat: one segment without a segment table, as their length is known wherever they travel.
- * Commands and queries are decoded in kv_request_decoder.ts: a client does not need that. What is
- * decoded may hold views of the bytes that it was decoded from: copy what you keep.
+ * Encodes and decodes the commands, queries and results of the key-value store. The decoders for
+ * commands and queries are in kv_request_decoder.ts, because clients do not need them. Decoded
+ * values may hold views of the input bytes, so copy any data that you keep.
  *
- * kv_tables.ts says where the fields are. Plain puts, gets and their results run hundreds of
- * thousands of times a second, and a table costs microseconds: they are placed by hand, in the
- * second half of this file. Their bytes are valid Cap'n Proto, cut after the last word that is not
- * zero; what is laid out otherwise is read by the table.
+ * The messages are "flat": one Cap'n Proto segment without a segment table, because the enclosing
+ * message or log record already has the length.
+ *
+ * Most messages use the field tables in kv_tables.ts, which cost microseconds per message. Plain
+ * puts, gets and their results occur hundreds of thousands of times per second, so the second half
+ * of this file encodes them by hand. The output is valid Cap'n Proto, with the trailing zero words
+ * of each struct omitted. Input with any other layout is decoded with the tables.
  *
  * ```
  * put                      get               result of a put        result of a get
  *   0  root pointer          0  root pointer   0  root pointer        0  root pointer
  *   8  pointer to the key    8  pointer        8  revision            8  revision
- *  16  pointer to the value 16  the key       16  created, if so     16  found, union tag
+ *  16  pointer to the value 16  the key       16  created, if true   16  found, union tag
  *  24  the key                                                       24  createRevision
  *      the value                                                     32  version
  *                                                                    40  pointer to the value
@@ -62,19 +64,19 @@ import {
 } from "./kv_tables.ts";
 
 /**
- * The frequent commands and results have a struct that is shorter than the schema's: what they do
- * not use of it is left out. These sizes stay, for nodes of different builds compare their answers.
+ * Frequent commands and results use shorter structs than the schema, omitting the words that they
+ * do not need. Never change these sizes, because nodes that run different builds compare their
+ * results.
  */
 const SHORT_COMMAND: StructSize = { dataWords: 2, pointers: 3 };
 const SHORT_RESULT: StructSize = { dataWords: 4, pointers: 1 };
 
-/** Encodes a command. */
 export function encodeKvCommand(command: KvCommand): Uint8Array {
   if (
     command.type === "put" && command.condition.type === "none" && !command.returnPrevious &&
     command.lifetime === undefined
   ) {
-    // By hand: an option that is added to puts has to keep them out of this branch.
+    // Fast path. If you add an option to puts, exclude it in the condition above.
     return encodePlainPut(command.key, command.value);
   }
   return buildFlat(sizeOfCommand(command), (root) => {
@@ -99,14 +101,16 @@ function sizeOfCommand(command: KvCommand): StructSize {
   }
 }
 
-/** Which command any bytes are, if they are one: it may be one that this build does not know. */
+/**
+ * Returns the union tag of an encoded command, without validating it. The tag may be unknown to
+ * this build.
+ */
 export function tagOfKvCommand(bytes: Uint8Array): Command_Which {
-  // A struct without a data section has no tag: so are plain puts written.
+  // Plain puts are encoded without a data section, so they have no tag.
   const hasData = bytes.length >= 16 && (bytes[4] !== 0 || bytes[5] !== 0);
   return hasData ? StructView.at(bytes, 0).uint16(2) : Command_Which.PUT;
 }
 
-/** Encodes a query. */
 export function encodeKvQuery(query: KvQuery): Uint8Array {
   if (query.type === "get") return encodeGet(query.key);
   return buildFlat(kvQueryLayout, (root) => {
@@ -115,23 +119,21 @@ export function encodeKvQuery(query: KvQuery): Uint8Array {
   });
 }
 
-/** Encodes what a client wants to be told of. */
 export function encodeKvWatch(watch: KvWatch): Uint8Array {
   return buildFlat(kvWatchLayout, (root) => WATCH.write(root, watch));
 }
 
 /**
- * Decodes what a client wants to be told of.
+ * Decodes a watch request.
  *
- * @throws {ProtocolError} If the bytes are nothing of the kind.
+ * @throws {ProtocolError} If the bytes are not a valid watch request.
  */
 export function decodeKvWatch(bytes: Uint8Array): KvWatch {
   return WATCH.read(viewFlat(bytes, kvWatchLayout));
 }
 
-/** Encodes a result. */
 export function encodeKvResult(result: KvResult): Uint8Array {
-  // The three that are placed by hand.
+  // Puts, gets and watch changes have hand-written encoders.
   if (result.type === "put" && result.previous === null) {
     return encodePutResult(result.revision, result.created);
   }
@@ -143,9 +145,9 @@ export function encodeKvResult(result: KvResult): Uint8Array {
 }
 
 /**
- * Decodes a result.
+ * Decodes the result of a command, a query or a watch.
  *
- * @throws {ProtocolError} If the bytes are none.
+ * @throws {ProtocolError} If the bytes are not a valid result.
  */
 export function decodeKvResult(bytes: Uint8Array): KvResult {
   const plain = readPutResult(bytes) ?? readGetResult(bytes);
@@ -154,7 +156,7 @@ export function decodeKvResult(bytes: Uint8Array): KvResult {
   return root.uint16(10) === Result_Which.CHANGES ? readKvChanges(root) : RESULTS.read(root);
 }
 
-// Plain puts and gets, by hand.
+// Fast path: hand-written codecs for plain puts and gets.
 
 const PUT_SIZE = structSize(0, 2);
 const PUT_BYTES_OFFSET = 24;
@@ -165,23 +167,26 @@ const PUT_RESULT_CREATED_SIZE = structSize(2, 0);
 const GET_RESULT_SIZE = structSize(4, 1);
 const GET_RESULT_MISSING_SIZE = structSize(2, 0);
 const GET_RESULT_VALUE_OFFSET = 48;
-/** The word that holds `found` (bit 0) and the union tag 5 (bits 16 to 31). */
+/** The 32 bits of a get result with union tag 5 in bits 16 to 31. Bit 0 is the `found` flag. */
 const GET_RESULT_WORD = 5 << 16;
 
-/** V8 allocates arrays up to this size in 0.1 µs, and larger ones in more than 1 µs. */
+/** V8 allocates a typed array up to this size in 0.1 µs, but needs over 1 µs for a larger one. */
 const SMALL_ARRAY_BYTES = 64;
 
-/** Larger arrays are cut from shared allocations. They are soon copied to a socket or a log. */
+/**
+ * Larger arrays are views of shared slabs. They are short-lived, because they are soon copied to a
+ * socket or to the log.
+ */
 const slabs = new ByteBuilder();
 
-/** Zeros to be filled by the caller. */
+/** Returns `count` zero bytes for the caller to fill. */
 function allocate(count: number): Uint8Array {
   if (count <= SMALL_ARRAY_BYTES) return new Uint8Array(count);
   slabs.reserve(count);
   return slabs.take();
 }
 
-/** Where the bytes of a plain put are, as offsets. One object serves many calls. */
+/** Offsets of the key and value in an encoded plain put. Callers reuse one object. */
 export interface PlainPut {
   keyStart: number;
   keyEnd: number;
@@ -189,13 +194,13 @@ export interface PlainPut {
   valueEnd: number;
 }
 
-/** Where the key of a get is: offsets into the query. One object serves many calls. */
+/** Offsets of the key in an encoded get. Callers reuse one object. */
 export interface PlainGet {
   keyStart: number;
   keyEnd: number;
 }
 
-/** Encodes a put without a condition that does not ask for the previous value. */
+/** Encodes a plain put, which has no condition, no lifetime and no `returnPrevious`. */
 export function encodePlainPut(key: Uint8Array, value: Uint8Array): Uint8Array {
   const keyBytes = paddedBytes(key.length);
   const bytes = allocate(PUT_BYTES_OFFSET + keyBytes + paddedBytes(value.length));
@@ -210,11 +215,11 @@ export function encodePlainPut(key: Uint8Array, value: Uint8Array): Uint8Array {
 }
 
 /**
- * Finds key and value of a put as {@linkcode encodePlainPut} writes it, without copies or objects.
+ * Locates the key and value in the output of {@linkcode encodePlainPut}, without allocating.
  *
- * @param bytes Bytes that hold the command from `start` to `end`.
- * @param target Gets the offsets of key and value in `bytes`.
- * @returns False if the command is anything else; `target` is undefined then.
+ * @param bytes A buffer that contains the command between `start` and `end`.
+ * @param target Receives the offsets of the key and the value in `bytes`.
+ * @returns False for any other command or layout. The contents of `target` are then unspecified.
  */
 export function readPlainPut(
   bytes: Uint8Array,
@@ -236,7 +241,6 @@ export function readPlainPut(
   return target.valueStart + paddedBytes(valueHigh >>> 3) === end;
 }
 
-/** Encodes a get. */
 export function encodeGet(key: Uint8Array): Uint8Array {
   const bytes = allocate(GET_KEY_OFFSET + paddedBytes(key.length));
   putUint32(bytes, 4, GET_SIZE);
@@ -247,9 +251,9 @@ export function encodeGet(key: Uint8Array): Uint8Array {
 }
 
 /**
- * Finds the key of a get as {@linkcode encodeGet} writes it.
+ * Locates the key in the output of {@linkcode encodeGet}, and stores its offsets in `target`.
  *
- * @returns False if the query is anything else; `target` is undefined then.
+ * @returns False for any other query or layout. The contents of `target` are then unspecified.
  */
 export function readPlainGet(query: Uint8Array, target: PlainGet): boolean {
   if (query.length < GET_KEY_OFFSET || getUint32(query, 4) !== GET_SIZE) return false;
@@ -260,7 +264,7 @@ export function readPlainGet(query: Uint8Array, target: PlainGet): boolean {
   return count >= 0;
 }
 
-/** Encodes the result of a put that does not carry the previous value. */
+/** Encodes a put result that does not include the previous value. */
 export function encodePutResult(revision: number, created: boolean): Uint8Array {
   const bytes = new Uint8Array(created ? 24 : 16);
   putUint32(bytes, 4, created ? PUT_RESULT_CREATED_SIZE : PUT_RESULT_SIZE);
@@ -269,7 +273,7 @@ export function encodePutResult(revision: number, created: boolean): Uint8Array 
   return bytes;
 }
 
-/** Reads such a result, or returns null where the bytes are anything else. */
+/** Decodes the output of {@linkcode encodePutResult}. Returns null for any other input. */
 export function readPutResult(bytes: Uint8Array): KvPutResult | null {
   const created = bytes.length === 24;
   if (!created && bytes.length !== 16) return null;
@@ -281,7 +285,6 @@ export function readPutResult(bytes: Uint8Array): KvPutResult | null {
   return { type: "put", revision, created, previous: null };
 }
 
-/** Encodes the result of a get. */
 export function encodeGetResult(result: Omit<KvGetResult, "type">): Uint8Array {
   if (!result.found) {
     const missing = new Uint8Array(24);
@@ -302,7 +305,7 @@ export function encodeGetResult(result: Omit<KvGetResult, "type">): Uint8Array {
   return bytes;
 }
 
-/** Reads the result of a get as it is written here, or returns null where it is anything else. */
+/** Decodes the output of {@linkcode encodeGetResult}. Returns null for any other input. */
 export function readGetResult(bytes: Uint8Array): KvGetResult | null {
   if (bytes.length === 24) return readMissing(bytes);
   if (bytes.length < GET_RESULT_VALUE_OFFSET || getUint32(bytes, 4) !== GET_RESULT_SIZE) {
@@ -320,7 +323,7 @@ export function readGetResult(bytes: Uint8Array): KvGetResult | null {
   return { type: "get", found: true, revision, createRevision, version, value };
 }
 
-/** Reads the result of a get that did not find its key. */
+/** Decodes the result of a get for a key that does not exist. Returns null for any other input. */
 function readMissing(bytes: Uint8Array): KvGetResult | null {
   const isMissing = getUint32(bytes, 0) === 0 && getUint32(bytes, 4) === GET_RESULT_MISSING_SIZE &&
     getUint64(bytes, 8) === 0 && getUint32(bytes, 16) === GET_RESULT_WORD &&

@@ -1,18 +1,20 @@
 /**
- * The commands, queries and results of the built-in key-value state machine, as data. Keys are
- * 1 byte to KEY_BYTES_MAX, values 0 bytes to VALUE_BYTES_MAX; both are any bytes. A revision is the
- * index of the log entry that wrote, 0 for "never".
+ * Types of the commands, queries and results of the built-in key-value store.
+ *
+ * Keys and values are arbitrary bytes. A key has 1 to `KEY_BYTES_MAX` bytes, and a value has 0 to
+ * `VALUE_BYTES_MAX` bytes. A revision is the log index of the command that made a change, plus any
+ * offset that {@linkcode KvRaiseRevision} has added. Revision 0 means "never written".
  *
  * @module
  */
 import type { Bytes, Index, LogTimeMs } from "../../../base/types.ts";
 
-/** What must hold of a key for a command to take effect. */
+/** A precondition on a key. The command takes effect only if the condition is true. */
 export type KvCondition =
   | { readonly type: "none" }
-  /** The key has this revision; 0: it does not exist. */
+  /** The key has this revision. Revision 0 requires that the key does not exist. */
   | { readonly type: "revision"; readonly revision: Index }
-  /** The key exists and holds exactly these bytes. */
+  /** The key exists and has exactly this value. */
   | { readonly type: "value"; readonly value: Uint8Array }
   | { readonly type: "absent" }
   | { readonly type: "present" };
@@ -20,41 +22,41 @@ export type KvCondition =
 /** No condition: the command always takes effect. */
 export const NO_CONDITION: KvCondition = { type: "none" };
 
-/** What lets a key go away by itself. */
+/** Makes a key expire automatically, either after a time to live (TTL) or with a lease. */
 export type KvLifetime =
-  /** The key lives so many milliseconds of log time, from 1 on. */
+  /** The key expires after `ttlMs` milliseconds of log time. The minimum is 1. */
   | { readonly type: "ttl"; readonly ttlMs: number }
-  /** The key lives as long as this lease. */
+  /** The key is deleted when this lease expires or is revoked. */
   | { readonly type: "lease"; readonly leaseId: Index };
 
-/** Sets a key. Whatever was to expire it before does so no more. */
+/** Sets the value of a key, and clears any earlier TTL or lease of the key. */
 export interface KvPut {
   readonly type: "put";
   readonly key: Uint8Array;
   readonly value: Uint8Array;
   readonly condition: KvCondition;
-  /** Whether to answer with what the key held before. */
+  /** If true, the result includes the key's previous value. */
   readonly returnPrevious: boolean;
-  /** Until when the key lives; until it is deleted where this is missing. */
+  /** The TTL or lease of the key. If omitted, the key does not expire. */
   readonly lifetime?: KvLifetime;
 }
 
-/** Removes a key. */
+/** Deletes one key if `condition` is true. */
 export interface KvDelete {
   readonly type: "delete";
   readonly key: Uint8Array;
   readonly condition: KvCondition;
 }
 
-/** Removes every key that starts with `prefix`, which may be empty. */
+/** Deletes every key that starts with `prefix`. An empty prefix matches all keys. */
 export interface KvDeletePrefix {
   readonly type: "deletePrefix";
   readonly prefix: Uint8Array;
-  /** True to count and change nothing. */
+  /** If true, only counts the matching keys and deletes nothing. */
   readonly dryRun: boolean;
 }
 
-/** Adds to a key that holds a decimal integer; a missing key counts as 0. */
+/** Adds `amount` to a value that is a decimal integer. A missing key counts as 0. */
 export interface KvIncrement {
   readonly type: "increment";
   readonly key: Uint8Array;
@@ -62,52 +64,51 @@ export interface KvIncrement {
   readonly amount: number;
 }
 
-/** Creates a lease, whose id is the index of the command. */
+/** Creates a lease. The lease id is the log index of this command. */
 export interface KvLeaseGrant {
   readonly type: "leaseGrant";
-  /** How long it lives after each keep-alive, in milliseconds of log time, from 1 on. */
+  /** How long the lease lasts after each keep-alive, in milliseconds of log time. At least 1. */
   readonly ttlMs: number;
 }
 
-/**
- * Creates a lease, and gives it another id than the index of the command, by which clients of
- * etcd's API know it.
- */
+/** Like {@linkcode KvLeaseGrant}, but also gives the lease a second id for etcd API clients. */
 export interface KvLeaseGrantAs {
   readonly type: "leaseGrantAs";
-  /** As in {@linkcode KvLeaseGrant}. */
   readonly ttlMs: number;
-  /** Any integer of 64 bits but 0. */
+  /** The lease id in the etcd API, which is any non-zero signed 64-bit integer. */
   readonly etcdId: bigint;
-  /** How long it lives at first, for one that comes from elsewhere; `ttlMs` unless given. */
+  /** The initial remaining time, for a lease that is imported. Default: the full TTL. */
   readonly remainingSeconds?: number | undefined;
 }
 
-/** Lets a lease live for its full time from now on. */
+/** Renews a lease, which resets its remaining time to the full TTL. */
 export interface KvLeaseKeepAlive {
   readonly type: "leaseKeepAlive";
   readonly leaseId: Index;
 }
 
-/** Ends a lease and removes its keys. */
+/** Revokes a lease and deletes its keys. */
 export interface KvLeaseRevoke {
   readonly type: "leaseRevoke";
   readonly leaseId: Index;
 }
 
-/** A command about a lease that is there. */
+/** A command that modifies an existing lease. */
 export type KvLeaseChange = KvLeaseKeepAlive | KvLeaseRevoke;
 
 /**
- * Names several keys: where `end` is empty the one key, where it is a single zero byte all from
- * `key` on, else those from `key` on that are less than `end`, byte by byte.
+ * A range of keys in byte order, with the same convention as etcd.
+ *
+ * - If `end` is empty, the range is the single key `key`.
+ * - If `end` is one zero byte, the range has all keys from `key` on.
+ * - Otherwise the range extends from `key` (inclusive) to `end` (exclusive).
  */
 export interface KvKeys {
   readonly key: Uint8Array;
   readonly end: Uint8Array;
 }
 
-/** What is compared of a key, and with what. */
+/** The attribute of a key that is compared (`target`) and the value to compare with (`operand`). */
 export type KvCompareOperand =
   | {
     readonly target: "version" | "createRevision" | "revision" | "lease";
@@ -116,49 +117,50 @@ export type KvCompareOperand =
   | { readonly target: "value"; readonly operand: Uint8Array };
 
 /**
- * What must hold of each of some keys. One that does not exist has revisions, version and lease 0,
- * and no value: no comparison of that holds, "!=" neither.
+ * A comparison in a transaction, which must be true for every key in `keys`. For a missing key, the
+ * revisions, the version and the lease count as 0. Every comparison of a missing key's value is
+ * false, even "!=".
  */
 export type KvCompare = KvCompareOperand & {
   readonly keys: KvKeys;
-  /** What is found, in relation to the operand. */
+  /** The operator. The key's attribute is on the left, and `operand` is on the right. */
   readonly relation: "=" | ">" | "<" | "!=";
 };
 
-/** By what keys are sorted; those that are equal in it, by key. */
+/** The sort order of a listing. Ties are sorted by key. */
 export interface KvOrder {
-  /** What is compared. */
+  /** The attribute to sort by. */
   readonly by: "key" | "version" | "createRevision" | "revision" | "value";
-  /** Whether the largest comes first. */
+  /** If true, the largest value comes first. */
   readonly descending: boolean;
 }
 
-/** Reads keys. What is found is filtered, sorted and cut, in this order. */
+/** Reads a range of keys. The store filters first, then sorts, then applies the limit. */
 export interface KvRange {
   readonly type: "range";
   readonly keys: KvKeys;
-  /** Reads them as they were at this revision; 0 for the newest. */
+  /** Reads the keys as they were at this revision. 0 reads the current state. */
   readonly revision: Index;
-  /** The most entries in the answer; 0 for the state machine's own limit. */
+  /** The maximum number of entries to return. 0 uses the store's own limit. */
   readonly limit: number;
-  /** Whether entries carry values. */
+  /** If true, the entries include their values. */
   readonly withValues: boolean;
   /**
-   * Whether to count all keys, also where the limit leaves some out: it takes as long as to read
-   * them.
+   * If true, counts all keys in the range, including those beyond the limit. Counting takes as long
+   * as reading the keys.
    */
   readonly withCount: boolean;
-  /** Whether to leave out all entries, and count. */
+  /** If true, returns only the count and no entries. */
   readonly countOnly: boolean;
   readonly order: KvOrder;
-  /** Only entries within these bounds; 0 for none. */
+  /** This and the next three fields filter entries by revision. 0 means no bound. */
   readonly revisionMin: Index;
   readonly revisionMax: Index;
   readonly createRevisionMin: Index;
   readonly createRevisionMax: Index;
 }
 
-/** Reads keys in their order, as many as a node gives at a time. */
+/** Defaults for a range read: current keys and values in key order, up to the store's own limit. */
 export const PLAIN_RANGE = {
   type: "range",
   revision: 0,
@@ -173,91 +175,94 @@ export const PLAIN_RANGE = {
   createRevisionMax: 0,
 } as const satisfies Omit<KvRange, "keys">;
 
-/** Sets a key, as a step of a transaction. */
+/** A transaction step that sets a key. */
 export interface KvPutOperation {
   readonly type: "put";
   readonly key: Uint8Array;
   readonly value: Uint8Array;
-  /** Whether to answer with what the key held before. */
+  /** If true, the result includes the key's previous value. */
   readonly returnPrevious: boolean;
-  /** To leave the value as it is; the key must exist. */
+  /** If true, keeps the current value. The key must exist. */
   readonly keepValue: boolean;
-  /** To leave as it is what is to expire the key; the key must exist. */
+  /** If true, keeps the key's current TTL or lease. The key must exist. */
   readonly keepLease: boolean;
-  /** Until when the key lives; until it is deleted where this is missing. */
+  /** The TTL or lease of the key. If omitted, the key does not expire. */
   readonly lifetime?: KvLifetime;
 }
 
-/** Removes keys, as a step of a transaction. */
+/** A transaction step that deletes a range of keys. */
 export interface KvDeleteOperation {
   readonly type: "delete";
   readonly keys: KvKeys;
-  /** Whether to answer with what the keys held before. */
+  /** If true, the result includes the deleted entries. */
   readonly returnPrevious: boolean;
 }
 
 /** A step of a transaction. */
 export type KvOperation = KvRange | KvPutOperation | KvDeleteOperation | KvTransaction;
 
-/** Reads and changes several keys at once, or nothing at all. */
+/** Reads and writes several keys atomically. */
 export interface KvTransaction {
   readonly type: "transaction";
-  /** What decides between the next two; without any, the first. */
+  /** The conditions that select the branch. An empty list selects `then`. */
   readonly compares: readonly KvCompare[];
-  /** The steps for when all compares hold. */
+  /** The steps to run if all comparisons are true. */
   readonly then: readonly KvOperation[];
-  /** The steps for when one of them does not. */
+  /** The steps to run if any comparison is false. */
   readonly else: readonly KvOperation[];
 }
 
-/** Forgets the changes before a revision. */
+/** Discards the history of changes before `revision`. */
 export interface KvCompact {
   readonly type: "compact";
   readonly revision: Index;
 }
 
-/** Says how many changes are kept; where both are 0, none is. */
+/** Sets the retention limits for the history of changes. If both are 0, no history is kept. */
 export interface KvKeepHistory {
   readonly type: "keepHistory";
   readonly changesMax: number;
   readonly bytesMax: number;
 }
 
-/** What somebody may do with the keys that start with a prefix. */
+/** Grants a client access to the keys that start with a prefix. */
 export interface KvAccessRule {
-  /** That of a certificate; `*` is anybody who has one. */
+  /** The common name in the client's certificate. `*` matches every client with a certificate. */
   readonly name: string;
-  /** Whoever may write may read, too. */
+  /** The permission that is granted. `write` includes `read`. */
   readonly may: "read" | "write";
-  /** May be empty: every key. */
+  /** The key prefix to which the rule applies. An empty prefix matches all keys. */
   readonly prefix: Uint8Array;
 }
 
-/** Says who may do what. */
+/** Replaces the access rules, if they have not changed since `revision`. */
 export interface KvSetAccess {
   readonly type: "setAccess";
-  /** All rules, in place of those that there are. */
+  /** The complete new list of rules. */
   readonly rules: readonly KvAccessRule[];
-  /** The revision of those that they replace, 0 where there have been none. */
+  /** The expected revision of the current rules, or 0 if rules were never set. */
   readonly revision: Index;
 }
 
-/** Says how large the store may get. */
+/** Sets the maximum size of the store. */
 export interface KvSetQuota {
   readonly type: "setQuota";
-  /** 0 for no bound. */
+  /** 0 means no limit. */
   readonly quotaBytes: number;
 }
 
-/** Goes on far above a revision of another store, and forgets the changes before. */
+/**
+ * Makes the store's revision jump far beyond `above`, so that revisions issued by another store are
+ * not reused, for example after an import. Also discards the history before the jump.
+ */
 export interface KvRaiseRevision {
   readonly type: "raiseRevision";
   readonly above: Index;
-  /** Else a store that has keys keeps its revisions. */
+  /** If false, the command has no effect on a store that already has keys. */
   readonly despiteKeys: boolean;
 }
 
-/** What changes the state. */
+/** Any command that modifies the store. */
 export type KvCommand =
   | KvPut
   | KvDelete
@@ -273,25 +278,25 @@ export type KvCommand =
   | KvSetQuota
   | KvRaiseRevision;
 
-/** Reads one key. */
 export interface KvGet {
   readonly type: "get";
   readonly key: Uint8Array;
 }
 
 /**
- * Reads keys with a prefix, ascending byte by byte: the older name of a {@linkcode KvRange}, which
- * also nodes of 0.1.0 know. It gets no more fields: a count, an order or a revision is a range.
+ * Lists the keys with a prefix in ascending byte order. This is the predecessor of
+ * {@linkcode KvRange}, and release 0.1.0 supports it. Do not add fields: use a range for counts,
+ * sort orders and past revisions.
  */
 export interface KvList {
   readonly type: "list";
-  /** May be empty: every key. */
+  /** An empty prefix matches all keys. */
   readonly prefix: Uint8Array;
-  /** Only keys greater than this one; empty for all. */
+  /** Pagination cursor: only keys after this key are returned. Empty for the first page. */
   readonly after: Uint8Array;
-  /** The most items in the answer; 0 for the state machine's own limit. */
+  /** The maximum number of items to return. 0 uses the store's own limit. */
   readonly limit: number;
-  /** Whether items carry values. */
+  /** If true, the items include their values. */
   readonly withValues: boolean;
 }
 
@@ -299,42 +304,42 @@ export interface KvList {
 export interface KvLeaseQuery {
   readonly type: "lease";
   readonly leaseId: Index;
-  /** Only keys greater than this one; empty for all. */
+  /** Pagination cursor: only keys after this key are returned. Empty for the first page. */
   readonly after: Uint8Array;
-  /** The most keys in the answer; 0 for the state machine's own limit. */
+  /** The maximum number of keys to return. 0 uses the store's own limit. */
   readonly limit: number;
 }
 
-/** Reads the leases, ascending by id. */
+/** Lists the leases in ascending order of id. */
 export interface KvLeasesQuery {
   readonly type: "leases";
-  /** Only those with a greater id; 0 for all. */
+  /** Pagination cursor: only leases with a greater id are returned. 0 for the first page. */
   readonly afterId: Index;
-  /** The most leases in the answer; 0 for the state machine's own limit. */
+  /** The maximum number of leases to return. 0 uses the store's own limit. */
   readonly limit: number;
 }
 
-/** Asks what is kept of the last changes. */
+/** Reads the size and the retention limits of the history of changes. */
 export interface KvHistoryQuery {
   readonly type: "history";
 }
 
-/** Asks who may do what. */
+/** Reads the access rules. */
 export interface KvAccessQuery {
   readonly type: "access";
 }
 
-/** Asks how large the store is, and may get. */
+/** Reads the size and the quota of the store. */
 export interface KvQuotaQuery {
   readonly type: "quota";
 }
 
-/** Reads keys, ascending, with all that it takes to put them back. */
+/** Reads keys in ascending order, including their leases and deadlines, so they can be restored. */
 export interface KvCopyQuery extends Pick<KvRange, "keys" | "revision"> {
   readonly type: "copy";
 }
 
-/** What reads the state. A transaction that is one of these writes nothing. */
+/** Any read-only request. A transaction that is sent as a query must not contain writes. */
 export type KvQuery =
   | KvGet
   | KvList
@@ -347,327 +352,341 @@ export type KvQuery =
   | KvQuotaQuery
   | KvCopyQuery;
 
-/** Asks to be told of changes. */
+/** A request to watch a range of keys for changes. */
 export interface KvWatch {
   readonly keys: KvKeys;
-  /** Changes from this revision on; 0 for those after now. */
+  /** The first revision to report. 0 reports only future changes. */
   readonly from: Index;
-  /** Whether to tell what a key held before. */
+  /** If true, each change includes the key's previous value. */
   readonly withPrevious: boolean;
   readonly withoutPuts: boolean;
-  /** Whether to leave out that keys went; expiries are among that. */
+  /** If true, deletions and expirations are not reported. */
   readonly withoutDeletes: boolean;
 }
 
-/** A key and what is known of it. */
+/** A key with its value and metadata. */
 export interface KvItem {
-  /** Empty where the question named it. */
+  /** The key. Empty if the request was for this single key. */
   readonly key: Bytes;
-  /** Empty where it was not asked for. */
+  /** The value. Empty if values were not requested. */
   readonly value: Bytes;
-  /** The index that last wrote it. */
+  /** The revision of the last write to the key. */
   readonly revision: Index;
-  /** The index that created it. */
+  /** The revision at which the key was created. */
   readonly createRevision: Index;
-  /** How often it was written since then, from 1 on. */
+  /** The number of writes to the key since it was created. A new key has version 1. */
   readonly version: number;
 }
 
-/** A key and all that is known of it. */
+/** A key with its value, its metadata and its lease. */
 export interface KvEntry extends KvItem {
-  /** The lease that it belongs to; 0 for none. */
+  /** The id of the lease to which the key is attached, or 0 if it has no lease. */
   readonly leaseId: Index;
 }
 
-/** What became of a key at a revision. Where it went, only `key` and `revision` are set. */
+/**
+ * One change of a key. For a deleted or expired key, the value is empty, and the metadata other
+ * than `revision` is 0.
+ */
 export interface KvChange extends KvEntry {
-  /** Whether it was written, removed, or went away by itself. */
+  /** The kind of change: the key was written, was deleted, or expired. */
   readonly op: "put" | "delete" | "expire";
   /**
-   * What it held before that revision; null where it did not exist or that was not asked for, and
-   * where the two values are too large for one message: `version` is above 1 then.
+   * The entry before this change. Null if the key did not exist or the previous entry was not
+   * requested. Also null if the two values together are too large for one message. You can
+   * recognize that case by a `version` greater than 1.
    */
   readonly previous: KvEntry | null;
   /**
-   * See {@linkcode KvCopiedEntry}; missing for none.
+   * The log time at which the key's own TTL expires. Omitted if the key has no TTL.
    *
    * @ignore
    */
   readonly deadlineMs?: LogTimeMs;
 }
 
-/** A key, and what ends it. */
+/** A key with its value and its lease or expiry deadline. */
 export interface KvCopiedEntry extends Pick<KvEntry, "key" | "value" | "leaseId"> {
-  /** When it ends by a time of its own; 0 for none. */
+  /** The log time at which the key's own TTL expires, or 0 if the key has no TTL. */
   readonly deadlineMs: LogTimeMs;
 }
 
-/** A lease and what is known of it. */
+/** The state of a lease. */
 export interface KvLease {
-  /** The index of the command that granted it. */
+  /** The lease id, which is the log index of the command that granted the lease. */
   readonly id: Index;
-  /** How long it lives after each keep-alive, in milliseconds of log time. */
+  /** How long the lease lasts after each keep-alive, in milliseconds of log time. */
   readonly ttlMs: number;
-  /** How long it still lives unless it is kept alive; 0 where its end is due. */
+  /** Milliseconds until the lease expires unless it is renewed. 0 if it is due to expire. */
   readonly remainingMs: number;
-  /** How many keys belong to it. */
+  /** The number of keys that are attached to the lease. */
   readonly keyCount: number;
   /**
-   * The id by which clients of etcd's API know it, as `etcdctl` writes it; missing where they know
-   * it by its own.
+   * The lease id in the etcd API, in the hexadecimal form that `etcdctl` prints. Omitted if etcd
+   * clients use `id` for this lease.
    */
   readonly etcdId?: string;
 }
 
-/** The key was set. */
+/** The result of a successful put. */
 export interface KvPutResult {
-  /** Tells the results apart. */
+  /** Identifies the result type. */
   readonly type: "put";
-  /** The revision that the key has now: the index of the command. */
+  /** The key's new revision. */
   readonly revision: Index;
-  /** True if it did not exist before. */
+  /** True if the key did not exist before. */
   readonly created: boolean;
-  /** What it held before, where that was asked for and it existed; else null. */
+  /** The key's previous value and metadata. Null if not requested, or if the key did not exist. */
   readonly previous: KvItem | null;
 }
 
-/** Keys were removed, or (dry run) would be. */
+/** The result of deleting a key or a prefix, or of a dry run. */
 export interface KvDeleteResult {
-  /** Tells the results apart. */
+  /** Identifies the result type. */
   readonly type: "delete";
-  /** The index of the command. */
+  /** The revision of the delete command. */
   readonly revision: Index;
-  /** How many, 0 where there were none. */
+  /** The number of keys that were deleted, or that a dry run would delete. Can be 0. */
   readonly count: number;
 }
 
-/** The key was counted up or down. */
+/** The result of a successful increment. */
 export interface KvIncrementResult {
-  /** Tells the results apart. */
+  /** Identifies the result type. */
   readonly type: "increment";
-  /** The revision that the key has now: the index of the command. */
+  /** The key's new revision. */
   readonly revision: Index;
-  /** What it holds now, an integer within ±(2^53 − 1). */
+  /** The new value, an integer within ±(2^53 − 1). */
   readonly value: number;
 }
 
-/** The condition did not hold and nothing was changed. */
+/** The command's condition was false, so the store is unchanged. */
 export interface KvConditionFailed {
   readonly type: "conditionFailed";
-  /** The revision of the key, 0 where it does not exist. */
+  /** The key's current revision, or 0 if the key does not exist. */
   readonly revision: Index;
-  /** What the key holds (its `key` is empty), or null where it does not exist. */
+  /** The key's current value and metadata, with an empty `key`. Null if the key does not exist. */
   readonly current: KvItem | null;
 }
 
-/** The command or query cannot be carried out: it changed nothing. */
+/** The command or query was invalid, so the store is unchanged. */
 export interface KvInvalid {
   readonly type: "invalid";
-  /** Why, for people, such as an increment beyond 2^53 − 1 or of a value that is no integer. */
+  /** Human-readable reason, for example that the value to increment is not an integer. */
   readonly message: string;
 }
 
-/** One key. */
+/** The result of reading one key. */
 export interface KvGetResult {
-  /** Tells the results apart. */
+  /** Identifies the result type. */
   readonly type: "get";
-  /** Whether the key exists. */
+  /** True if the key exists. */
   readonly found: boolean;
-  /** The revision of the key; 0 where it was not found, and so are the next two. */
+  /** The revision of the last write to the key. 0 if the key was not found. */
   readonly revision: Index;
-  /** The index that created it. */
+  /** The revision at which the key was created. 0 if the key was not found. */
   readonly createRevision: Index;
-  /** How often it was written since then, from 1 on. */
+  /** The number of writes to the key since it was created, from 1. 0 if the key was not found. */
   readonly version: number;
-  /** What it holds; empty where it was not found. */
+  /** The value. Empty if the key was not found. */
   readonly value: Bytes;
 }
 
-/** Keys, ascending. */
+/** One page of keys, in ascending order. */
 export interface KvListResult {
-  /** Tells the results apart. */
+  /** Identifies the result type. */
   readonly type: "list";
-  /** The last index that was applied when this was read. */
+  /** The revision at which the keys were read. */
   readonly revision: Index;
-  /** The keys, with their values where those were asked for. */
+  /** The keys, and their values if values were requested. */
   readonly items: readonly KvItem[];
-  /** True if there is more behind the last item. */
+  /** True if more keys follow after the last item. */
   readonly more: boolean;
 }
 
-/** One lease: as it is now, or as the command left it. */
+/** The result of a lease query, or the state of a lease after a command. */
 export interface KvLeaseResult {
-  /** Tells the results apart. */
+  /** Identifies the result type. */
   readonly type: "lease";
-  /** The last index that was applied. */
+  /** The revision of the last applied log entry. */
   readonly revision: Index;
-  /** The lease itself. */
+  /** The state of the lease. */
   readonly lease: KvLease;
-  /** Its keys without their values, ascending; none in the answer to a command. */
+  /** The attached keys in ascending order, without values. Empty in the result of a command. */
   readonly items: readonly KvItem[];
-  /** True if there are more behind the last item. */
+  /** True if more keys follow after the last item. */
   readonly more: boolean;
 }
 
-/** Leases, ascending by id. */
+/** One page of leases, in ascending order of id. */
 export interface KvLeasesResult {
   readonly type: "leases";
-  /** The last index that was applied. */
+  /** The revision of the last applied log entry. */
   readonly revision: Index;
   readonly leases: readonly KvLease[];
-  /** True if there are more behind the last one. */
+  /** True if more leases follow after this page. */
   readonly more: boolean;
 }
 
-/** There is no such lease: nothing was changed. */
+/** The lease does not exist, so the store is unchanged. */
 export interface KvLeaseNotFound {
   readonly type: "leaseNotFound";
-  /** The last index that was applied. */
+  /** The revision of the last applied log entry. */
   readonly revision: Index;
   readonly leaseId: Index;
 }
 
 /**
- * A number names another lease already: nothing was changed. It is the id that the new one was to
- * have, or else the index of the command, which is to be sent again then, as a new one.
+ * The lease was not granted because another lease already uses its id. The conflict is either with
+ * the requested etcd id or with the log index of the command. In the second case, the client must
+ * retry with a new command.
  */
 export interface KvLeaseIdTaken {
   readonly type: "leaseIdTaken";
-  /** The last index that was applied. */
+  /** The revision of the last applied log entry. */
   readonly revision: Index;
   readonly etcdId: bigint;
 }
 
-/** Keys, in the order that was asked for. */
+/** The result of a range read, in the requested order. */
 export interface KvRangeResult {
-  /** Tells the results apart. */
+  /** Identifies the result type. */
   readonly type: "range";
-  /** That of the last change of the store; within a transaction, of that. */
+  /** The revision of the store's last change. Within a transaction, the transaction's revision. */
   readonly revision: Index;
   readonly entries: readonly KvEntry[];
-  /** How many keys there are, before filters and limit; 0 where that was not asked for. */
+  /** The number of keys in the range, before filters and limit. 0 if no count was requested. */
   readonly count: number;
-  /** True if the limit left some out. */
+  /** True if the limit excluded some entries. */
   readonly more: boolean;
 }
 
-/** A step of a transaction set a key. */
+/** The result of a put step in a transaction. */
 export interface KvPutOperationResult extends KvPutResult {
-  /** What it held before, where that was asked for and it existed; else null. */
+  /** The key's previous entry. Null if not requested, or if the key did not exist. */
   readonly previous: KvEntry | null;
 }
 
-/** A step of a transaction removed keys. */
+/** The result of a delete step in a transaction. */
 export interface KvDeleteOperationResult extends KvDeleteResult {
-  /** What they held before, ascending by key, where that was asked for. */
+  /** The deleted entries in key order, if they were requested. */
   readonly previous: readonly KvEntry[];
 }
 
-/** What a step of a transaction found. */
+/** The result of one step of a transaction. */
 export type KvOperationResult =
   | KvRangeResult
   | KvPutOperationResult
   | KvDeleteOperationResult
   | KvTransactionResult;
 
-/** What a transaction found. */
+/** The result of a transaction. */
 export interface KvTransactionResult {
-  /** Tells the results apart. */
+  /** Identifies the result type. */
   readonly type: "transaction";
-  /** The revision that it made; where it changed nothing, that of the last change of the store. */
+  /**
+   * The revision of the transaction's writes. If the transaction wrote nothing, the revision of the
+   * store's last change.
+   */
   readonly revision: Index;
-  /** Whether all its compares held: which steps were taken. */
+  /** True if all comparisons were true and the `then` steps ran. False if the `else` steps ran. */
   readonly succeeded: boolean;
-  /** One for each of those steps. */
+  /** One result for each step that ran. */
   readonly results: readonly KvOperationResult[];
 }
 
-/** What is kept of the last changes. */
+/** The size and the retention limits of the store's history of changes. */
 export interface KvHistoryResult {
-  /** Tells the results apart. */
+  /** Identifies the result type. */
   readonly type: "history";
-  /** That of the last change. */
+  /** The revision of the store's last change. */
   readonly revision: Index;
-  /** The most changes that are kept. */
+  /** The maximum number of changes that are retained. */
   readonly changesMax: number;
-  /** The most bytes that they may take. */
+  /** The maximum size of the retained changes, in bytes. */
   readonly bytesMax: number;
-  /** How many changes are kept. */
+  /** The number of changes that are currently retained. */
   readonly changes: number;
-  /** The bytes that they take. */
+  /** The current size of the retained changes, in bytes. */
   readonly bytes: number;
-  /** Changes from this revision on are kept, and keys can be read as they were at it and later. */
+  /** The oldest revision from which you can watch changes, and at which you can read keys. */
   readonly keptFrom: Index;
 }
 
-/** The revision that was asked for is no longer kept: nothing was changed. */
+/** The requested revision has been compacted. The store is unchanged. */
 export interface KvCompacted {
   readonly type: "compacted";
-  /** That of the last change. */
+  /** The revision of the store's last change. */
   readonly revision: Index;
-  /** The first revision that is kept. */
+  /** The oldest revision that is still available. */
   readonly keptFrom: Index;
 }
 
-/** There has been no such revision yet: nothing was changed. */
+/** The requested revision is in the future. The store is unchanged. */
 export interface KvFutureRevision {
   readonly type: "futureRevision";
-  /** The last one that there is: the last index that was applied. */
+  /** The highest valid revision, which is that of the last applied log entry. */
   readonly revision: Index;
 }
 
-/** A key whose value or lease was to be kept does not exist: nothing was changed. */
+/**
+ * A put with `keepValue` or `keepLease` failed because its key does not exist. The store is
+ * unchanged.
+ */
 export interface KvKeyNotFound {
   readonly type: "keyNotFound";
-  /** That of the last change. */
+  /** The revision of the store's last change. */
   readonly revision: Index;
   readonly key: Bytes;
 }
 
-/** What a watch tells. */
+/** A batch of changes that is sent to a watch. */
 export interface KvChanges {
   readonly type: "changes";
-  /** All changes up to and with this revision have been told. */
+  /** The watch has received all changes up to and including this revision. */
   readonly revision: Index;
   readonly changes: readonly KvChange[];
 }
 
-/** Who may do what. */
+/** The access rules of the store. */
 export interface KvAccessResult {
-  /** Tells the results apart. */
+  /** Identifies the result type. */
   readonly type: "access";
-  /** That of the command that said so; 0 where there was none. */
+  /** The revision of the command that set the rules, or 0 if rules were never set. */
   readonly revision: Index;
-  /** Without any, everybody may do what the role in their certificate allows. */
+  /** The rules. If the list is empty, only the role in its certificate restricts a client. */
   readonly rules: readonly KvAccessRule[];
 }
 
-/** How large the store is, and may get. */
+/** The size and the quota of the store. */
 export interface KvQuotaResult {
-  /** Tells the results apart. */
+  /** Identifies the result type. */
   readonly type: "quota";
-  /** The last index that was applied. */
+  /** The revision of the last applied log entry. */
   readonly revision: Index;
-  /** The most bytes; 0 for no bound. */
+  /** The maximum size of the store in bytes. 0 means no limit. */
   readonly quotaBytes: number;
-  /** What it takes: keys and values with what surrounds them. */
+  /** The current size in bytes: keys and values, plus an overhead per key and per lease. */
   readonly usedBytes: number;
-  /** Whether writes are refused: from the quota on, until a twentieth of it is free. */
+  /**
+   * True if the store rejects writes that add data. This starts when the store reaches its quota,
+   * and ends when 5% of the quota is free again.
+   */
   readonly isFull: boolean;
 }
 
-/** Keys, ascending, with all that it takes to put them back. */
+/** One page of a {@linkcode KvCopyQuery}, with the keys in ascending order. */
 export interface KvCopyResult
   extends Pick<KvHistoryResult, "revision" | "changesMax" | "bytesMax"> {
   readonly type: "copy";
   readonly entries: readonly KvCopiedEntry[];
-  /** True if there is more behind the last one. */
+  /** True if more keys follow after the last entry. */
   readonly more: boolean;
-  /** The log time now. */
+  /** The current log time, against which the deadlines of the entries are measured. */
   readonly logTimeMs: LogTimeMs;
 }
 
-/** The answer to a command, a query or a watch. */
+/** The result of any command, query or watch. */
 export type KvResult =
   | KvPutResult
   | KvDeleteResult

@@ -1,15 +1,18 @@
 /**
- * The decoder of what clients ask the key-value state machine.
+ * Decodes the commands and queries of the key-value store.
  *
- * Whoever can reach the port can have any bytes written to the log as a command, and every node, of
- * whatever build, has to do the same with them. Bytes that no Cap'n Proto writer makes, such as
- * fields that overlap, mean what capnp-ts 0.9.3 takes them for: it moves structs that are shorter
- * than the schema's while it reads, and stumbles over pointers in them that no field uses. So
- * commands, and queries with them, are read by capnp-ts ({@linkcode LibraryView}) where they are
- * not laid out as ours. kv_acceptance_test.ts holds it to that. What 0.1.0 does not know is read
- * as it lies there, by {@linkcode StructView}.
+ * Any client that can reach the port can get arbitrary bytes into the log as a command. All nodes
+ * must interpret those bytes identically, whichever build they run. For malformed input, such as
+ * overlapping fields, the behaviour of capnp-ts 0.9.3 (used by release 0.1.0) therefore defines the
+ * meaning. That library has two quirks: it relocates structs that are shorter than the schema while
+ * it reads them, and it can fail on pointers in them that no field uses.
  *
- * What is decoded may hold views of the bytes that it was decoded from: copy what you keep.
+ * So capnp-ts ({@linkcode LibraryView}) decodes every command and query that 0.1.0 knows, unless
+ * the bytes have the layout that our encoder writes. kv_acceptance_test.ts verifies this
+ * compatibility. Message types that were added after 0.1.0 are always read in place with
+ * {@linkcode StructView}.
+ *
+ * Decoded values may hold views of the input bytes, so copy any data that you keep.
  *
  * @module
  */
@@ -37,8 +40,8 @@ const plainPut: PlainPut = { keyStart: 0, keyEnd: 0, valueStart: 0, valueEnd: 0 
 const plainGet: PlainGet = { keyStart: 0, keyEnd: 0 };
 
 /**
- * Whether the bytes may be a command of a newer build: one with a union member or an enum value
- * that this one does not know. Bytes that are nothing at all are not.
+ * True if the bytes may be a command from a newer build, because they contain an unknown union
+ * member or enum value. False for bytes that are simply malformed.
  */
 export function isNewerKvCommand(bytes: Uint8Array): boolean {
   if (readPlainPut(bytes, plainPut)) return false;
@@ -52,8 +55,8 @@ export function isNewerKvCommand(bytes: Uint8Array): boolean {
 }
 
 /**
- * The format of a cluster that each command needs. A new one needs a new format, for a node that
- * finds a command in its log and does not know it stops: see {@linkcode FORMAT_MAX}.
+ * The minimum cluster format for each command. Every new command needs a new format, because a node
+ * stops if it finds an unknown command in its log. See {@linkcode FORMAT_MAX}.
  */
 const COMMAND_FORMATS: Readonly<Record<Command_Which, Format>> = {
   [Command_Which.PUT]: 1,
@@ -73,7 +76,7 @@ const COMMAND_FORMATS: Readonly<Record<Command_Which, Format>> = {
   [Command_Which.RAISE_REVISION]: 5,
 };
 
-/** The format of a cluster that a command needs. */
+/** Returns the minimum cluster format that an encoded command requires. */
 export function formatOfKvCommand(bytes: Uint8Array): Format {
   return COMMAND_FORMATS[tagOfKvCommand(bytes)] ?? FORMAT_MAX;
 }
@@ -81,8 +84,8 @@ export function formatOfKvCommand(bytes: Uint8Array): Format {
 /**
  * Decodes a command.
  *
- * @throws {UnknownMemberError} If a newer build may know it; see {@linkcode isNewerKvCommand}.
- * @throws {ProtocolError} If the bytes are none: the state machine answers that it is invalid.
+ * @throws {UnknownMemberError} If it may be from a newer build. See {@linkcode isNewerKvCommand}.
+ * @throws {ProtocolError} If it is malformed. The state machine then returns an `invalid` result.
  */
 export function decodeKvCommand(bytes: Uint8Array): KvCommand {
   if (readPlainPut(bytes, plainPut)) {
@@ -97,14 +100,14 @@ export function decodeKvCommand(bytes: Uint8Array): KvCommand {
   return readByLibrary(bytes, COMMAND, COMMANDS);
 }
 
-/** The sizes that we write: of a command, of a short one, and of a condition. */
+/** The struct sizes that our encoder writes for a full command and for a short command. */
 const COMMAND_SIZES = [structSize(3, 3), structSize(2, 3)];
 const CONDITION_SIZE = structSize(2, 1);
 
 /**
- * Whether a command is laid out as we write it: what its pointers lead to follows it in their
- * order, up to the end. Nothing overlaps then, so capnp-ts would find what lies there, and take
- * several microseconds of every node for it.
+ * True if a command has the layout that our encoder writes: the pointer targets follow the struct
+ * in pointer order, without gaps, up to the end. No fields can overlap then, so reading in place
+ * gives the same result as capnp-ts and saves every node several microseconds.
  */
 function isInOrder(bytes: Uint8Array): boolean {
   const size = getUint32(bytes, 4);
@@ -112,7 +115,7 @@ function isInOrder(bytes: Uint8Array): boolean {
     endInOrder(bytes, { start: 8, size }) === bytes.length;
 }
 
-/** Where a struct ends with all that its pointers lead to; -1 where that is not in their order. */
+/** Returns the end offset of a struct and its pointer targets, or -1 if they are out of order. */
 function endInOrder(
   bytes: Uint8Array,
   { start, size }: { readonly start: number; readonly size: number },
@@ -124,7 +127,7 @@ function endInOrder(
     const low = getUint32(bytes, at);
     const high = getUint32(bytes, at + 4);
     if (low === 0 && high === 0) continue;
-    // A pointer counts words from its own end; its last two bits are 0 for a struct, 1 for a list.
+    // A pointer holds a word offset from its own end. Its low two bits are 0 (struct) or 1 (list).
     const toEnd = 4 * ((end - at - 8) / 8);
     const isBytes = low === toEnd + 1 && (high & 7) === 2;
     const isCondition = low === toEnd && high === CONDITION_SIZE && size !== CONDITION_SIZE;
@@ -137,7 +140,7 @@ function endInOrder(
 /**
  * Decodes a query.
  *
- * @throws {ProtocolError} If the bytes are none: the state machine answers that it is invalid.
+ * @throws {ProtocolError} If it is malformed. The state machine then returns an `invalid` result.
  */
 export function decodeKvQuery(bytes: Uint8Array): KvQuery {
   if (readPlainGet(bytes, plainGet)) {
@@ -149,13 +152,13 @@ export function decodeKvQuery(bytes: Uint8Array): KvQuery {
   return readByLibrary(bytes, QUERY, QUERIES);
 }
 
-/** The format of a cluster that a query needs. */
+/** Returns the minimum cluster format that an encoded query requires. */
 export function formatOfKvQuery(bytes: Uint8Array): Format {
   const isLater = bytes.length >= 16 && StructView.at(bytes, 0).uint16(0) >= Query_Which.RANGE;
   return isLater ? 3 : FORMAT_MIN;
 }
 
-/** A struct as capnp-ts knows it. */
+/** Creates the capnp-ts struct class for a layout. */
 function libraryClass({ name, dataWords, pointers }: StructLayout): StructClass {
   const size = new ObjectSize(8 * dataWords, pointers);
   return class extends Struct {
@@ -169,7 +172,7 @@ const COMMAND = libraryClass(kvCommandLayout);
 const QUERY = libraryClass(kvQueryLayout);
 const CONDITION = libraryClass(kvConditionLayout);
 
-/** Reads a command or a query by capnp-ts. */
+/** Decodes a command or a query with capnp-ts. */
 function readByLibrary<Value>(
   bytes: Uint8Array,
   structClass: StructClass,
@@ -177,11 +180,11 @@ function readByLibrary<Value>(
 ): Value {
   try {
     const view = new LibraryView(new Message(bytes, false, true).getRoot(structClass));
-    // It reads neither texts nor lists: commands and queries have none.
+    // The cast is safe because these commands and queries have no text or list fields.
     return read(view as unknown as StructView);
   } catch (cause) {
     if (cause instanceof ProtocolError) throw cause;
-    // Where fields overlap, a union tag may no longer be the one that was checked.
+    // If fields overlap, capnp-ts may have overwritten the union tag after it was validated.
     throw new ProtocolError(`Cannot read a "${structClass._capnp.displayName}": ${cause}`, {
       cause,
     });
@@ -189,8 +192,8 @@ function readByLibrary<Value>(
 }
 
 /**
- * Reads a struct as {@linkcode StructView} does, but by capnp-ts. Reading may change the message:
- * where fields overlap, their order in the tables counts.
+ * Provides the methods of {@linkcode StructView} on top of capnp-ts. Reading with capnp-ts can
+ * modify the message. So if fields overlap, the result depends on their order in the field tables.
  */
 class LibraryView {
   readonly #struct: Struct;
@@ -227,7 +230,7 @@ class LibraryView {
     return !Struct.isNull(Struct.getPointer(slot, this.#struct));
   }
 
-  /** A condition: commands and queries have no other structs in them. */
+  /** Reads a Condition, which is the only nested struct in these commands and queries. */
   struct(slot: number): LibraryView {
     return new LibraryView(Struct.getStruct(slot, CONDITION, this.#struct));
   }

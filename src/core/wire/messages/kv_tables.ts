@@ -1,6 +1,6 @@
 /**
- * The tables of the commands, queries and results of the key-value state machine: where their
- * fields are (struct_codec.ts). kv_codec.ts and kv_request_decoder.ts write and read by them.
+ * Field tables (see struct_codec.ts) for the commands, queries and results of the key-value store.
+ * Used by kv_codec.ts and kv_request_decoder.ts.
  *
  * @module
  */
@@ -96,7 +96,7 @@ const CONDITION = unionOf<KvCondition, unknown>(kvConditionLayout, {
   },
 });
 
-/** A condition; where there is none, there is no struct either. */
+/** A condition field. The condition `none` is stored as a null pointer. */
 const condition = (slot: number): Field<KvCondition> => ({
   read: (struct) => struct.has(slot) ? structAt(slot, CONDITION).read(struct) : NO_CONDITION,
   write: (struct, value) => {
@@ -105,17 +105,17 @@ const condition = (slot: number): Field<KvCondition> => ({
 });
 
 const LIFETIME = lifetimeAt(8);
-/** A put that says that it expires has a lifetime, if only one that is refused. */
+/** A `putExpiring` without a TTL or lease decodes to TTL 0, which the store then rejects. */
 const lifetime: Field<KvLifetime | undefined> = {
   read: (struct) => LIFETIME.read(struct) ?? { type: "ttl", ttlMs: 0 },
   write: LIFETIME.write,
 };
 
 const PUT = { key: data(0), value: data(1), condition: condition(2), returnPrevious: bool(0) };
-/** The lifetime is read first: see kv_request_decoder.ts. */
+/** Keep `lifetime` first: the read order matters for malformed input (kv_request_decoder.ts). */
 const PUT_EXPIRING = group<Omit<KvPut, "type">>(Command_Which.PUT_EXPIRING, { lifetime, ...PUT });
 
-/** The commands that 0.1.0 knows, which are read in a way of their own: kv_request_decoder.ts. */
+/** The commands that release 0.1.0 supports. kv_request_decoder.ts decodes them specially. */
 export type FirstCommand =
   | KvPut
   | KvDelete
@@ -123,10 +123,10 @@ export type FirstCommand =
   | KvIncrement
   | KvLeaseGrant
   | KvLeaseChange;
-/** The commands that it does not know. */
+/** The commands that were added after release 0.1.0. */
 export type LaterCommand = Exclude<KvCommand, FirstCommand>;
 
-/** All commands of 0.1.0 but puts of keys that expire. */
+/** The codec for all commands of release 0.1.0, except for puts with a TTL or lease. */
 const PERMANENT = unionOf<Exclude<FirstCommand, KvPut> | Omit<KvPut, "lifetime">, unknown>(
   kvCommandLayout,
   {
@@ -135,7 +135,7 @@ const PERMANENT = unionOf<Exclude<FirstCommand, KvPut> | Omit<KvPut, "lifetime">
       put: group(Command_Which.PUT, PUT),
       delete: {
         ...group(Command_Which.DELETE, { key: data(0), condition: condition(1) }),
-        // The condition is read first, though the key is written first: see kv_request_decoder.ts.
+        // Read the condition before the key. The order matters: see kv_request_decoder.ts.
         read: group(Command_Which.DELETE, { condition: condition(1), key: data(0) }).read,
       },
       deletePrefix: group(Command_Which.DELETE_PREFIX, { prefix: data(0), dryRun: bool(0) }),
@@ -147,7 +147,7 @@ const PERMANENT = unionOf<Exclude<FirstCommand, KvPut> | Omit<KvPut, "lifetime">
   },
 );
 
-/** The fields of the commands that 0.1.0 knows. */
+/** The codec for the commands that release 0.1.0 supports. */
 export const COMMANDS: Codec<FirstCommand> = {
   size: kvCommandLayout,
   read: (struct) =>
@@ -163,7 +163,7 @@ export const COMMANDS: Codec<FirstCommand> = {
   },
 };
 
-/** The id of a lease in two halves: see etcd_id.ts. */
+/** A 64-bit etcd lease id, stored as two 32-bit halves. See etcd_id.ts. */
 const etcdIdAt = (byte: number): Field<bigint> => ({
   read: (struct) => joinHalves(struct.uint32(byte), struct.uint32(byte + 4)),
   write: (struct, etcdId) => {
@@ -193,22 +193,21 @@ const LATER_COMMAND_MEMBERS: Members<LaterCommand> = {
   raiseRevision: group(Command_Which.RAISE_REVISION, { above: integer(8), despiteKeys: bool(0) }),
 };
 
-/** The fields of the other ones. */
+/** The codec for the commands that were added after release 0.1.0. */
 export const LATER_COMMANDS: Codec<LaterCommand> = unionOf<LaterCommand, unknown>(kvCommandLayout, {
   tagByte: 2,
   members: LATER_COMMAND_MEMBERS,
 });
 
-/** Whether it is one of those. */
 export function isLaterCommand(command: KvCommand): command is LaterCommand {
   return command.type in LATER_COMMAND_MEMBERS;
 }
 
-/** The queries that 0.1.0 knows. */
+/** The queries that release 0.1.0 supports. */
 type FirstQuery = KvGet | KvList | KvLeaseQuery | KvLeasesQuery;
 type LaterQuery = Exclude<KvQuery, FirstQuery>;
 
-/** The fields of the queries that it knows. */
+/** The codec for the queries that release 0.1.0 supports. */
 export const QUERIES: Codec<FirstQuery> = unionOf<FirstQuery, unknown>(kvQueryLayout, {
   tagByte: 0,
   members: {
@@ -233,13 +232,12 @@ const LATER_QUERY_MEMBERS: Members<LaterQuery> = {
   copy: group(Query_Which.COPY, { keys: keysAt(0), revision: integer(8) }),
 };
 
-/** The fields of the other ones. */
+/** The codec for the queries that were added after release 0.1.0. */
 export const LATER_QUERIES: Codec<LaterQuery> = unionOf<LaterQuery, unknown>(kvQueryLayout, {
   tagByte: 0,
   members: LATER_QUERY_MEMBERS,
 });
 
-/** Whether it is one of those. */
 export function isLaterQuery(query: KvQuery): query is LaterQuery {
   return query.type in LATER_QUERY_MEMBERS;
 }
@@ -251,7 +249,7 @@ const ITEM = structOf<KvItem>(kvItemLayout, {
   key: bytes(0),
   value: bytes(1),
 });
-/** A lease without the id that clients of etcd know, for which there is no room in it. */
+/** The Lease struct is a list element and cannot grow, so the etcd id is stored separately. */
 const LEASE = structOf<Omit<KvLease, "etcdId">>(kvLeaseLayout, {
   id: integer(0),
   ttlMs: integer(8),
@@ -314,7 +312,7 @@ const copy = structAt<Omit<KvCopyResult, "type" | "revision">>(
 const revision = integer(0);
 const more = bool(64);
 
-/** A result that has all but its revision in a struct of its own. */
+/** A result whose revision is in the root struct and whose other fields are in a nested struct. */
 const withRevision = <Rest>(tag: number, rest: Field<Rest>) => ({
   tag,
   read: (struct: StructView) => ({ revision: revision.read(struct), ...rest.read(struct) }),
@@ -324,7 +322,7 @@ const withRevision = <Rest>(tag: number, rest: Field<Rest>) => ({
   },
 });
 
-/** All results but what watches are told: kv_changes_codec.ts. */
+/** The codec for all results except watch changes, which kv_changes_codec.ts handles. */
 export const RESULTS: Codec<Exclude<KvResult, KvChanges>> = unionOf<
   Exclude<KvResult, KvChanges>,
   unknown
@@ -375,7 +373,7 @@ export const RESULTS: Codec<Exclude<KvResult, KvChanges>> = unionOf<
   },
 });
 
-/** What a client wants to be told of. */
+/** The codec for watch requests. */
 export const WATCH: Codec<KvWatch> = structOf<KvWatch>(kvWatchLayout, {
   keys: keysAt(0),
   from: integer(0),

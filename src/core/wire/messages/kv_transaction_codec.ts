@@ -1,9 +1,9 @@
 /**
- * The tables of what reads and changes several keys: ranges, transactions and what they find.
+ * Field tables for range reads, transactions and their results.
  *
- * A transaction may have others as steps. A message has all of them in one list, each in front of
- * its own steps, and says how many those are: so the depth of a message is bounded, whatever a
- * stranger sends, and each step can get new fields.
+ * Transactions can be nested, but the wire format is a flat list of steps in pre-order. Each
+ * transaction precedes its own steps and records how many it has. This bounds the nesting depth of
+ * an untrusted message, and allows each kind of step to get new fields.
  *
  * @module
  */
@@ -56,10 +56,10 @@ import type {
   KvTransactionResult,
 } from "./kv_messages.ts";
 
-/** A Data of a result. Neither a store nor a connection has its bytes in shared memory. */
+/** A Data field of a result. The cast is safe because results are never in a SharedArrayBuffer. */
 export const bytes = (slot: number): Field<Bytes> => data(slot) as Field<Bytes>;
 
-/** The keys whose `key` is in this slot and whose `end` is in the next one. */
+/** A key range, with `key` in pointer slot `slot` and `end` in the next slot. */
 export const keysAt = (slot: number): Field<KvKeys> => ({
   read: (struct) => ({ key: struct.data(slot), end: struct.data(slot + 1) }),
   write: (struct, { key, end }) => {
@@ -68,7 +68,7 @@ export const keysAt = (slot: number): Field<KvKeys> => ({
   },
 });
 
-/** A key and all that is known of it. */
+/** The codec for a key with its value, its metadata and its lease id. */
 export const ENTRY: Codec<KvEntry> = structOf<KvEntry>(kvEntryLayout, {
   revision: integer(0),
   createRevision: integer(8),
@@ -87,7 +87,6 @@ const order: Field<KvOrder> = {
 };
 const orderBy = choice(12, ["key", "version", "createRevision", "revision", "value"]);
 
-/** A range. */
 export const RANGE: Codec<Omit<KvRange, "type">> = structOf(kvRangeLayout, {
   keys: keysAt(0),
   revision: integer(0),
@@ -123,7 +122,7 @@ const COMPARE: Codec<KvCompare> = {
   },
 };
 
-/** The time to live of a put and, behind it, its lease; undefined where it has neither. */
+/** The TTL of a put at offset `byte`, followed by its lease id. Undefined if both are 0. */
 export const lifetimeAt = (byte: number): Field<KvLifetime | undefined> => ({
   read: (struct) => {
     const ttlMs = struct.integer(byte);
@@ -142,7 +141,7 @@ export const lifetimeAt = (byte: number): Field<KvLifetime | undefined> => ({
   },
 });
 
-/** How many compares and steps in the lists belong to a transaction. */
+/** A transaction in the flat list, with the number of comparisons and steps that belong to it. */
 interface Branches {
   readonly type: "transaction";
   readonly compares: number;
@@ -181,7 +180,7 @@ const OPERATION = unionOf<Exclude<KvOperation, KvTransaction> | Branches, unknow
 const compares = list(0, COMPARE);
 const operations = list(1, OPERATION);
 
-/** A transaction, in the first two pointers of a struct. */
+/** A transaction, stored as a list of comparisons in slot 0 and a list of steps in slot 1. */
 export const transaction: Field<Omit<KvTransaction, "type">> = {
   read: (struct) => {
     const steps = new Taker(operations.read(struct));
@@ -227,14 +226,14 @@ export const transaction: Field<Omit<KvTransaction, "type">> = {
   },
 };
 
-/** Whether a transaction may write, whatever the store holds. */
+/** True if either branch of the transaction, or of a nested transaction, contains a write. */
 export function isWriting({ then, else: otherwise }: KvTransaction): boolean {
   return [...then, ...otherwise].some((step) =>
     step.type === "transaction" ? isWriting(step) : step.type !== "range"
   );
 }
 
-/** The result of a transaction without those of its steps, of which it has so many. */
+/** A transaction's result in the flat list. `steps` is the number of its direct step results. */
 interface Succeeded {
   readonly type: "transaction";
   readonly succeeded: boolean;
@@ -248,7 +247,7 @@ type FlatResult =
   | RevisionLess<KvDeleteOperationResult>
   | Succeeded;
 
-/** What was found, without its revision: all steps have that of the whole transaction. */
+/** The result of one step. It omits the revision, which all steps share with the transaction. */
 const OPERATION_RESULT = unionOf<FlatResult, unknown>(kvOperationResultLayout, {
   tagByte: 10,
   members: {
@@ -269,7 +268,7 @@ const OPERATION_RESULT = unionOf<FlatResult, unknown>(kvOperationResultLayout, {
 const revisionOf = integer(0);
 const found = list(0, OPERATION_RESULT);
 
-/** What a transaction found, in the first pointer of a result. */
+/** A transaction's result, stored as a flat list of step results in slot 0. */
 export const transactionResult: Field<Omit<KvTransactionResult, "type">> = {
   read: (struct) => {
     const revision: Index = revisionOf.read(struct);
@@ -305,7 +304,7 @@ export const transactionResult: Field<Omit<KvTransactionResult, "type">> = {
   },
 };
 
-/** Gives out the elements of a list, each once. */
+/** A cursor over a flat list, used to rebuild the tree of nested transactions. */
 class Taker<Value> {
   readonly #values: readonly Value[];
   #taken = 0;
@@ -314,7 +313,7 @@ class Taker<Value> {
     this.#values = values;
   }
 
-  /** The next one, which belongs to so many others that lie within each other. */
+  /** Returns the next element. Throws if there is none, or if the nesting `depth` is too large. */
   next(depth: number): Value {
     const value = this.#values[this.#taken];
     if (value === undefined) {

@@ -1,6 +1,6 @@
 /**
- * Compatibility with versions that send no reason codes. This is the only file that matches the
- * text of this project's messages. The text in it was released, and must never be reworded.
+ * Compatibility with older versions that send no reason codes. This is the only file that matches
+ * on the text of our own messages. Released versions depend on these strings, so never reword them.
  *
  * @module
  */
@@ -8,51 +8,51 @@ import { OTHER_CODE_FIX } from "../../../base/advice.ts";
 import type { RefusalCode } from "../../../base/reason_codes.ts";
 import type { NoteCode } from "./note_codes.ts";
 
-// Refusals and errors.
+// Rejections and errors.
 //
-// Versions without reason codes look for these fragments in the messages of this version, so the
-// messages must keep them: tests/core/wire/messages/legacy_text_test.ts checks that. In the other
-// direction, the fragments give the code of a message that such a version has sent.
+// Versions without reason codes search our messages for these fragments, so our messages must keep
+// them. tests/core/wire/messages/legacy_text_test.ts checks this. We also use the fragments to
+// derive the code of a message that such a version has sent.
 
-/** The start of the refusal of a node that has no id. What the node waits for follows it. */
+/** The prefix of an uninitialized node's handshake rejection. The reason for waiting follows it. */
 const UNINITIALIZED_PREFIX = "This node has no id yet: ";
 
 /**
- * The key-value store's rejection of a query that it cannot decode. The result of a state machine
- * has no field for a code, so clients of every version compare this text.
+ * The key-value store's message for a query that it cannot decode. State machine results have no
+ * field for a reason code, so clients of all versions compare this text.
  */
 export const UNKNOWN_QUERY = "The query cannot be decoded";
 
-/** The same for a command that only a newer version knows. */
+/** The store's message for a command from a newer version. Clients compare this text too. */
 export const NEWER_COMMAND = "This version of the program does not know the command";
 
-/** Whether a key-value store rejected a query because it cannot decode it. */
+/** True if the key-value store rejected a query because it could not decode it. */
 export function isUnknownQuery({ message }: { readonly message: string }): boolean {
   return message === UNKNOWN_QUERY;
 }
 
-/** Whether a key-value store rejected a command because only a newer version knows it. */
+/** True if the key-value store rejected a command because it requires a newer version. */
 export function isNewerCommand({ message }: { readonly message: string }): boolean {
   return message === NEWER_COMMAND;
 }
 
-/** A warning from a node's status, without {@linkcode OTHER_CODE_FIX} at its end. */
+/** Removes the suffix {@linkcode OTHER_CODE_FIX} from a status warning, if it is present. */
 export function withoutOtherCodeFix(warning: string): string {
   const ending = `; ${OTHER_CODE_FIX}`;
   return warning.endsWith(ending) ? warning.slice(0, -ending.length) : warning;
 }
 
-/** Whether a line in a list of warnings is {@linkcode OTHER_CODE_FIX} and not a warning. */
+/** True if a line in a list of warnings is the advice {@linkcode OTHER_CODE_FIX}. */
 export function isOtherCodeFix(line: string): boolean {
   return line === OTHER_CODE_FIX;
 }
 
-/** Why a member blocks an upgrade, as older clients compare it. */
+/** The text for an unreachable member that blocks an upgrade. Older clients compare it exactly. */
 const UNREACHABLE_WAIT = "it is not connected: start it; remove it only if it is gone for good";
 
 type Fragments = readonly (readonly [fragment: string, code: RefusalCode])[];
 
-/** Fragments of the reason in a handshake reply. The first match decides. */
+/** Fragments of the reason in a handshake reply. The first match wins. */
 const HANDSHAKE_FRAGMENTS: Fragments = [
   [UNINITIALIZED_PREFIX, "uninitialized"],
   ["Of the clusters that share this port", "cluster_not_on_port"],
@@ -62,11 +62,11 @@ const HANDSHAKE_FRAGMENTS: Fragments = [
   ["is the clock of a machine wrong?", "certificate_not_yet_valid"],
   ["an authority whose own certificate has expired", "authority_expired"],
   ["expired at", "certificate_expired"],
-  // The oldest nodes report an authority that is not valid yet only by the code of their runtime.
+  // For a CA that is not valid yet, the oldest nodes report only their runtime's error code.
   ["CERT_NOT_YET_VALID", "certificate_not_yet_valid"],
 ];
 
-/** Fragments of the message in an error response. The first match decides. */
+/** Fragments of the message in an error response. The first match wins. */
 const ERROR_FRAGMENTS: Fragments = [
   ["with another data directory", "id_in_use"],
   ["as it is the witness: ", "member_is_witness"],
@@ -74,7 +74,7 @@ const ERROR_FRAGMENTS: Fragments = [
   ["its request id was used for another one", "request_id_reused"],
 ];
 
-/** The end of a message about a stuck node. The groups are the failure and the advice. */
+/** Matches the end of a message about a stuck node. Captures the failure and the advice. */
 const STUCK_MESSAGE =
   /Node \d+ is stuck\. ([^]*)\. ((?:No node|Whether nodes?|Nodes?) [^.]*got past that entry.*)$/;
 
@@ -82,32 +82,32 @@ function codeIn(text: string, fragments: Fragments): RefusalCode | undefined {
   return fragments.find(([fragment]) => text.includes(fragment))?.[1];
 }
 
-/** The code of a handshake refusal that has only a text. */
+/** Derives the reason code from the text of a handshake rejection. */
 export function legacyHandshakeCode(reason: string): RefusalCode | undefined {
   return codeIn(reason, HANDSHAKE_FRAGMENTS);
 }
 
-/** The code of an error response that has only a text. */
+/** Derives the reason code from the text of an error response. */
 export function legacyErrorCode(message: string): RefusalCode | undefined {
   return STUCK_MESSAGE.test(message) ? "node_stuck" : codeIn(message, ERROR_FRAGMENTS);
 }
 
-/** The arguments that belong to {@linkcode legacyErrorCode}. */
+/** Extracts the reason arguments for the code that {@linkcode legacyErrorCode} returns. */
 export function legacyErrorArgs(message: string): readonly string[] | undefined {
   return STUCK_MESSAGE.exec(message)?.slice(1);
 }
 
-/** The code of a member that blocks an upgrade, if the status has only a text. */
+/** Derives the reason code from the text that explains why a member blocks an upgrade. */
 export function legacyWaitCode(reason: string): "unreachable" | undefined {
   return reason === UNREACHABLE_WAIT ? "unreachable" : undefined;
 }
 
-/** The reason that an uninitialized node sends, in the form that older clients recognize. */
+/** Formats an uninitialized node's rejection so that older clients recognize it. */
 export function withUninitializedPrefix(waitsFor: string): string {
   return `${UNINITIALIZED_PREFIX}${waitsFor}`;
 }
 
-/** What an uninitialized node waits for, given the reason that it has sent. */
+/** The inverse of {@linkcode withUninitializedPrefix}. */
 export function withoutUninitializedPrefix(reason: string): string {
   return reason.startsWith(UNINITIALIZED_PREFIX)
     ? reason.slice(UNINITIALIZED_PREFIX.length)
@@ -116,7 +116,7 @@ export function withoutUninitializedPrefix(reason: string): string {
 
 // Status notes.
 
-/** Older clients recognize these notes by their first words, so our notes must start with them. */
+/** Older clients recognize these notes by their prefixes, so our notes must keep the prefixes. */
 export const NOTE_PREFIXES = {
   "one_copy": "one copy: ",
   "witness_filling": "the witness has used ",
@@ -125,7 +125,7 @@ export const NOTE_PREFIXES = {
   "other_cluster_suspected": "two clusters, perhaps: ",
 } as const satisfies Partial<Record<NoteCode, string>>;
 
-/** The notes of older nodes. A string is a prefix. The first match decides. */
+/** Patterns for the notes of older nodes. A string matches as a prefix. The first match wins. */
 const LEGACY_NOTES: readonly (readonly [NoteCode, string | RegExp])[] = [
   ...Object.entries(NOTE_PREFIXES) as [NoteCode, string][],
   ["not_formed", "The cluster has not formed yet"],
@@ -152,7 +152,7 @@ const LEGACY_NOTES: readonly (readonly [NoteCode, string | RegExp])[] = [
   ["data_directory_lost", /: put it back, or back up \(raft snapshot save FILE\) and replace/],
 ];
 
-/** The code of a note from a node that sends no codes. */
+/** Derives the code of a note from its text, for nodes that send no codes. */
 export function legacyNoteCode(message: string): NoteCode {
   const match = LEGACY_NOTES.find(([, pattern]) =>
     typeof pattern === "string" ? message.startsWith(pattern) : pattern.test(message)

@@ -1,6 +1,7 @@
 /**
- * The answer of `/live`: the cluster as whoever serves the page sees it now. A page asks a few
- * times a second, and all that look share one view. It grows by fields; none is taken away.
+ * Types of the JSON response of `/live`, which describes the cluster as the serving process
+ * currently sees it. The live page polls it a few times per second, and all viewers share one view.
+ * Fields may be added, but must never be removed.
  *
  * @module
  */
@@ -9,7 +10,7 @@ import type { HealthVerdict } from "./health_verdict.ts";
 import type { NodeActivity } from "./node_activity.ts";
 import type { NodeStatus } from "./node_status.ts";
 
-/** The fields of a node's status that the page gets as they are. Its activity it gets whole. */
+/** The fields of a node's status that are copied unchanged into the view. */
 const PASSED_ON = [
   "role",
   "term",
@@ -24,15 +25,15 @@ const PASSED_ON = [
 
 type PassedOn = Pick<NodeStatus, typeof PASSED_ON[number]>;
 
-/** What a member answered last. */
+/** The latest status that a member reported. */
 export interface LiveStatus extends PassedOn {
-  /** 0 for none. */
+  /** The leader that this member knows, or 0 if it knows none. */
   readonly leaderId: NodeId;
-  /** The members that it has a connection to. */
+  /** The other members to which this member is connected. */
   readonly reaches: readonly NodeId[];
 }
 
-/** That of a member which has told this status. */
+/** Converts a node's full status to the subset that the live page shows. */
 export function liveStatusOf(status: NodeStatus): LiveStatus {
   const { leader, nodeId, members } = status;
   return {
@@ -42,90 +43,99 @@ export function liveStatusOf(status: NodeStatus): LiveStatus {
   };
 }
 
-/** A member of the cluster. */
+/** The state of one member, as shown on the live page. */
 export interface LiveMember {
   readonly id: NodeId;
   readonly address: Address;
   readonly isVoter: boolean;
-  /** It may be given a vote where one is lacking; left out for any other. */
+  /** True if the member is a spare, a standby node without a vote. Omitted otherwise. */
   readonly isSpare?: true;
-  /** Null where it does not answer now. */
+  /** Null if the member is currently not responding. */
   readonly status: LiveStatus | null;
   /**
-   * How many entries it is behind, by the leader's own word; null where nobody knows, and of a
-   * witness that is not meant to have them.
+   * The number of entries by which the member is behind, according to the leader. Null if unknown,
+   * and for an idle witness.
    */
   readonly lag: number | null;
-  /** Null from a node of an older version. */
+  /** Null if the node runs an older version that does not report its activity. */
   readonly activity: NodeActivity | null;
-  /** Why it does not answer; null where it does. */
+  /** Why the member is not responding. Null if it responds. */
   readonly problem: string | null;
-  /** Milliseconds since its last answer; null where there was none. */
+  /** Milliseconds since the member's last response. Null if it has never responded. */
   readonly ageMs: number | null;
 }
 
-/** The member that has a vote and no data. */
+/** The state of the witness, which is a voter without a copy of the data. */
 export interface LiveWitness {
   readonly id: NodeId;
-  /** Whether it stores entries, as the servers alone are no majority. */
+  /** True if the witness is active: it stores entries because the servers alone have no quorum. */
   readonly isCalled: boolean;
-  /** What it stores and for whom, or that it is at rest, in the words of `raft status`. */
+  /** Describes what the witness stores and for which servers, with the text of `raft status`. */
   readonly doing: string;
-  /** What is missing and what the next failure would cost, as `raft health` says it; or null. */
+  /**
+   * Describes the lost redundancy and the effect of another failure, with the text of `raft
+   * health`. Null if there is no such risk.
+   */
   readonly risk: string | null;
-  /** Whether one server alone has what is written, until another one has caught up. */
+  /** True if only one server has the latest writes. */
   readonly hasOneCopy: boolean;
 }
 
-/** Something that happened, as `raft events` tells it. */
+/** A cluster event, as shown by `raft events`. */
 export interface LiveEvent {
-  /** Tells it from all others. */
+  /** Uniquely identifies the event. */
   readonly key: string;
-  /** Milliseconds since 1970. */
+  /** The time of the event, in milliseconds since the Unix epoch. */
   readonly atMs: number;
   readonly nodes: readonly NodeId[];
   readonly name: string;
   readonly message: string;
 }
 
-/** A change of the key-value store. */
+/** A change of one key in the key-value store. */
 export interface LiveChange {
-  /** The index of its entry. */
+  /** The revision at which the change was made. */
   readonly revision: Index;
   readonly operation: "put" | "delete" | "expire";
-  /** As text, cut where it is long. */
+  /** The key as text, truncated if it is long. */
   readonly key: string;
   readonly value: string | null;
 }
 
-/** The cluster at a moment. */
+/** The state of the cluster at one point in time. */
 export interface LiveView {
-  /** Ascends with each look: one that is the same as before has nothing new. */
+  /** Sequence number of the view. If it equals that of the previous response, nothing is new. */
   readonly look: number;
-  /** When it was, in milliseconds since 1970. */
+  /** When the view was created, in milliseconds since the Unix epoch. */
   readonly atMs: number;
   readonly clusterName: string | null;
-  /** The node that serves the page; null where `raft demo` does. */
+  /** The node that serves the page. Null if `raft demo` serves it. */
   readonly servedBy: NodeId | null;
-  /** Where the commands of the page are to be sent: the value of RAFT_ENDPOINTS. */
+  /** The value of RAFT_ENDPOINTS for the commands that the page shows. */
   readonly endpoints: readonly Address[];
   readonly members: readonly LiveMember[];
-  /** Left out where there is none. */
+  /** Omitted if the cluster has no witness. */
   readonly witness?: LiveWitness;
-  /** The same verdict as that of `raft health`. The page renders it. */
+  /** The same verdict that `raft health` reports. */
   readonly health: HealthVerdict;
-  /** The leader, also if only its followers respond; null if there is none. */
+  /** The leader's id, even if only its followers respond. Null if there is no leader. */
   readonly leaderId: NodeId | null;
-  /** What somebody must act upon, for people. */
+  /** Human-readable messages about problems that an operator must fix. */
   readonly alarms: readonly string[];
-  /** What a person should know, for people. */
+  /** Human-readable informational messages. */
   readonly notes: readonly string[];
-  /** Newest last; null where whoever asks may not see them: the page then asks for the token. */
+  /**
+   * Recent events, newest last. Null if the viewer is not authorized to see them. The page then
+   * prompts for the token.
+   */
   readonly events: readonly LiveEvent[] | null;
-  /** The last changes, newest last; null likewise, and where there is no key-value store. */
+  /**
+   * Recent changes, newest last. Null if the viewer is not authorized to see them, or if the state
+   * machine is not the key-value store.
+   */
   readonly changes: readonly LiveChange[] | null;
-  /** Why whoever asks may not see `events` and `changes`; null where they may. */
+  /** Why the viewer may not see `events` and `changes`. Null if the viewer is authorized. */
   readonly refusal: string | null;
-  /** Whether a token would end the refusal. */
+  /** True if the viewer could get access by providing a token. */
   readonly takesToken: boolean;
 }

@@ -1,5 +1,6 @@
 /**
- * A newcomer: a data directory that has no id yet, as it is stored and as it is told to others.
+ * The bootstrap state of an uninitialized node, which has no node id yet. The node stores this
+ * state in its data directory and sends it in handshake replies.
  *
  * @module
  */
@@ -18,15 +19,18 @@ import {
 } from "../format/struct_codec.ts";
 
 export interface Newcomer {
-  /** That which its identity will have. */
+  /** The instance id that the node will keep after it is initialized. */
   readonly instanceId: InstanceId;
-  /** Those with whom it would found a cluster, by ascending id; empty for none. */
+  /** The proposed initial members of a new cluster, sorted by id. Empty if there is no proposal. */
   readonly founders: readonly Member[];
-  /** It has written the founders down, and founds no other cluster. */
+  /** True if the node has persisted `founders`. It then bootstraps no other cluster. */
   readonly isWritten: boolean;
-  /** The first of the founders begins with a backup, and the others join it. */
+  /** True if the first initial member restores a backup, and the others then join that member. */
   readonly restores: boolean;
-  /** A cluster of its name that it has met: it founds none. Empty where it has met none. */
+  /**
+   * The id of an existing cluster with the same name that the node has discovered, or empty. If
+   * this is set, the node does not bootstrap a cluster.
+   */
   readonly knownClusterId: ClusterId | "";
 }
 
@@ -36,7 +40,7 @@ const FOUNDERS = listOf<Member>(1, storageMemberLayout, {
   instanceId: id(1),
 });
 
-/** Who hears of founders may take them over as the members of its identity. */
+/** Validates the order of the ids, because a receiver may copy this list into its identity file. */
 const checkedFounders: Field<readonly Member[]> = {
   write: FOUNDERS.write,
   read(struct) {
@@ -49,7 +53,6 @@ const checkedFounders: Field<readonly Member[]> = {
   },
 };
 
-/** Where its fields are. */
 export const NEWCOMER: Codec<Newcomer> = structOf<Newcomer>(storageNewcomerLayout, {
   instanceId: id(0),
   founders: checkedFounders,

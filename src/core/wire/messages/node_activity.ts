@@ -1,63 +1,78 @@
 /**
- * The activity of a node at a moment, for people who look at the cluster. It is gathered while
- * somebody asks for it, and costs nothing where nobody does.
+ * A node's recent Raft activity, for display to users. A node collects this data only while a
+ * client requests it, so it costs nothing otherwise.
  *
  * @module
  */
 import type { Index, NodeId, TermRun } from "../../../base/types.ts";
 
 /**
- * What a message between nodes is about. `heartbeat`: of a leader, without entries. `answer`: to a
- * heartbeat or to entries. `vote`: asks for one, or gives or refuses it.
+ * The category of a message between nodes.
+ *
+ * - `heartbeat`: An AppendEntries request without entries.
+ * - `entries`: An AppendEntries request with entries.
+ * - `answer`: The response to an AppendEntries request.
+ * - `vote`: A vote request or its response.
+ * - `snapshot`: A snapshot chunk or its response.
  */
 export type ShownMessageKind = "heartbeat" | "entries" | "vote" | "answer" | "snapshot" | "other";
 
-/** A message that a node sent to another one. */
+/** A summary of one message that a node sent to a peer. */
 export interface ShownMessage {
-  /** Counts all that the node sent while it was asked: gaps are messages that are not told. */
+  /**
+   * Sequence number among the messages sent while activity was being collected. Gaps are messages
+   * that were not sampled.
+   */
   readonly number: number;
-  /** What it is about. */
+  /** The category of the message. */
   readonly kind: ShownMessageKind;
-  /** The node that it was sent to. */
+  /** The id of the receiving node. */
   readonly to: NodeId;
-  /** How many entries it carried. */
+  /** The number of log entries in the message. */
   readonly entries: number;
-  /** The first of them; 0 for none. */
+  /** The index of the first entry in the message, or 0 if it has no entries. */
   readonly firstIndex: Index;
   /**
-   * Of a response: whether the vote is granted, the entries follow those of the log, the snapshot
-   * is taken. Null for whatever is none.
+   * For a response: true if the vote was granted, or if the entries or the snapshot were accepted.
+   * Null for other messages.
    */
   readonly agrees: boolean | null;
-  /** How long ago it was sent, in milliseconds. */
+  /** Milliseconds since the message was sent. */
   readonly ageMs: number;
 }
 
-// The live page gets this whole. A new field is optional, as older nodes do not tell it; it has a
-// place in `Activity` of schema/client.capnp and in `ACTIVITY` of client_tables.ts, gets its value
-// in `activity` of node/raft_node.ts, and is shown by browser/live/node_details.tsx.
+// The live page receives this whole object. To add a field:
+//
+// 1. Make it optional, because older nodes do not send it.
+// 2. Add it to `Activity` in schema/client.capnp and to `ACTIVITY` in client_tables.ts.
+// 3. Set it in `activity` in node/raft_node.ts.
+// 4. Display it in browser/live/node_details.tsx.
 
-/** What a node is doing. */
+/** A node's election state and recent Raft traffic. */
 export interface NodeActivity {
-  /** Whom it voted for in its term; 0 for nobody. */
+  /** The candidate for which the node voted in its current term, or 0 if it has not voted. */
   readonly votedFor: NodeId;
   /**
-   * How long until it stands for election unless it hears of a leader, and how long that was when
-   * the timer was set; null where none runs, as at a leader or a learner.
+   * The remaining time and the full duration of the election timer. The node starts an election if
+   * the timer expires before a leader contacts it. Null if no timer is running, as on a leader or a
+   * learner.
    */
   readonly electionTimer: { readonly leftMs: number; readonly durationMs: number } | null;
-  /** The last stretches of one term in its log, oldest first; empty where the log is. */
+  /**
+   * The terms at the end of the log, oldest first. Each item is a run of consecutive entries with
+   * the same term. Empty if the log is empty.
+   */
   readonly termRuns: readonly TermRun[];
   /**
-   * What it sent to other nodes in the last second, oldest first. Where there are many alike, some
-   * of them; votes are all here.
+   * The messages that the node sent to its peers in the last second, oldest first. Frequent
+   * messages are sampled, but all vote messages are included.
    */
   readonly messages: readonly ShownMessage[];
-  /** How many it sent while it was asked. */
+  /** The total number of messages that the node sent while activity was being collected. */
   readonly messageCount: number;
   /**
-   * At a leader: how long entries took from its log until they were committed, in milliseconds.
-   * Some of those of the last second, newest last; empty elsewhere.
+   * A sample of commit latencies from the last second, newest last. Each is the time in
+   * milliseconds from appending an entry to committing it. Empty unless the node is the leader.
    */
   readonly commitMs: readonly number[];
 }

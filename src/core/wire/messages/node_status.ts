@@ -1,6 +1,6 @@
 /**
- * The status of a node: how it sees itself and its cluster. A program reads {@linkcode NodeStatus};
- * what a node answers on the wire is the same without what follows from it.
+ * Types for a node's view of itself and its cluster. Applications use {@linkcode NodeStatus}. The
+ * wire form, {@linkcode ToldStatus}, is the same without the derived fields.
  *
  * @module
  */
@@ -19,312 +19,356 @@ import type {
 import type { NodeActivity } from "./node_activity.ts";
 import type { NoteCode } from "./note_codes.ts";
 
-/** The leader that a node knows. */
+/** The current leader, as far as a node knows. */
 export interface KnownLeader {
   /** The id of the leader. */
   readonly id: NodeId;
-  /** Where to reach it; null as long as the node knows only the id. */
+  /** The leader's address. Null while the node knows only the leader's id. */
   readonly address: Address | null;
 }
 
-/** A cluster that has formed. */
+/** The identity of a cluster that has been bootstrapped. */
 export interface KnownCluster {
   /** The id of the cluster. */
   readonly id: ClusterId;
-  /** The name that people gave it, or null. */
+  /** The user-chosen cluster name, or null if the cluster has no name. */
   readonly name: string | null;
 }
 
-/** How a node sees itself and its cluster, at the moment that it was asked. */
+/** A node's view of itself and its cluster at the time of the request. */
 export interface NodeStatus {
-  /** The node that says it. */
+  /** The id of the node that reports this status. */
   readonly nodeId: NodeId;
-  /** What it does in the cluster; a learner gets the log and has no vote. */
+  /** The node's Raft role. A learner receives the log but does not vote. */
   readonly role: "follower" | "candidate" | "leader" | "learner";
-  /** The newest term that it knows; 0 before the cluster has formed. */
+  /** The node's current term. 0 until the cluster is bootstrapped. */
   readonly term: Term;
-  /** Who leads, itself included; null where it knows of nobody. */
+  /** The current leader, which can be this node. Null if the node knows of no leader. */
   readonly leader: KnownLeader | null;
-  /** The cluster that it belongs to; null before that has formed. */
+  /** The cluster to which the node belongs. Null until the cluster is bootstrapped. */
   readonly cluster: KnownCluster | null;
-  /** The last entry that it knows to be on a majority, for good. */
+  /** The index of the last entry that the node knows to be committed. */
   readonly commitIndex: Index;
-  /** The last entry that its state machine has applied. */
+  /** The index of the last entry that the node's state machine has applied. */
   readonly appliedIndex: Index;
-  /** The first entry that its log still has; those before it are in a snapshot. */
+  /** The index of the first entry in the node's log. Earlier entries are covered by a snapshot. */
   readonly firstIndex: Index;
-  /** The last entry of its log. */
+  /** The index of the last entry in the node's log. */
   readonly lastIndex: Index;
-  /** The log time there, in milliseconds. */
+  /** The node's log time in milliseconds. Log time is the cluster's clock for TTLs and leases. */
   readonly logTimeMs: LogTimeMs;
-  /** Milliseconds since it heard from a leader; 0 at the leader itself. */
+  /** Milliseconds since the node last received a message from a leader. 0 on the leader. */
   readonly leaderContactAgeMs: number;
-  /** The entry that holds the members in effect. */
+  /** The log index of the current membership configuration. */
   readonly configurationIndex: Index;
-  /** The members as this node knows them. */
+  /** The members of the cluster, as far as this node knows. */
   readonly members: readonly StatusMember[];
-  /** The version of its program, such as `0.1.0`; empty where a program of yours gave none. */
+  /** The node's software version, such as `0.1.0`. Empty if your application did not set one. */
   readonly version: string;
-  /** Milliseconds since it started. */
+  /** Milliseconds since the node started. */
   readonly uptimeMs: number;
-  /** What a person should know, such as "waiting for node 2 to form the cluster". */
+  /** Human-readable notices, such as "waiting for node 2 to form the cluster". */
   readonly notes: readonly string[];
   /**
-   * The code of each note, in the same order. Warnings come last in `notes`, and have no code. Left
-   * out if there are no codes, and by older versions.
+   * The code of each note, in the order of `notes`. Warnings come last in `notes` and have no code.
+   * Omitted if there are no codes, and by older versions.
    */
   readonly noteCodes?: readonly NoteCode[] | undefined;
-  /** The last entry that its newest snapshot covers; 0 without one. */
+  /** The index of the last entry in the node's newest snapshot, or 0 if it has no snapshot. */
   readonly snapshotIndex: Index;
-  /** A change of the voters is under way (joint consensus). */
+  /** True while the set of voters is changing (joint consensus). */
   readonly joint: boolean;
   /**
-   * The voters of the previous configuration, while a change of the voters is joint or its last
-   * entry is not committed. A write can need a majority of them too. Older versions send none.
+   * The previous voters during a change of the voters, until its final entry is committed. A write
+   * can then need a majority of these voters too. Older versions omit this field.
    */
   readonly outgoingVoters?: readonly NodeId[] | undefined;
-  /** Together with `outgoingVoters`: the voters after the change. */
+  /** The voters after the change. Present together with `outgoingVoters`. */
   readonly incomingVoters?: readonly NodeId[] | undefined;
   /**
-   * At a leader with `--voters` and a quorum: the unreachable voters that it will replace, earliest
-   * first. Left out for none.
+   * The unreachable voters that the leader will replace, earliest first. Reported only by a leader
+   * that runs with `--voters` and has a quorum. Omitted if empty.
    */
   readonly replacements?: readonly PendingReplacement[] | undefined;
-  /** At a leader: the members that report that they cannot store entries; left out for none. */
+  /**
+   * The members that report that they cannot store entries. Reported only by the leader. Omitted if
+   * empty.
+   */
   readonly withoutSpace?: readonly NodeId[] | undefined;
-  /** Left out unless the node writes scheduled backups. */
+  /** The state of scheduled backups. Omitted if the node does not write scheduled backups. */
   readonly backup?: BackupStatus | undefined;
-  /** The learners that become voters once they have caught up. */
+  /** The learners that will become voters after they have caught up. */
   readonly promotions: readonly NodeId[];
-  /** At a leader: the member that it is handing leadership to; else null. */
+  /** The target of a leadership transfer in progress. Null if there is none, and on non-leaders. */
   readonly successor: NodeId | null;
-  /** What somebody must act upon; it stays until then. */
+  /** Problems that an operator must fix. An alarm remains until its cause is fixed. */
   readonly alarms: readonly Alarm[];
-  /** The format of the cluster's data; 0 from a node that does not know its members yet. */
+  /** The version of the cluster's data format. 0 if the node does not know its members yet. */
   readonly format: Format;
-  /** At a leader: the members that keep the cluster from the next format that the leader reads. */
+  /** The members that block the upgrade to the next data format. Reported only by the leader. */
   readonly formatWaits: readonly FormatWait[];
-  /** The versions of its state machine; left out where no member is known to say any. */
+  /**
+   * Version information of the state machine. Omitted if no member is known to declare versions.
+   */
   readonly machine?: MachineStatus | undefined;
-  /** What is known of the members that are stuck, each of which has an alarm; left out for none. */
+  /**
+   * The members whose state machine threw at a log entry. Each of them also has an alarm. Omitted
+   * if empty.
+   */
   readonly stuck?: readonly StuckNode[] | undefined;
   /**
-   * The members whose state machine is behind: it is replaying the log, restoring a snapshot, too
-   * slow, or stuck. Such a member votes, but could not serve as a leader yet. A node lists itself,
-   * and a leader also lists the members that it reaches. Left out for none. Older versions report
-   * nothing, and are never listed.
+   * The members whose state machine is behind, because it is replaying the log, restoring a
+   * snapshot, too slow, or stuck. Such a member votes, but cannot serve as leader yet.
+   *
+   * A node lists only itself, except that the leader also lists reachable members. Omitted if
+   * empty. Nodes that run older versions do not report this state, and are never listed.
    */
   readonly applyBehind?: readonly NodeId[] | undefined;
-  /** The member that has no state machine; left out where there is none. */
+  /** The state of the witness, a voter without a state machine. Omitted if there is no witness. */
   readonly witness?: WitnessStatus | undefined;
-  /** Those of its notes that take nothing from the health of the cluster; left out for none. */
+  /** The subset of `notes` that does not affect the health of the cluster. Omitted if empty. */
   readonly warnings?: readonly string[] | undefined;
   /**
-   * The code of its state machine.
+   * A fingerprint of the state machine's code.
    *
    * @ignore
    */
   readonly code?: Code | undefined;
-  /** The learners that gave their vote away for a while. */
+  /** The members that were drained, which means that they are temporarily learners. */
   readonly drained: readonly NodeId[];
-  /** The learners that may be given a vote where one is lacking; left out where there are none. */
+  /** The spares, which are standby learners that can replace a failed voter. Omitted if empty. */
   readonly spares?: readonly NodeId[] | undefined;
-  /** The other running clusters with the same name that this node sees; left out for none. */
+  /** The ids of other running clusters with the same name (split brain). Omitted if empty. */
   readonly forkedClusterIds?: readonly ClusterId[] | undefined;
   /**
-   * Left out if the node has applied no command and no snapshot.
+   * The last applied command. Omitted if the node has applied no command and no snapshot.
    *
    * @ignore
    */
   readonly lastWrite?: LastWrite | undefined;
-  /** What it is doing, where that was asked and the node is not of an older version; else null. */
+  /**
+   * The node's recent Raft activity. Null if not requested, or if the node's version is too old.
+   */
   readonly activity: NodeActivity | null;
   /**
-   * The id of the leader, 0 for none.
+   * The id of the leader, or 0 if no leader is known.
    *
    * @deprecated Use `leader`.
+   *
    * @ignore
    */
   readonly leaderId: NodeId;
   /**
-   * Where the leader is, empty for none.
+   * The address of the leader. Empty if unknown.
    *
    * @deprecated Use `leader`.
+   *
    * @ignore
    */
   readonly leaderAddress: Address | "";
   /**
-   * The id of the cluster, empty before that has formed.
+   * The id of the cluster. Empty until the cluster is bootstrapped.
    *
    * @deprecated Use `cluster`.
+   *
    * @ignore
    */
   readonly clusterId: ClusterId | "";
   /**
-   * The name that people gave the cluster, empty for none.
+   * The user-chosen cluster name. Empty if the cluster has no name.
    *
    * @deprecated Use `cluster`.
+   *
    * @ignore
    */
   readonly clusterName: string;
   /**
-   * The successor, 0 for none.
+   * The target of a leadership transfer in progress, or 0 if there is none.
    *
    * @deprecated Use `successor`.
+   *
    * @ignore
    */
   readonly transferTarget: NodeId;
   /**
-   * Of the message that brought the status.
+   * The type of the wire message that contained the status.
    *
-   * @deprecated It says nothing.
+   * @deprecated This field carries no information.
+   *
    * @ignore
    */
   readonly type: "statusAnswer";
   /**
-   * Of the message that brought the status.
+   * The request id of the wire message that contained the status.
    *
-   * @deprecated It says nothing.
+   * @deprecated This field carries no information.
+   *
    * @ignore
    */
   readonly requestId: number;
 }
 
-/** A member as one node sees it. */
+/** The state of one member, as seen by the reporting node. */
 export interface StatusMember {
   /** The id of the member. */
   readonly id: NodeId;
-  /** Where its peers and clients reach it. */
+  /** The address at which peers and clients connect to the member. */
   readonly address: Address;
-  /** Its vote counts; otherwise it is a learner. */
+  /** True if the member is a voter, false if it is a learner. */
   readonly voter: boolean;
-  /** Whether the node that was asked has a connection to it; true for itself. */
+  /** True if the reporting node is connected to the member. Always true for the node itself. */
   readonly reachable: boolean;
-  /** The last entry that the leader knows to be in its log, and durable; 0 from other nodes. */
+  /**
+   * The index of the last entry that the member is known to have stored durably. Always 0 unless
+   * the reporting node is the leader.
+   */
   readonly matchIndex: Index;
-  /** The version of its program; empty where unknown. */
+  /** The member's software version. Empty if unknown. */
   readonly version: string;
 }
 
 /** An unreachable voter that the leader will replace automatically. */
 export interface PendingReplacement {
-  /** The unreachable voter. */
+  /** The id of the unreachable voter. */
   readonly id: NodeId;
-  /** Milliseconds until the replacement is due; 0 if it is due and has not happened yet. */
+  /** Milliseconds until the replacement is due. 0 if it is overdue. */
   readonly dueInMs: number;
-  /** False if no spare could replace the voter now, or if earlier replacements need them all. */
+  /** True if a spare is available for this voter, after earlier replacements have taken theirs. */
   readonly hasSpare: boolean;
 }
 
-/** The scheduled backups, as one node knows them. */
+/** The state of scheduled backups, as seen by the reporting node. */
 export interface BackupStatus {
-  /** Milliseconds since the last backup of this cluster; null if the node knows of none. */
+  /** Milliseconds since the last backup of this cluster. Null if the node knows of no backup. */
   readonly ageMs: number | null;
   /** The interval between backups, in milliseconds. */
   readonly everyMs: number;
 }
 
-/** The witness of a cluster, as one node sees it. What that node does not know is false or 0. */
+/**
+ * The state of the cluster's witness. Each field is reported only by certain nodes, and is false, 0
+ * or empty in the status of other nodes.
+ */
 export interface WitnessStatus {
-  /** The member. */
+  /** The node id of the witness. */
   readonly id: NodeId;
   /**
-   * From the leader: it is sent entries, as the servers alone are no quorum. From the witness: it
-   * stores some.
+   * True if the witness is active. The leader reports true if it sends entries to the witness
+   * because the servers alone have no quorum. The witness reports true if it stores entries.
    */
   readonly isCalled: boolean;
-  /** From the leader and from the witness: it has used up its room. */
+  /**
+   * True if the witness has no capacity for more entries. Reported by the leader and the witness.
+   */
   readonly isFull: boolean;
-  /** From the witness: the bytes of the entries that it stores. */
+  /** The size of the entries that the witness stores, in bytes. Reported by the witness. */
   readonly storedBytes: number;
-  /** From the witness: its room, in bytes. */
+  /** The witness's capacity for entries, in bytes. Reported by the witness. */
   readonly storeBytesMax: number;
-  /** From the witness: over how many milliseconds of log time those entries were written. */
+  /**
+   * The span of log time that the stored entries cover, in milliseconds. Reported by the witness.
+   */
   readonly storingMs: number;
-  /** From the leader, while it is called: the servers that are away or behind. */
+  /**
+   * The servers that are unreachable or behind while the witness is active. Reported by the leader.
+   */
   readonly standsInFor: readonly NodeId[];
   /**
-   * From the only server that votes, while another one waits for its vote: when another one last
-   * had everything, in milliseconds since 1970.
+   * The last time at which a second server had all writes, in milliseconds since the Unix epoch.
+   * Reported by the only voting server while another server waits to get its vote back.
    */
   readonly oneCopySinceMs: number;
-  /** That is when the server was started: it has seen no such moment since. */
+  /**
+   * True if `oneCopySinceMs` is only the reporting server's start time, and the real time may be
+   * earlier.
+   */
   readonly isOneCopyOlder: boolean;
-  /** From a server that has led: the mean milliseconds from a heartbeat to its answer. */
+  /**
+   * The mean heartbeat round-trip time to the witness, in milliseconds. Reported by a server that
+   * has been leader.
+   */
   readonly roundTripMs: number;
-  /** From a server: its election timeout, in milliseconds. */
+  /** The reporting server's own election timeout, in milliseconds. */
   readonly electionTimeoutMs: number;
   /**
-   * From the witness: why it cannot store entries. It then cannot cover for a failed server. Left
-   * out if its last check succeeded, and by older versions.
+   * Why the witness cannot store entries, and so cannot cover for a failed server. Reported by the
+   * witness. Omitted if its last disk check succeeded, and by older versions.
    */
   readonly diskFault?: WitnessDiskFault | undefined;
 }
 
 /**
- * Why the disk of a witness does not accept writes. `full`: no bytes or no inodes are left.
+ * The reason why the disk of a witness does not accept writes. `full`: no bytes or inodes are free.
  * `stalled`: a write does not complete. `failing`: any other error.
  */
 export type WitnessDiskFault = "read_only" | "full" | "stalled" | "failing";
 
-/** The versions of a node's state machine: those that it can act as, and those of its cluster. */
+/** The versions that a node's state machine supports, and the versions that are in use. */
 export interface MachineStatus extends MachineVersions {
-  /** The one in force at the last entry that the node has applied. */
+  /** The version in effect at the node's last applied entry. */
   readonly version: MachineVersion;
   /**
-   * The oldest one that its snapshot or its log needs; its next snapshot makes that the one in
-   * force. Rules that no member needs may be deleted from the program.
+   * The oldest version that the node needs to load its snapshot and replay its log. After the next
+   * snapshot, this equals `version`. You can delete the code for versions that no member needs.
    */
   readonly needed: MachineVersion;
-  /** The members that keep the cluster from the next version, where any member has that. */
+  /**
+   * The members that block the upgrade to the next version, if any member supports that version.
+   */
   readonly waits: readonly FormatWait[];
 }
 
-/** A member that keeps the cluster's format, or the version of its state machine, as it is. */
+/** A member that blocks an upgrade of the data format or of the state machine version. */
 export interface FormatWait {
-  /** The member. */
+  /** The id of the member. */
   readonly id: NodeId;
-  /** Why, and the way out, for people. */
+  /** Human-readable explanation of why the member blocks the upgrade and how to fix it. */
   readonly reason: string;
-  /** The reason for programs; absent if it has no code. */
+  /** Machine-readable reason. Omitted if no code applies. */
   readonly code?: "unreachable" | "holds_format" | undefined;
 }
 
-/** A node whose state differs from that of others, or which is stuck at an entry. */
+/** Reports that a node's state has diverged from that of other nodes, or that a node is stuck. */
 export interface Alarm {
-  /** The node; null where states differ, and no majority says which one is right. */
+  /**
+   * The affected node. Null if states have diverged and no majority agrees on the correct state.
+   */
   readonly node: NodeId | null;
-  /** The entry after which it was seen first, or at which the node is stuck. */
+  /** The log index at which the divergence was first detected, or at which the node is stuck. */
   readonly index: Index;
-  /** What is wrong and how to mend it, for people. */
+  /** Human-readable description of the problem and how to fix it. */
   readonly message: string;
   /**
-   * The node, 0 for none.
+   * The affected node, or 0 if it is unknown.
    *
    * @deprecated Use `node`.
+   *
    * @ignore
    */
   readonly nodeId: NodeId;
 }
 
-/** A node whose state machine has failed at an entry: it votes and stores, and serves nobody. */
+/**
+ * A node whose state machine threw an exception at a log entry. The node still votes and stores
+ * entries, but it does not serve clients.
+ */
 export interface StuckNode {
-  /** The node. */
+  /** The id of the stuck node. */
   readonly nodeId: NodeId;
-  /** The entry. */
+  /** The index of the entry that the node failed to apply. */
   readonly index: Index;
-  /** What the entry is, who sent it, and what the machine threw, for people. */
+  /** Human-readable description of the entry, its sender and the exception. */
   readonly reason: string;
   /** The members that are known to have applied the entry. */
   readonly passed: readonly NodeId[];
 }
 
-/** Whether an alarm of this status is that of a stuck node, and none about states that differ. */
+/** True if `alarm` is about a stuck node, false if it is about diverged state. */
 export function isStuckAlarm({ stuck = [] }: Pick<NodeStatus, "stuck">, alarm: ToldAlarm): boolean {
   return stuck.some(({ nodeId, index }) => nodeId === alarm.nodeId && index === alarm.index);
 }
 
-/** Whether a cluster with a witness writes to one server alone, until another has caught up. */
+/** True if the cluster has a witness and only one server has the latest writes. */
 export function hasOneCopy(
   { witness, members, promotions, drained }:
     & Pick<NodeStatus, "witness" | "promotions" | "drained">
@@ -335,8 +379,8 @@ export function hasOneCopy(
 }
 
 /**
- * A member's `matchIndex` in a leader's status, or null if it is unknown. A new leader starts at 0
- * and learns the real value from the member's first response.
+ * Returns a member's `matchIndex` from a leader's status, or null if it is unknown. A new leader
+ * starts at 0 and gets the real value from the member's first response.
  */
 export function knownMatchIndex(
   { matchIndex, reachable }: Pick<StatusMember, "matchIndex" | "reachable">,
@@ -344,7 +388,7 @@ export function knownMatchIndex(
   return matchIndex === 0 && !reachable ? null : matchIndex;
 }
 
-/** By a leader's status: how many entries a member lacks. A witness at rest is to have none. */
+/** Returns a member's lag in entries, given the leader's status. An idle witness has lag 0. */
 export function lagOf(
   { lastIndex, witness }: Pick<NodeStatus, "lastIndex" | "witness">,
   { id, matchIndex }: Pick<StatusMember, "id" | "matchIndex">,
@@ -352,27 +396,27 @@ export function lagOf(
   return id === witness?.id && !witness.isCalled ? 0 : Math.max(0, lastIndex - matchIndex);
 }
 
-/** Whether this is the status of a witness that has used half of its room. */
+/** True if the status comes from a witness that has used at least half of its capacity. */
 export function isFilling({ witness }: Pick<NodeStatus, "witness">): boolean {
   return witness !== undefined && witness.storedBytes > 0 &&
     2 * witness.storedBytes >= witness.storeBytesMax;
 }
 
-/** Whether this is the status of the witness itself. */
+/** True if the status comes from the witness itself. */
 export function isOfWitness({ nodeId, witness }: Pick<NodeStatus, "nodeId" | "witness">): boolean {
   return witness?.id === nodeId;
 }
 
-/** An alarm as nodes tell it. */
+/** The wire form of an alarm, without the derived field `node`. */
 export type ToldAlarm = Omit<Alarm, "node">;
 
-/** What a node tells of itself: nothing is null, and nothing said twice. */
+/** The wire form of a status. It has no derived fields, and uses 0 or "" instead of null. */
 export type ToldStatus =
   & Omit<NodeStatus, "leader" | "cluster" | "successor" | "alarms" | "activity">
   & {
     readonly alarms: readonly ToldAlarm[];
     readonly activity?: NodeActivity | null;
-    /** The clock of its machine, in milliseconds since 1970; older versions do not tell it. */
+    /** The node's wall clock, in milliseconds since the Unix epoch. Older versions omit it. */
     readonly wallTimeMs?: number;
   };
 
@@ -384,7 +428,7 @@ export type ToldStatus =
  */
 export type RaftStatus = NodeStatus;
 
-/** What a node answers, in the form in which programs read it. */
+/** Converts a status from its wire form to the public `NodeStatus`. */
 export function nodeStatusOf(
   { wallTimeMs: _, ...status }: Omit<ToldStatus, "type" | "requestId">,
 ): NodeStatus {
@@ -402,27 +446,30 @@ export function nodeStatusOf(
   };
 }
 
-/** The leader that a node knows, in the form in which programs read it. */
+/** Converts a leader's id and address to the public form, with null for an empty address. */
 export function knownLeader(
   leader: { readonly id: NodeId; readonly address: Address | "" } | null,
 ): KnownLeader | null {
   return leader && { id: leader.id, address: leader.address || null };
 }
 
-/** An alarm, in the form in which programs read it. */
+/** Converts an alarm from its wire form to the public form. */
 export function alarmOf(alarm: ToldAlarm): Alarm {
   return { ...alarm, node: alarm.nodeId || null };
 }
 
 /**
- * The last command that a node has applied, or the end of its snapshot if no command followed.
+ * The last command that a node has applied, or the last entry of its snapshot if no command
+ * followed the snapshot.
  *
  * @ignore
  */
 export interface LastWrite {
   readonly index: Index;
-  /** When the node applied it, in milliseconds since 1970. */
+  /** When the node applied the command, in milliseconds since the Unix epoch. */
   readonly timeMs: number;
-  /** True if it came from a snapshot or from the log at startup: it may be much older. */
+  /**
+   * True if the command came from a snapshot or log replay, so it may be much older than `timeMs`.
+   */
   readonly isReplayed: boolean;
 }

@@ -1,16 +1,17 @@
 /**
- * The codes of the notes in a node's status. Code decides by these codes, never by a note's text.
+ * The codes of the notes in a node's status. Logic must depend on these codes, never on a note's
+ * text.
  *
  * @module
  */
 
 /**
- * Every code that this version sends. The strings are sent on the wire, and never change.
+ * All note codes that this version sends. They are part of the wire protocol and must not change.
  *
  * @ignore
  */
 export const NOTE_CODES = [
-  /** The node waits for its cluster to form, or to be admitted to it. */
+  /** The node is waiting for its cluster to bootstrap, or to be admitted to the cluster. */
   "not_formed",
   /** The disk has no space for the log, so the node stores no entries. */
   "disk_full",
@@ -26,9 +27,9 @@ export const NOTE_CODES = [
   "store_nearly_full",
   /** The key-value store is at its quota, and rejects writes that add data. */
   "store_full",
-  /** The certificate of the node or of its authority expires soon, has expired, or was rejected. */
+  /** The certificate of the node or of its CA expires soon, has expired, or was rejected. */
   "certificate",
-  /** A member refuses this node's connection, or its certificate is not trusted. */
+  /** A member rejects this node's connection, or that member's certificate is not trusted. */
   "peer_refused",
   /** Two processes use the same node id. */
   "cloned_node",
@@ -36,9 +37,9 @@ export const NOTE_CODES = [
   "forked_cluster",
   /** The node was started with addresses that belong to another cluster. */
   "other_cluster",
-  /** One step that resolves `other_cluster`. */
+  /** The note describes one step to fix the problem that `other_cluster` reports. */
   "other_cluster_fix",
-  /** An address may belong to another cluster; an untrusted certificate prevents the check. */
+  /** An address may belong to another cluster, but an untrusted certificate prevents the check. */
   "other_cluster_suspected",
   /** The cluster has fewer voters than `--voters`, or an automatic replacement is waiting. */
   "voters_missing",
@@ -50,7 +51,7 @@ export const NOTE_CODES = [
   "backup_conflict",
   /** The disk of the witness rejects writes, or has too little free space. */
   "witness_disk",
-  /** The witness has used at least half of its store. */
+  /** The witness has used at least half of its capacity for log entries. */
   "witness_filling",
   /** Only one server has the latest writes. */
   "one_copy",
@@ -58,10 +59,10 @@ export const NOTE_CODES = [
   "other",
 ] as const;
 
-/** The kind of a note. */
+/** The machine-readable category of a note in a node's status. */
 export type NoteCode = typeof NOTE_CODES[number];
 
-/** A note and its code. */
+/** A human-readable notice in a node's status, with its machine-readable code. */
 export interface Note {
   readonly code: NoteCode;
   readonly message: string;

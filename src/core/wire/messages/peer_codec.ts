@@ -1,6 +1,6 @@
 /**
- * Messages between peers as frames and back. What is hot is placed by hand (peer_hot_codec.ts); all
- * the rest has a table that says where its fields are (struct_codec.ts).
+ * Encodes and decodes the messages between peers. The most frequent messages use the hand-written
+ * fast path in peer_hot_codec.ts. All others use field tables (see struct_codec.ts).
  *
  * @module
  */
@@ -56,42 +56,46 @@ import {
   writeAppendEntries,
 } from "./peer_hot_codec.ts";
 
-/** Hashes of a state: integers from 0 to 2^32 − 1. */
+/**
+ * Unsigned 32-bit hashes of a node's replicated state, which nodes compare to detect divergence.
+ */
 export interface StateHashes {
-  /** Of the remembered answers and of the sessions. */
+  /** The hash of the deduplication cache and the sessions. */
   readonly tables: number;
-  /** How that hash is made. */
+  /** The version of the algorithm for `tables`. Only hashes of the same version are compared. */
   readonly tablesVersion: number;
-  /** Of the state machine's state; 0 where the machine gives none. */
+  /** The hash of the state machine's state, or 0 if the state machine provides no hash. */
   readonly machine: number;
-  /** How that hash is made; 0 where the machine gives none. */
+  /** The version of the algorithm for `machine`, or 0 if the state machine provides no hash. */
   readonly machineVersion: number;
 }
 
-/** What the sender's state was right after it applied an entry. No message of the core. */
+/** The sender's state hashes after it applied entry `index`. Not part of the consensus core. */
 export interface StateHashMessage extends StateHashes {
   readonly type: "stateHash";
   readonly term: Term;
   readonly index: Index;
-  /** The entry at which the sender was found to differ from a majority; 0 where it was not. */
+  /** The index at which the sender's state diverged from the majority, or 0 if it has not. */
   readonly deviatesSince: Index;
 }
 
-/** The sender's state machine has failed at an entry. No message of the core. */
+/**
+ * Reports that the sender's state machine threw at entry `index`. Not part of the consensus core.
+ */
 export interface StuckMessage {
   readonly type: "stuck";
   readonly term: Term;
   readonly index: Index;
-  /** What the entry is, who sent it, and what the machine threw, for people. */
+  /** Human-readable description of the entry, its sender and the exception. */
   readonly reason: string;
-  /** A node that is known to have applied that entry once; 0 for none. */
+  /** The id of a node that is known to have applied the entry, or 0 if none is known. */
   readonly passedBy: number;
 }
 
-/** What a node says to a peer: RPCs of the core, and what the driver adds. */
+/** A message to a peer: a Raft RPC from the consensus core, or a message from the driver. */
 export type PeerWord = Message | StateHashMessage | StuckMessage;
 
-/** An RPC as it arrives: that of the core, but for records that were not verified yet. */
+/** A decoded message from a peer. AppendEntries still has its raw, unverified log records. */
 export type PeerFrame =
   | Exclude<Message, AppendEntriesRequest>
   | AppendEntriesFrame
@@ -102,7 +106,7 @@ const SNAPSHOT_STATUSES = ["receiving", "installed", "refused"] as const;
 
 type Body<Message> = Omit<Message, "type" | "term">;
 
-/** The tag of a union inside a struct, where one value of a field says which member there is. */
+/** A constant field that selects a union member: writes `tag`, and always reads as `value`. */
 const tagged = <Value>(byte: number, tag: number, value: Value): Field<Value> => ({
   read: () => value,
   write: (struct) => uint16(byte).write(struct, tag),
@@ -162,7 +166,10 @@ const SIGN_OF_LIFE = structOf(layouts.peerSignOfLifeLayout, {
   intervalMs: uint32(8),
 });
 
-/** Every message but greetings; the hot ones, for other builds may lay them out otherwise. */
+/**
+ * The codec for all messages except handshakes and keepalives. It includes the fast-path messages,
+ * because another build may send them in a different layout.
+ */
 const MESSAGES = unionOf<PeerFrame, { term: number }>(layouts.peerPeerMessageLayout, {
   tagByte: 4,
   common: { term: integer(8) },
@@ -249,17 +256,18 @@ const MESSAGES = unionOf<PeerFrame, { term: number }>(layouts.peerPeerMessageLay
 const NO_RECORDS: readonly Uint8Array[] = [];
 
 /**
- * Appends a message to what `target` holds, so that one socket write carries many.
+ * Encodes `message` and appends the frame to `target`, which batches frames for one socket write.
  *
- * @param records The bytes of the entries of an AppendEntriesRequest, in pieces; they are copied.
- * Large ones are better sent by `encodeAppendEntries`.
+ * @param records For an AppendEntries request, the encoded entries in one or more chunks. They are
+ *   copied, so prefer `encodeAppendEntries` for large batches.
  */
 export function writePeerMessage(
   target: ByteBuilder,
   message: PeerWord | Greeting,
   records: readonly Uint8Array[] = NO_RECORDS,
 ): void {
-  // By hand, as they carry every command: a new field of these two goes there and into the table.
+  // Fast path for the two messages that replicate every command. If you add a field to either of
+  // them, update both peer_hot_codec.ts and the field table.
   if (message.type === "appendEntriesRequest") {
     return writeAppendEntries(target, { message, records });
   }
@@ -275,7 +283,7 @@ export function writePeerMessage(
   target.append(frame);
 }
 
-/** Encodes one message as one frame: see {@linkcode writePeerMessage}. */
+/** Encodes one message as a standalone frame. See {@linkcode writePeerMessage} for `records`. */
 export function encodePeerMessage(
   message: PeerWord | Greeting | SignOfLife,
   records: readonly Uint8Array[] = NO_RECORDS,
@@ -287,13 +295,13 @@ export function encodePeerMessage(
 }
 
 /**
- * Decodes one whole frame. `records` of an AppendEntries is a view of it.
+ * Decodes one complete frame. The `records` of an AppendEntries request are a view of the frame.
  *
- * @throws {ProtocolError} If it is not a valid message: the connection is to be closed.
+ * @throws {ProtocolError} If the message is invalid. The caller must then close the connection.
  */
 export function decodePeerFrame(frame: Uint8Array): PeerFrame | Greeting | SignOfLife {
   verifyFrame(frame);
-  // What is placed by hand is read so, where it lies as this build writes it.
+  // Try the fixed layouts of the fast path first.
   return readAppendEntries(frame) ?? readAccepted(frame) ??
     readSignOfLife(frame) ?? readAnyLayout(frame);
 }

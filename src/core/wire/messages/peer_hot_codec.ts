@@ -1,7 +1,8 @@
 /**
- * The messages between peers that are placed by hand (see hot_frame.ts), for peer_codec.ts:
- * AppendEntries, the hottest of all; and signs of life, which are what a cluster at rest does,
- * where code that runs seldom is slow.
+ * The hand-written fast path of peer_codec.ts (see hot_frame.ts). It covers AppendEntries requests
+ * and their successful responses, which are the most frequent messages. It also covers keepalives,
+ * because they are the main work of an idle cluster, and code that runs rarely stays unoptimized
+ * and slow.
  *
  * ```
  * request, 6 words of data and 1 pointer        accepted response, 4 words of data
@@ -16,7 +17,7 @@
  *     88  pointer to the entries, null for none
  *     96  the records
  *
- * sign of life
+ * keepalive
  *     40  receivedBytes
  *     48  intervalMs (32 bits), zero
  * ```
@@ -45,22 +46,22 @@ import {
   structSize,
 } from "../format/hot_frame.ts";
 
-/** Where the records start in a request. */
+/** Offset of the log records in an AppendEntries frame. */
 const RECORDS_OFFSET = 96;
 
-/** From this many bytes of records on they are sent as they are, not copied behind the header. */
+/** Records up to this total size are copied into the frame. Larger batches are not copied. */
 const COPIED_RECORD_BYTES_MAX = 64 * 1024;
 
-/** The least bytes of a record: a header without a payload. */
+/** The minimum size of a log record, which is a header without a payload. */
 const RECORD_BYTES_MIN = 40;
 
-/** Where the pointer to the records is. */
+/** Offset of the pointer to the log records. */
 const POINTER_OFFSET = RECORDS_OFFSET - 8;
 
 const REQUEST: Member = { tag: Which.APPEND_ENTRIES_REQUEST, size: structSize(6, 1) };
 const ACCEPTED: Member = { tag: Which.APPEND_ENTRIES_RESPONSE, size: structSize(4, 0) };
 const ACCEPTED_BYTES = MEMBER_OFFSET + 32;
-/** The promise of a response is stored in 16 bits. */
+/** `promiseMs` is a 16-bit field in the response. */
 const PROMISE_MS_MAX = 0xffff;
 
 const SIGN: Member = { tag: Which.SIGN_OF_LIFE, size: structSize(2, 0) };
@@ -68,34 +69,34 @@ const SIGN_BYTES = MEMBER_OFFSET + 16;
 
 const NO_BYTES: Uint8Array = new Uint8Array(0);
 
-/** An AppendEntriesRequest as it arrives: its records are verified by whoever appends them. */
+/** A decoded AppendEntries request. The code that appends its records must verify them first. */
 export interface AppendEntriesFrame extends Omit<AppendEntriesRequest, "entries"> {
-  /** How many records there should be. */
+  /** The number of records that the sender declared. */
   readonly entryCount: number;
-  /** The records: a view of the frame, empty for a heartbeat. */
+  /** The encoded log records, as a view of the frame. Empty for a heartbeat. */
   readonly records: Uint8Array;
 }
 
-/** What comes to whoever dialed, behind the hello: the other side is there, and got so much. */
+/** A keepalive, which the node that accepted a connection sends to the dialer periodically. */
 export interface SignOfLife {
   readonly type: "signOfLife";
-  /** What it has received on this connection behind the hello, in bytes. */
+  /** The number of bytes that the sender has received on this connection since the handshake. */
   readonly receivedBytes: number;
-  /** The next one comes within so many milliseconds. */
+  /** The maximum time until the next keepalive. */
   readonly intervalMs: number;
 }
 
-/** What an AppendEntriesRequest is encoded from; `entries` is looked at for its indexes only. */
+/** The input for encoding AppendEntries. Only the index range of `message.entries` is used. */
 export interface AppendEntriesParts {
   readonly message: AppendEntriesRequest;
-  /** The bytes of `message.entries`, in any number of pieces; whole records each or not. */
+  /** The encoded entries, in any number of chunks. A chunk may end in the middle of a record. */
   readonly records: readonly Uint8Array[];
 }
 
 /**
- * Encodes a request as parts to be written one after the other: a single one if the records are
- * small, otherwise the header and then the pieces of `records` themselves, which must not be
- * changed afterwards.
+ * Encodes an AppendEntries request as a list of buffers to write in order. Small batches give one
+ * buffer. Large batches give the header followed by the original `records` chunks, which must not
+ * be modified afterwards.
  */
 export function encodeAppendEntries(source: AppendEntriesParts): readonly Uint8Array[] {
   const recordsBytes = checkRecords(source);
@@ -113,7 +114,7 @@ export function encodeAppendEntries(source: AppendEntriesParts): readonly Uint8A
   return parts;
 }
 
-/** Appends a request to what `target` holds; its records are copied. */
+/** Appends an AppendEntries frame to `target`, copying the records. */
 export function writeAppendEntries(target: ByteBuilder, source: AppendEntriesParts): void {
   const recordsBytes = checkRecords(source);
   const frameBytes = RECORDS_OFFSET + recordsBytes;
@@ -124,7 +125,7 @@ export function writeAppendEntries(target: ByteBuilder, source: AppendEntriesPar
   sealFrameAt(bytes, offset, frameBytes);
 }
 
-/** Checks that the records are those of the message (TRAPS 26), and returns their size. */
+/** Asserts that the records match the message's index range, and returns their total size. */
 function checkRecords(source: AppendEntriesParts): number {
   const { message, records } = source;
   let recordsBytes = 0;
@@ -182,8 +183,8 @@ function copyRecords(bytes: Uint8Array, offset: number, records: readonly Uint8A
 }
 
 /**
- * Reads a request in the hand-placed layout, or returns null where it has another one. The checksum
- * was verified before.
+ * Decodes a fixed-layout AppendEntries request, or returns null for any other frame. The caller
+ * must already have verified the checksum.
  */
 export function readAppendEntries(frame: Uint8Array): AppendEntriesFrame | null {
   if (frame.length < RECORDS_OFFSET || !holdsMember(frame, REQUEST)) return null;
@@ -219,9 +220,10 @@ export function readAppendEntries(frame: Uint8Array): AppendEntriesFrame | null 
 }
 
 /**
- * Checks what the schema promises of the records: their count and the index of the first.
+ * Checks that `entryCount` is plausible for the size of the records, and that the first record
+ * follows `prevLogIndex`.
  *
- * @throws {ProtocolError} If it does not hold.
+ * @throws {ProtocolError} If either check fails.
  */
 export function checkedRequest(request: AppendEntriesFrame): AppendEntriesFrame {
   const { entryCount, records, prevLogIndex } = request;
@@ -242,7 +244,7 @@ export function checkedRequest(request: AppendEntriesFrame): AppendEntriesFrame 
   return request;
 }
 
-/** Appends a response that accepts, from a node with room, to what `target` holds. */
+/** Appends a successful AppendEntries response to `target`. `storageFull` must be false. */
 export function writeAccepted(target: ByteBuilder, message: AppendEntriesAccepted): void {
   const offset = startFrame(target, ACCEPTED_BYTES, ACCEPTED, message.term);
   const bytes = target.bytes;
@@ -258,7 +260,7 @@ export function writeAccepted(target: ByteBuilder, message: AppendEntriesAccepte
   sealFrameAt(bytes, offset, ACCEPTED_BYTES);
 }
 
-/** Reads a response that accepts in the hand-placed layout, or returns null. */
+/** Decodes a successful fixed-layout AppendEntries response. Returns null for any other frame. */
 export function readAccepted(frame: Uint8Array): AppendEntriesAccepted | null {
   if (frame.length !== ACCEPTED_BYTES || !holdsMember(frame, ACCEPTED)) return null;
   const term = envelopeId(frame);
@@ -280,7 +282,7 @@ export function readAccepted(frame: Uint8Array): AppendEntriesAccepted | null {
   return (frame[68]! & 1) === 0 ? response : { ...response, isApplyBehind: true };
 }
 
-/** Encodes a sign of life, which is sent alone. */
+/** Encodes a keepalive as a standalone frame. */
 export function encodeSignOfLife(message: SignOfLife): Uint8Array {
   const frame = new Uint8Array(SIGN_BYTES);
   putEnvelope(frame, 0, SIGN_BYTES, SIGN, 0);
@@ -290,7 +292,7 @@ export function encodeSignOfLife(message: SignOfLife): Uint8Array {
   return frame;
 }
 
-/** Reads one in the hand-placed layout, or returns null. */
+/** Decodes a fixed-layout keepalive. Returns null for any other frame. */
 export function readSignOfLife(frame: Uint8Array): SignOfLife | null {
   if (frame.length !== SIGN_BYTES || !holdsMember(frame, SIGN)) return null;
   const receivedBytes = getUint64(frame, 40);

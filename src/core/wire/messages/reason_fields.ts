@@ -1,5 +1,5 @@
 /**
- * The wire encoding of the reason code in a refusal.
+ * The wire encoding of the reason code in handshake rejections and error responses.
  *
  * @module
  */
@@ -7,10 +7,10 @@ import type { ReasonCode, RefusalCode } from "../../../base/reason_codes.ts";
 import type { Field } from "../format/struct_codec.ts";
 import type { StructView } from "../format/struct_view.ts";
 
-/** Sent if no code applies. An empty field therefore identifies a sender without reason codes. */
+/** Sent if no code applies, so that an empty field always means a sender without reason codes. */
 const NO_CODE = "other";
 
-/** A record, so that the compiler reports a missing code. */
+/** This is a record and not a list, so that the compiler reports a missing code. */
 const KNOWN_CODES: Readonly<Record<RefusalCode, true>> = {
   "tls_required": true,
   "tls_unsupported": true,
@@ -34,9 +34,9 @@ function knownCode(text: string | undefined): RefusalCode | undefined {
 }
 
 /**
- * The reason code in a Text field. A code of a newer version is read as no code.
+ * A Text field for a reason code. An unknown code from a newer version is read as undefined.
  *
- * @param legacy Derives the code from the other fields, if the sender has no reason codes.
+ * @param legacy Derives the code from other fields if the sender does not support reason codes.
  */
 export function reasonCodeField(
   slot: number,

@@ -1,5 +1,5 @@
 /**
- * Converts between notes with codes and the fields of a status that carry them.
+ * Converts between `Note` objects and the parallel `notes` and `noteCodes` lists of a status.
  *
  * @module
  */
@@ -7,10 +7,12 @@ import { legacyNoteCode, NOTE_PREFIXES } from "./legacy_text.ts";
 import type { NodeStatus } from "./node_status.ts";
 import type { Note } from "./note_codes.ts";
 
-/** The notes whose prefix is only a label for older clients, and not part of the sentence. */
+/** Notes with these codes have a prefix that exists only so that older clients recognize them. */
 const LABELED_CODES = ["other_cluster", "other_cluster_fix", "other_cluster_suspected"] as const;
 
-/** The notes of a status without its warnings, each with its code. Also works for older nodes. */
+/**
+ * Returns the notes of a status, without warnings. Derives the codes if an older node sent none.
+ */
 export function notesOf(
   { notes, noteCodes = [], warnings = [] }: Pick<NodeStatus, "notes" | "noteCodes" | "warnings">,
 ): Note[] {
@@ -18,18 +20,18 @@ export function notesOf(
     .map((message, at) => ({ code: noteCodes[at] ?? legacyNoteCode(message), message }));
 }
 
-/** The fields of a status that carry these notes. */
+/** Splits notes into the `notes` and `noteCodes` fields of a status. */
 export function noteFields(notes: readonly Note[]): Pick<NodeStatus, "notes" | "noteCodes"> {
   if (notes.length === 0) return { notes: [] };
   return { notes: notes.map(({ message }) => message), noteCodes: notes.map(({ code }) => code) };
 }
 
-/** A note with the label that older clients look for. */
+/** Creates a note with the prefix by which older clients recognize it. */
 export function prefixedNote(code: typeof LABELED_CODES[number], detail: string): Note {
   return { code, message: `${NOTE_PREFIXES[code]}${detail}` };
 }
 
-/** The message of a note without the label that {@linkcode prefixedNote} adds. */
+/** Returns a note's message without the prefix that {@linkcode prefixedNote} adds. */
 export function noteDetail({ code, message }: Note): string {
   const labeled = LABELED_CODES.find((one) => one === code);
   const prefix = labeled === undefined ? "" : NOTE_PREFIXES[labeled];

@@ -1,9 +1,10 @@
 /**
- * The contents of a data directory besides log records, and the payload of a configuration entry,
- * as Cap'n Proto messages in stream framing. Whoever stores one adds a checksum of its own.
+ * Encodes and decodes the metadata in a data directory and the payload of configuration entries, as
+ * framed Cap'n Proto messages. The messages have no checksum, so the code that stores them must add
+ * one.
  *
- * Bytes that are no such message are a ProtocolError here; a caller that reads a file turns it into
- * a BadDataError with the file's name and the way out.
+ * The decoders throw `ProtocolError` for invalid bytes. A caller that reads a file converts it to a
+ * `BadDataError` with the file name and repair advice.
  *
  * @module
  */
@@ -43,123 +44,137 @@ import { type StructView, viewFramed } from "../format/struct_view.ts";
 import { buildFramed, type StructSize, type StructWriter } from "../format/struct_writer.ts";
 import { NEWCOMER, type Newcomer } from "./newcomer.ts";
 
-/** Who a node is: written when its data directory is made, and again when it is born. */
+/**
+ * The contents of the identity file. A node writes it when it creates its data directory, and again
+ * when its initialization is complete.
+ */
 export interface Identity {
-  /** The version of the data directory's format, from 1 on; the caller refuses an unknown one. */
+  /** The data directory's format version, at least 1. The caller rejects unknown versions. */
   readonly formatVersion: number;
-  /** Empty while a joining node has not learned it. */
+  /** Empty until a joining node has received the cluster id. */
   readonly clusterId: ClusterId | "";
   readonly clusterName: string;
   readonly nodeId: NodeId;
   readonly instanceId: InstanceId;
-  /** True once the node has exchanged hellos with every member; before, it does not vote. */
+  /**
+   * True after the node has completed a handshake with every member. Until then it does not vote.
+   */
   readonly born: boolean;
   /**
-   * The members as the node last knew them, by ascending id; while the cluster forms, the instance
-   * id of one that was not met yet is empty. The log has the last word.
+   * The last known members, sorted by id. The configuration in the log takes precedence. During
+   * bootstrap, the instance id is empty for members that the node has not contacted yet.
    */
   readonly members: readonly Member[];
-  /** True once the node was told that it was removed: it never takes part again. */
+  /** True after the node was notified of its removal. It then never participates again. */
   readonly removed: boolean;
-  /** While the directory is made the start of a new cluster, else null; no node starts then. */
+  /**
+   * Set while this directory is being converted into a new cluster, otherwise null. A node cannot
+   * start while it is set.
+   */
   readonly recovery: IdentityRecovery | null;
-  /** The clusters that this one took the place of when their quorum was lost, the latest last. */
+  /** The clusters that this cluster replaced after they lost their quorum, oldest first. */
   readonly formerClusterIds: readonly ClusterId[];
   /**
-   * The entry at which the state of this node was found to differ from that of a majority, 0 where
-   * it was not: it serves nobody until its directory was set up anew.
+   * The index at which this node's state diverged from the majority, or 0 if it has not. A diverged
+   * node serves no clients until its data directory is replaced.
    */
   readonly deviatesSince: Index;
   /**
-   * Not empty while the node asks to rejoin on this directory: the directories before it that its
-   * cluster may know the node by.
+   * While the node is rejoining: its previous instance ids, by which the cluster may still know it.
+   * Otherwise empty.
    */
   readonly replaces: readonly InstanceId[];
   /**
-   * The configuration that took the node in, when it last asked to join; 0 where it never did. What
-   * earlier ones say of its id is of an earlier membership.
+   * The index of the configuration that admitted the node when it last joined, or 0 if it never
+   * joined. Earlier configurations with the same node id describe a previous membership.
    */
   readonly joinIndex: Index;
   /**
-   * The longest promise of this node that a leader may count on, also after its next start, in
-   * milliseconds; 0 where there is none. Null where nobody noted it: any promise may be.
+   * The longest leader-lease promise of this node that a leader may still rely on, in milliseconds.
+   * For that long the node does not vote, even after a restart. 0 means no promise. Null means that
+   * it was not recorded, so any duration is possible.
    */
   readonly promiseMs: number | null;
   /**
-   * Not null where the node founded its cluster by mistake, in an empty directory, while it was a
-   * member of another one. It is `removed` as well, which older builds understand.
+   * Set if the node bootstrapped a cluster by mistake, in an empty directory, while it was a member
+   * of another cluster. `removed` is then also set, so that older builds stop too.
    */
   readonly earlierCluster: EarlierCluster | null;
   /**
-   * The index that the last entry gets at the next start, for this is a new cluster that must not
-   * give out revisions of the old one again; 0 where the entries keep their numbers.
+   * If not 0, the next start renumbers the log so that its last entry has this index. This keeps a
+   * recovered cluster from reusing revisions of the old cluster.
    */
   readonly renumberTo: Index;
-  /** The code that has written the log, ascending; left out where none is known. */
+  /**
+   * Records which state machine code wrote each range of the log, in log order. Omitted if unknown.
+   */
   readonly codes?: readonly CodeRun[];
-  /** The node has no state machine; left out for a server. */
+  /** True for a witness, which has no state machine. Omitted for a server. */
   readonly isWitness?: true;
   /**
-   * Each of the members had written down the list of them before this directory was made; left out
-   * where they have to meet first.
+   * True if all initial members had persisted the member list before this identity was created. The
+   * node then does not wait for their handshakes. Omitted otherwise.
    */
   readonly isAgreed?: true;
-  /** Its last repair was no person's, and ends no drain; left out otherwise. */
+  /** True if the last repair was automatic, so a drained node stays drained. Omitted otherwise. */
   readonly keepsDrain?: true;
   /**
-   * The one of `formerClusterIds` whose backup was restored automatically. That cluster may be
-   * be alive, so its nodes are not told to stop.
+   * The id in `formerClusterIds` whose backup was restored automatically. That cluster may still be
+   * running, so this node does not instruct its nodes to stop.
    */
   readonly automaticOriginId?: ClusterId;
-  /** An operator has retired the whole cluster. Set with `removed`, which older builds know. */
+  /** True if an operator retired the whole cluster. `removed` is also set, for older builds. */
   readonly isRetired?: true;
 }
 
-/** A stretch of the log that one code has written: it ends where the next one begins. */
+/**
+ * A range of the log written by the same state machine code. It ends where the next range starts.
+ */
 export interface CodeRun {
   readonly firstIndex: Index;
   readonly code: Code;
 }
 
-/** The cluster that a node was a member of when it founded another one in an empty directory. */
+/** The cluster to which a node belonged when it bootstrapped another cluster by mistake. */
 export interface EarlierCluster {
   readonly clusterId: ClusterId;
-  /** Where one of its members is reached. */
+  /** The address of one member of that cluster. */
   readonly member: Address;
 }
 
-/** What a directory becomes that is being made the start of a new cluster. */
+/** The ids that a data directory will have after it is converted into a new cluster. */
 export interface IdentityRecovery {
   readonly clusterId: ClusterId;
   readonly instanceId: InstanceId;
 }
 
-/** What a snapshot covers: the first frame of a snapshot file. */
+/** The metadata of a snapshot, stored as the first frame of the snapshot file. */
 export interface SnapshotHeader {
-  /** The version of the snapshot's format, from 1 on; the caller refuses an unknown one. */
+  /** The snapshot's format version, at least 1. The caller rejects unknown versions. */
   readonly formatVersion: number;
   readonly clusterId: ClusterId;
   readonly snapshotId: SnapshotId;
-  /** The last entry that it covers. */
+  /** The index of the last entry that the snapshot includes. */
   readonly lastIncludedIndex: Index;
   readonly lastIncludedTerm: Term;
-  /** The log time of that entry. */
+  /** The log time of the last included entry. */
   readonly logTimeMs: LogTimeMs;
-  /** The index of the entry that carried `configuration`. */
+  /** The index of the log entry that contains `configuration`. */
   readonly configurationIndex: Index;
   /** The latest configuration at or before `lastIncludedIndex`. */
   readonly configuration: Configuration;
-  /** It is the base of a witness's log, and has no state; left out for a snapshot. */
+  /**
+   * True for a witness's snapshot, which records a log position but no state. Omitted otherwise.
+   */
   readonly isBase?: true;
 }
 
-/** What {@linkcode encodeHardState} takes: the `HardState` of the log. */
+/** The same shape as the `HardState` of the storage layer. */
 interface HardState {
   readonly currentTerm: Term;
   readonly votedFor: NodeId;
 }
 
-/** Encodes an identity. */
 export function encodeIdentity(identity: Identity): Uint8Array {
   const { recovery, promiseMs, earlierCluster, codes, automaticOriginId } = identity;
   assert(promiseMs === null || promiseMs <= PROMISE_MS_MAX, () => `${promiseMs} ms: 16 bits`);
@@ -201,9 +216,9 @@ export function encodeIdentity(identity: Identity): Uint8Array {
 }
 
 /**
- * Decodes an identity.
+ * Decodes the contents of an identity file.
  *
- * @throws {ProtocolError} If the bytes are none.
+ * @throws {ProtocolError} If the bytes are not a valid identity.
  */
 export function decodeIdentity(bytes: Uint8Array): Identity {
   const root = viewFramed(wholeFrame(bytes), storageIdentityLayout);
@@ -258,21 +273,19 @@ function readRecovery(root: StructView): IdentityRecovery | null {
   );
 }
 
-/** Encodes a newcomer. */
 export function encodeNewcomer(newcomer: Newcomer): Uint8Array {
   return buildFramed(NEWCOMER.size, (root) => NEWCOMER.write(root, newcomer));
 }
 
 /**
- * Decodes a newcomer.
+ * Decodes the stored state of an uninitialized node.
  *
- * @throws {ProtocolError} If the bytes are none.
+ * @throws {ProtocolError} If the bytes are invalid.
  */
 export function decodeNewcomer(bytes: Uint8Array): Newcomer {
   return NEWCOMER.read(viewFramed(wholeFrame(bytes), storageNewcomerLayout));
 }
 
-/** Encodes a hard state. */
 export function encodeHardState(state: HardState): Uint8Array {
   return buildFramed(storageHardStateLayout, (root) => {
     root.integer(0, state.currentTerm);
@@ -281,21 +294,21 @@ export function encodeHardState(state: HardState): Uint8Array {
 }
 
 /**
- * Decodes a hard state.
+ * Decodes the stored term and vote.
  *
- * @throws {ProtocolError} If the bytes are none.
+ * @throws {ProtocolError} If the bytes are not a valid hard state.
  */
 export function decodeHardState(bytes: Uint8Array): HardState {
   const root = viewFramed(wholeFrame(bytes), storageHardStateLayout);
   return { currentTerm: root.integer(0), votedFor: root.integer(8) };
 }
 
-/** Encodes a configuration: the payload of a configuration entry. */
+/** Encodes the payload of a configuration entry. */
 export function encodeConfiguration(configuration: Configuration): Uint8Array {
   return buildFramed(sizeOf(configuration), (root) => writeConfiguration(root, configuration));
 }
 
-/** The size of a configuration: that of an earlier format is without the fields that came later. */
+/** Returns the struct size for a configuration's format. Older formats omit the newer fields. */
 function sizeOf({ format }: Configuration): StructSize {
   if (format === FORMAT_MIN) return { dataWords: 0, pointers: 4 };
   if (format < WITNESS_FORMAT) return { dataWords: 1, pointers: 5 };
@@ -303,15 +316,14 @@ function sizeOf({ format }: Configuration): StructSize {
 }
 
 /**
- * Decodes a configuration.
+ * Decodes the payload of a configuration entry.
  *
- * @throws {ProtocolError} If the bytes are none.
+ * @throws {ProtocolError} If the bytes are not a valid configuration.
  */
 export function decodeConfiguration(bytes: Uint8Array): Configuration {
   return readConfiguration(viewFramed(wholeFrame(bytes), storageConfigurationLayout));
 }
 
-/** Encodes the header of a snapshot. */
 export function encodeSnapshotHeader(header: SnapshotHeader): Uint8Array {
   return buildFramed(storageSnapshotHeaderLayout, (root) => {
     root.uint32(0, header.formatVersion);
@@ -328,9 +340,9 @@ export function encodeSnapshotHeader(header: SnapshotHeader): Uint8Array {
 }
 
 /**
- * Decodes the header of a snapshot.
+ * Decodes the first frame of a snapshot file.
  *
- * @throws {ProtocolError} If the bytes are none.
+ * @throws {ProtocolError} If the bytes are not a valid snapshot header.
  */
 export function decodeSnapshotHeader(bytes: Uint8Array): SnapshotHeader {
   const root = viewFramed(wholeFrame(bytes), storageSnapshotHeaderLayout);
@@ -440,7 +452,7 @@ function readMember(struct: StructView): Member {
   return { id, address: struct.text(0), instanceId: bytesToId(struct.data(1)) };
 }
 
-/** Checks that `bytes` are one frame with one segment and nothing else. */
+/** Returns `bytes` after checking that they are exactly one single-segment frame. */
 function wholeFrame(bytes: Uint8Array): Uint8Array {
   const words = bytes.length / 8 - 1;
   const header = [words & 0xff, (words >>> 8) & 0xff, (words >>> 16) & 0xff, words >>> 24];

@@ -1,8 +1,10 @@
 /**
- * The binary form of Protocol Buffers, read and written by the tables of messages.
+ * A table-driven encoder and decoder for the binary format of Protocol Buffers. The tables are
+ * declared with message_type.ts.
  *
- * Writing begins at the end: a message stands behind its length, which is known only once it is
- * written. So nothing is measured first or moved afterwards, and a long value is copied once.
+ * The encoder writes backwards from the end of the buffer, because a length prefix is known only
+ * after its content is written. This avoids a separate sizing pass and any moving of data, and a
+ * long value is copied into the buffer only once.
  *
  * @module
  */
@@ -21,7 +23,7 @@ import {
   type Sendable,
 } from "./message_type.ts";
 
-/** How a value is laid out: the low three bits of the tag in front of it. */
+/** Protobuf wire types, which are stored in the low three bits of a field's tag. */
 const VARINT = 0;
 const FIXED_64 = 1;
 const DELIMITED = 2;
@@ -32,10 +34,10 @@ const FIXED_32 = 5;
 const TWO_POW_32 = 4294967296;
 const TWO_POW_63 = 9223372036854775808;
 const SCRATCH_BYTES = 16 * 1024;
-/** A page of a long range fits, with what surrounds its keys. */
+/** The largest scratch buffer that is kept. It fits one page of a range response with overhead. */
 const SCRATCH_BYTES_MAX = 2 * LIST_BYTES_MAX;
 const NO_BYTES = new Uint8Array(0);
-/** What every list is until it gets an item. */
+/** The shared default of all repeated fields. The decoder replaces it on the first item. */
 const NO_ITEMS: readonly unknown[] = Object.freeze([]);
 
 const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
@@ -43,19 +45,22 @@ const encoder = new TextEncoder();
 
 type Values = Record<string, unknown>;
 
-/** A type as it is read and written: all that can be known before is. */
+/** Precomputed data for encoding and decoding one message type. */
 interface Plan {
   readonly name: string;
-  /** The value of a message of no bytes. */
+  /** The default value of every field, which is the result of decoding an empty message. */
   readonly defaults: Values;
-  /** Ascending by number. */
+  /** The fields, sorted by field number. */
   readonly slots: readonly Slot[];
   readonly slotsByNumber: ReadonlyMap<number, Slot>;
-  /** The names of the fields that exclude each other. */
+  /** The names of the fields in the message's `oneof`. */
   readonly choices: readonly string[];
 }
 
-/** A field in a plan. All have the same properties: engines read those of one shape faster. */
+/**
+ * Precomputed data for one field. All slots have the same properties, because JavaScript engines
+ * optimize access to objects of one shape.
+ */
 interface Slot {
   readonly name: string;
   readonly schemaName: string;
@@ -63,31 +68,30 @@ interface Slot {
   readonly use: FieldUse;
   readonly words: readonly string[];
   readonly layout: number;
-  /** What stands in front of it. */
+  /** The tag that precedes the field on the wire: `(field number << 3) | wire type`. */
   readonly tag: number;
   readonly type: (() => MessageType) | undefined;
-  /** Of that type, once it was needed. */
+  /** The plan of the nested message `type`, computed lazily. */
   plan: Plan | undefined;
 }
 
 const plans = new WeakMap<MessageType, Plan>();
 
 /**
- * Reads a message. Bytes in it are views of `bytes`.
+ * Decodes a message and skips unknown fields. Bytes fields in the result are views of `bytes`.
  *
- * @throws {ProtocolError} If it is none of this type. Fields that the type does not have are fine.
+ * @throws {ProtocolError} If the bytes are not a valid message of this type.
  */
 export function decodeMessage<Value>(type: MessageType<Value>, bytes: Uint8Array): Value {
   return new Reader(bytes).message(planOf(type), undefined) as Value;
 }
 
-/** Writes a message. */
 export function encodeMessage<Value>(type: MessageType<Value>, value: Sendable<Value>): Uint8Array {
   const pieces = encodePieces(type, value);
   return pieces.length === 1 ? pieces[0]! : joinBytes(pieces);
 }
 
-/** Writes a message in one piece or more: those of {@linkcode EncodedItems} are not copied. */
+/** Encodes a message as one or more chunks, without copying those of {@linkcode EncodedItems}. */
 export function encodePieces<Value>(
   type: MessageType<Value>,
   value: Sendable<Value>,
@@ -97,7 +101,7 @@ export function encodePieces<Value>(
   return writer.take();
 }
 
-/** What a field is where it was not sent. */
+/** Returns the value of a field that is absent from a message. */
 export function defaultOf(field: NamedField): unknown {
   if (field.use === "list") return NO_ITEMS;
   if (field.use === "choice" || field.use === "optional") return undefined;
@@ -109,7 +113,7 @@ export function defaultOf(field: NamedField): unknown {
   return field.kind === "wide" || field.kind === "wideUnsigned" ? 0n : 0;
 }
 
-/** Whether a field is left out where it is this. */
+/** True if a field with this value is omitted from the encoded message. */
 export function isLeftOut(
   { use, kind, words }: Pick<NamedField, "use" | "kind" | "words">,
   value: unknown,
@@ -149,11 +153,11 @@ function innerPlanOf(slot: Slot): Plan {
 class Reader {
   readonly #bytes: Uint8Array;
   #at = 0;
-  /** Behind the last byte of the innermost message. */
+  /** The end offset of the innermost message that is being read. */
   #end: number;
   #depth = 0;
   #items = 0;
-  /** The halves of the integer that was read last. */
+  /** `#low` and `#high` are the two 32-bit halves of the last varint that was read. */
   #low = 0;
   #high = 0;
 
@@ -162,7 +166,7 @@ class Reader {
     this.#end = bytes.length;
   }
 
-  /** Reads up to the end; what came `earlier` of the same message is added to. */
+  /** Reads fields up to `#end`. If the message occurred `earlier`, merges the fields into it. */
   message(plan: Plan, earlier: Values | undefined): Values {
     const value: Values = earlier ?? { ...plan.defaults };
     while (this.#at < this.#end) {
@@ -194,7 +198,7 @@ class Reader {
     value[name] = item;
   }
 
-  /** Integers of a list, one behind the other. */
+  /** Reads a packed repeated field and appends its values to `items`. */
   #packed(slot: Slot, items: unknown[]): void {
     const outerEnd = this.#end;
     this.#end = this.#chunkEnd();
@@ -263,7 +267,7 @@ class Reader {
     return this.#bytes.subarray(start, end);
   }
 
-  /** Reads how long something is, and returns where it ends. */
+  /** Reads a length prefix and returns the offset at which the content ends. */
   #chunkEnd(): number {
     this.#varint();
     const end = this.#at + this.#high * TWO_POW_32 + this.#low;
@@ -271,7 +275,7 @@ class Reader {
     return end;
   }
 
-  /** Goes past a field that this program does not know; its tag was read. */
+  /** Skips the value of an unknown field whose tag was just read. */
   #skip(plan: Plan): void {
     const number = this.#low >>> 3;
     const layout = this.#low & 7;
@@ -287,7 +291,7 @@ class Reader {
     }
   }
 
-  /** An old way to have a message in another one; it ends with a tag. */
+  /** Skips a group, the deprecated protobuf encoding of a nested message that ends with a tag. */
   #skipGroup(plan: Plan, number: number): void {
     this.#deeper();
     for (;;) {
@@ -298,7 +302,7 @@ class Reader {
     this.#depth -= 1;
   }
 
-  /** Reads an integer of up to 64 bits, seven a byte, the lowest first. */
+  /** Reads a varint of up to 64 bits into `#low` and `#high`. */
   #varint(): void {
     let low = 0;
     let high = 0;
@@ -326,7 +330,7 @@ class Reader {
     }
   }
 
-  /** An item may take one byte here, and a hundred in memory. */
+  /** Limits the number of items, because one byte of input can take a hundred bytes of memory. */
   #count(): void {
     this.#items += 1;
     if (this.#items > MESSAGE_ITEMS_MAX) {
@@ -340,21 +344,22 @@ class Reader {
 }
 
 /**
- * Messages are made here, and copied out: nothing else happens meanwhile. It grows with them, as a
- * long answer has many large ones. A view of it would keep all of it in memory with the answer.
+ * The buffer in which messages are encoded. Sharing it is safe because encoding is synchronous. It
+ * keeps its grown size, because a long response consists of many large messages. Results are copied
+ * out, because a view would keep the whole buffer in memory.
  */
 let scratch: Uint8Array = new Uint8Array(SCRATCH_BYTES);
 
 class Writer {
   #bytes: Uint8Array = scratch;
-  /** Where what was written begins; it goes on to the end. */
+  /** The start offset of the written bytes, which extend to the end of the buffer. */
   #at: number = scratch.length;
 
-  /** Pieces that are complete, the last one first. */
+  /** The finished chunks, in reverse order. */
   readonly #behind: Uint8Array[] = [];
   #behindBytes = 0;
 
-  /** What was written. */
+  /** Returns the encoded message as chunks, in order. */
   take(): readonly Uint8Array[] {
     if (this.#behind.length === 0) return [this.#written()];
     this.#cut();
@@ -384,7 +389,7 @@ class Writer {
     }
   }
 
-  /** Makes a piece of what was written since the last one, and begins anew. */
+  /** Moves the bytes in the buffer into a finished chunk, and resets the buffer. */
   #cut(): void {
     if (this.#at === this.#bytes.length) return;
     const piece = this.#written();
@@ -436,7 +441,7 @@ class Writer {
     }
   }
 
-  /** How much was written. */
+  /** Returns the total number of bytes written so far. */
   #end(): number {
     return this.#behindBytes + this.#bytes.length - this.#at;
   }
@@ -448,7 +453,7 @@ class Writer {
   }
 
   #number(value: number): void {
-    // What was read as one that no number holds exactly may have been rounded up to this.
+    // The largest int64 is rounded up to 2^63 as a JavaScript number, so clamp it.
     if (value >= TWO_POW_63) this.#varint(0xffffffff, 0x7fffffff);
     else this.#varint(value >>> 0, Math.floor(value / TWO_POW_32) >>> 0);
   }
@@ -472,7 +477,7 @@ class Writer {
     bytes[last] = low & 127;
   }
 
-  /** Makes room in front of what was written. */
+  /** Reserves `count` bytes before the written bytes, growing the buffer if necessary. */
   #reserve(count: number): void {
     if (count > this.#at) {
       const written = this.#bytes.subarray(this.#at);

@@ -1,17 +1,18 @@
 /**
- * Items of a list in binary form, in pieces: a message with them is written without another copy of
- * what is long, and to any number of clients. Each piece is a message that has the list alone.
+ * The items of a repeated field, already encoded in binary chunks. A message that contains them can
+ * be sent to any number of clients without copying the items again. Each chunk is an encoded
+ * message that has only this field.
  *
  * @module
  */
 
 export class EncodedItems<Item> {
-  /** In order. Nobody writes to these bytes. */
+  /** The chunks, in order. They are shared and must not be modified. */
   readonly pieces: readonly Uint8Array[];
-  /** Never there: it has the compiler know what the items are. */
+  /** Phantom field for type inference; never set. */
   declare readonly holds?: Item;
 
-  /** Takes what `encodeMessage` has made of each part of the list. */
+  /** Takes the output of `encodeMessage` for each part of the list. */
   constructor(pieces: readonly Uint8Array[]) {
     this.pieces = pieces;
   }

@@ -1,7 +1,7 @@
 /**
- * The JSON form of Protocol Buffers, as etcd's gateway has it: fields are named as in the schema,
- * bytes are base64, integers of 64 bits are texts, and what has its default is left out. What is
- * read may be more than that: names in camel case, plain numbers, words by their number.
+ * The JSON format of Protocol Buffers, compatible with etcd's gRPC gateway. The output uses the
+ * field names of the schema, base64 for bytes and strings for 64-bit integers, and omits default
+ * values. The parser also accepts camelCase names, integers as JSON numbers, and enums by number.
  *
  * @module
  */
@@ -18,19 +18,22 @@ import {
   type Sendable,
 } from "./message_type.ts";
 
-/** Digits that a number may not hold exactly; in a text they are a part of no other number. */
+/**
+ * Matches an integer of 16 or more digits, which a JavaScript number may not represent exactly.
+ * Does not match digits that are part of a fraction or an exponent.
+ */
 const LONG_INTEGER = /(?<![\d.eE+-])-?\d{16,}(?![\d.eE])/g;
 const QUOTE = 34;
 const BACKSLASH = 92;
 
 type Values = Record<string, unknown>;
 
-/** The fields of a type by each name that they may have in JSON. */
+/** Cache that maps every accepted JSON name of a message type to its field. */
 const fieldsByName = new WeakMap<MessageType, ReadonlyMap<string, NamedField>>();
 
 /**
- * A message as text, in pieces: each part of {@linkcode EncodedItems} is one, so that whoever takes
- * them can do something else in between.
+ * Serializes a message to JSON incrementally. Yields one string for each chunk of
+ * {@linkcode EncodedItems}, so that the caller can do other work between chunks.
  */
 export function* jsonPieces<Value>(
   type: MessageType<Value>,
@@ -77,7 +80,7 @@ function* itemPieces(field: NamedField, items: readonly unknown[]): Generator<st
   }
 }
 
-/** A message without {@linkcode EncodedItems} as a value for `JSON.stringify`. */
+/** Converts a message to input for `JSON.stringify`. Does not support {@linkcode EncodedItems}. */
 export function toJson<Value>(type: MessageType<Value>, value: Sendable<Value>): Values {
   const json: Values = {};
   for (const field of type.fields) {
@@ -91,10 +94,10 @@ export function toJson<Value>(type: MessageType<Value>, value: Sendable<Value>):
 }
 
 /**
- * Reads a text of JSON. Integers that a number would round are texts in what is returned: some
- * clients send ids of 64 bits as numbers.
+ * Parses JSON, but returns long integers as strings so that they are not rounded. This is needed
+ * because some clients send 64-bit ids as JSON numbers.
  *
- * @throws {ProtocolError} If it is none.
+ * @throws {ProtocolError} If the text is not valid JSON.
  */
 export function parseJson(text: string): unknown {
   try {
@@ -106,9 +109,9 @@ export function parseJson(text: string): unknown {
 }
 
 /**
- * Reads a message from what {@linkcode parseJson} returns.
+ * Converts the output of {@linkcode parseJson} to a message, ignoring unknown fields.
  *
- * @throws {ProtocolError} If it is none of this type. Fields that the type does not have are fine.
+ * @throws {ProtocolError} If the JSON is not a valid message of this type.
  */
 export function fromJson<Value>(type: MessageType<Value>, json: unknown): Value {
   return messageFromJson(type, json, { path: type.name, depth: 0 }) as Value;
@@ -129,7 +132,7 @@ function itemToJson(field: NamedField, item: unknown): unknown {
   }
 }
 
-/** Where a value stands. */
+/** The position of a value in the JSON input, for error messages and the nesting limit. */
 interface Place {
   readonly path: string;
   readonly depth: number;
@@ -155,7 +158,7 @@ function messageFromJson(type: MessageType, json: unknown, place: Place): Values
       path: `${place.path}.${field.schemaName}`,
       depth: place.depth,
     });
-    // What has its default in JSON does not get beyond the gateway of an etcd.
+    // Treat an optional field with its default value as absent, because etcd's gateway drops it.
     if (field.use !== "optional" || !isLeftOut(field, found)) value[field.name] = found;
   }
   return value;
@@ -239,7 +242,7 @@ function refuse(place: Place, found: unknown, wanted: string): never {
   throw new ProtocolError(`Invalid message: ${place.path} is ${what}, expected ${wanted}`);
 }
 
-/** Makes texts of them; those within texts stay as they are. The text must be valid JSON. */
+/** Puts quotes around the long integers outside of strings. `text` must be valid JSON. */
 function quoteLongIntegers(text: string): string {
   const pieces: string[] = [];
   let at = 0;

@@ -1,80 +1,84 @@
 /**
- * Messages of Protocol Buffers as tables: what a field is called, its number and its kind. Their
- * binary form and their JSON are both read and written by such a table, and the types of their
- * values follow from it.
+ * Declares Protocol Buffers message types as tables of field names, numbers and kinds. The binary
+ * codec and the JSON codec both use these tables, and the TypeScript types of the messages are
+ * inferred from them.
  *
- * A value has every field that was not sent, with its default; one that is to be sent may leave out
- * any. Fields are in camel case here, and named as in the schema on the wire.
+ * A decoded message has all fields, with default values for those that were absent. A message to be
+ * encoded may omit any field. Field names are camelCase in TypeScript, and follow the schema in
+ * JSON.
  *
  * @module
  */
 import type { EncodedItems } from "./encoded_items.ts";
 
-/** What a field holds. */
+/** The data type of a field. */
 export type FieldKind =
   | "bytes"
   | "text"
   | "flag"
-  /** An integer of 64 bits, as a number: for what never gets beyond 2^53. A text in JSON. */
+  /** An int64 as a `number`, for values that never exceed 2^53. A string in JSON. */
   | "integer"
-  /** An integer of 32 bits. A number in JSON. */
+  /** A uint32. A number in JSON. */
   | "short"
-  /** A signed integer of 64 bits that may be any. */
+  /** An int64 as a `bigint`, for values that use the full range. */
   | "wide"
-  /** The same without a sign. */
+  /** A uint64 as a `bigint`. */
   | "wideUnsigned"
-  /** One of some words, by its place among them. */
+  /** An enum. The wire value is the index of the name in `words`. */
   | "word"
   | "message";
 
-/** How a message has a field. */
+/** Specifies whether a field is singular, optional, repeated or part of a `oneof`. */
 export type FieldUse =
-  /** Left out on the wire where it has its default. */
+  /** Omitted on the wire if it has its default value. */
   | "plain"
-  /** The same, but undefined where it was not sent: some say more by sending its default. */
+  /**
+   * Like `plain`, but decoded as undefined if absent. Some clients send the default explicitly, and
+   * that has a different meaning.
+   */
   | "optional"
-  /** Any number of them. */
+  /** A repeated field. */
   | "list"
-  /** One of several that exclude each other: sent also with its default, undefined if missing. */
+  /** A member of a `oneof`. It is sent even with its default value, and is undefined if absent. */
   | "choice";
 
-/** A field of a message, which holds a `Value`. */
+/** The declaration of a message field whose TypeScript type is `Value`. */
 export interface Field<Value> {
   readonly number: number;
   readonly kind: FieldKind;
   readonly use: FieldUse;
-  /** As the schema calls it, where that is not the name here in snake case. */
+  /** The name in the protobuf schema. Default: the TypeScript name in snake_case. */
   readonly schemaName?: string;
-  /** Of a `word`. */
+  /** For an enum (kind `word`): the names of its values, in numeric order. */
   readonly words?: readonly string[];
-  /** Of a `message`. */
+  /** For kind `message`: returns the nested message type. */
   readonly message?: () => MessageType;
-  /** Never there: it has the compiler know what the field holds. */
+  /** Phantom field for type inference; never set. */
   readonly holds?: Value;
 }
 
-/** A field with its names. */
+/** A field declaration with both of its names resolved. */
 export interface NamedField extends Field<unknown> {
-  /** The name here. */
+  /** The property name in TypeScript. */
   readonly name: string;
-  /** The name in the schema, and so in JSON. */
+  /** The name in the protobuf schema, which JSON also uses. */
   readonly schemaName: string;
 }
 
-/** A message whose values are a `Value`. */
+/** The declaration of a message whose TypeScript type is `Value`. */
 export interface MessageType<Value = unknown> {
-  /** As the schema calls it, for error texts. */
+  /** The name in the protobuf schema, for error messages. */
   readonly name: string;
-  /** Ascending by number. */
+  /** Sorted by field number. */
   readonly fields: readonly NamedField[];
-  /** Never there: see {@linkcode Field.holds}. */
+  /** Phantom field for type inference; never set. */
   readonly holds?: Value;
 }
 
-/** What a message of this type is, once it was read. */
+/** The TypeScript type of a decoded message of the given `MessageType`. */
 export type MessageValue<Type> = Type extends MessageType<infer Value> ? Value : never;
 
-/** What is sent: any field may be left out, at every depth. */
+/** The input type of the encoders: `Value` with all fields optional, recursively. */
 export type Sendable<Value> = Value extends Uint8Array | string | number | bigint | boolean ? Value
   : Value extends readonly (infer Element)[] ? readonly Sendable<Element>[] | EncodedItems<Element>
   : { readonly [Name in keyof Value]?: Sendable<Value[Name]> | undefined };
@@ -84,7 +88,7 @@ type ValueOf<All extends Fields> = {
   readonly [Name in keyof All]: All[Name] extends Field<infer Value> ? Value : never;
 };
 
-/** Declares a message by its fields. */
+/** Declares a message type from its fields. */
 export function messageType<All extends Fields>(
   name: string,
   fields: All,
@@ -96,50 +100,50 @@ export function messageType<All extends Fields>(
   return { name, fields: named.sort((a, b) => a.number - b.number) };
 }
 
-/** The field `number`: bytes. */
+/** Declares a `bytes` field with the given field number. */
 export function bytes(number: number): Field<Uint8Array> {
   return { number, kind: "bytes", use: "plain" };
 }
 
-/** A text. */
+/** Declares a `string` field. */
 export function text(number: number): Field<string> {
   return { number, kind: "text", use: "plain" };
 }
 
-/** True or false. */
+/** Declares a `bool` field. */
 export function flag(number: number): Field<boolean> {
   return { number, kind: "flag", use: "plain" };
 }
 
-/** An integer that never gets beyond 2^53; see {@linkcode FieldKind}. */
+/** Declares an `int64` field that is decoded as a `number`, for values that never exceed 2^53. */
 export function integer(number: number): Field<number> {
   return { number, kind: "integer", use: "plain" };
 }
 
 /**
- * What such an integer is read as where it does get beyond: the nearest that a number has exactly.
- * Whoever sends the largest of 64 bits means that there is no limit.
+ * Clamps a decoded int64 to the range of safe integers. Clients send the largest int64 to mean "no
+ * limit", so such a value must not be rejected.
  */
 export function nearestInteger(value: number): number {
   return Math.max(Number.MIN_SAFE_INTEGER, Math.min(value, Number.MAX_SAFE_INTEGER));
 }
 
-/** An integer of 32 bits. */
+/** Declares a `uint32` field. */
 export function short(number: number): Field<number> {
   return { number, kind: "short", use: "plain" };
 }
 
-/** An integer of 64 bits. */
+/** Declares an `int64` field that is decoded as a `bigint`. */
 export function wide(number: number): Field<bigint> {
   return { number, kind: "wide", use: "plain" };
 }
 
-/** The same without a sign. */
+/** Declares a `uint64` field that is decoded as a `bigint`. */
 export function wideUnsigned(number: number): Field<bigint> {
   return { number, kind: "wideUnsigned", use: "plain" };
 }
 
-/** One of some words; the first is the default. */
+/** Declares an enum field from the names of its values, in order. The first name is the default. */
 export function word<const Words extends readonly string[]>(
   number: number,
   words: Words,
@@ -147,7 +151,7 @@ export function word<const Words extends readonly string[]>(
   return { number, kind: "word", use: "plain", words };
 }
 
-/** Another message; undefined where it was not sent. */
+/** Declares a nested message field, which is undefined if absent. */
 export function message<Value>(
   number: number,
   type: () => MessageType<Value>,
@@ -155,22 +159,22 @@ export function message<Value>(
   return { number, kind: "message", use: "plain", message: type };
 }
 
-/** Any number of what another field holds one of. */
+/** Makes a field repeated. */
 export function list<Value>(field: Field<Value>): Field<readonly Exclude<Value, undefined>[]> {
   return { ...withoutValue(field), use: "list" };
 }
 
-/** A field that is undefined where it was not sent; it cannot be sent with its default. */
+/** Makes a field decode as undefined if it is absent. The encoder still omits the default value. */
 export function optional<Value>(field: Field<Value>): Field<Value | undefined> {
   return { ...withoutValue(field), use: "optional" };
 }
 
-/** One of several fields of which a message has at most one; undefined where it is another. */
+/** Makes a field a member of the message's `oneof`. It is undefined unless it is the one set. */
 export function choice<Value>(field: Field<Value>): Field<Value | undefined> {
   return { ...withoutValue(field), use: "choice" };
 }
 
-/** A field whose name in the schema is not that here in snake case. */
+/** Overrides a field's schema name, if that is not the TypeScript name in snake_case. */
 export function named<Value>(schemaName: string, field: Field<Value>): Field<Value> {
   return { ...field, schemaName };
 }
