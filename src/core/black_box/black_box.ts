@@ -1,12 +1,18 @@
 /**
- * The black box of a node: it keeps what the core was told and what it did, so that an incident can
- * be seen and run again afterwards (docs/guides/incident-reports.md).
+ * The flight recorder of a node. It records the inputs and outputs of the consensus core, so that
+ * an incident can be inspected and replayed later (see docs/guides/incident-reports.md).
  *
- * Until it is closed it sets no timer, and it draws no chance: a node does the same with it and
- * without. A turn costs some rows of numbers in a notebook; those are packed into pages many at a
- * time, while the code for that is warm.
+ * The recording consists of *sections*. Each section starts with the core's options or with a
+ * checkpoint, so it can be replayed independently. A *turn* is one batch of inputs together with
+ * the resulting effects.
  *
- * Its clock is the monotonic one, and goes on where that of the node's last process has ended.
+ * The recorder sets no timers until it is closed and uses no randomness, so a node behaves the same
+ * with and without it. Recording a turn only appends a few arrays of numbers to the `Notebook`
+ * buffer. The buffer is packed into pages in batches, because the packing code is faster while it
+ * is hot.
+ *
+ * Timestamps come from the monotonic clock, shifted so that they continue from the last timestamp
+ * of the node's previous process.
  *
  * @module
  */
@@ -25,37 +31,53 @@ import { Notebook } from "./notebook.ts";
 import { Packer } from "./packing.ts";
 import { Pages, type PagesRead } from "./pages.ts";
 
-/** What a black box stands on. */
 export interface BlackBoxOptions {
   readonly clock: Clock;
   readonly bytesMax: number;
-  /** Where it outlasts the process, and what that held; in memory alone unless given. */
+  /**
+   * The recorder's file and its existing contents. If omitted, the recording is kept only in
+   * memory.
+   */
   readonly saved?: LeftFile;
 }
 
-/** So many jottings are packed at once. */
+/** The buffer is packed after it has reached this many items. */
 const JOTTINGS_MAX = 256;
-/** How often the file is written, in milliseconds; with trouble at once. */
+/**
+ * The interval between writes to the file, in milliseconds. A fault triggers a write immediately.
+ */
 const SAVE_MS = 250;
-/** It is synced so long after trouble began: by then an election's own syncs are over. */
+/**
+ * The delay between a fault and the fsync of the file. It keeps that fsync from competing with the
+ * fsyncs of an election.
+ */
 const SYNC_MS = 1_000;
-/** After so long with nothing but heartbeats and reads it is not, so that the disk may rest. */
+/**
+ * Stop writing the file after this long with only heartbeats and reads, so that the disk can go
+ * idle.
+ */
 export const REST_MS = 60_000;
-/** A stretch ends after so many milliseconds, or with such a share of the black box. */
+/**
+ * A section ends after this many milliseconds, or after it has filled this fraction of the
+ * recorder.
+ */
 const STRETCH_MS = 30_000;
 const STRETCH_SHARE = 1 / 64;
-/** But not before it is so many times as long as its checkpoint. */
+/** A section does not end until it is this many times the size of its checkpoint. */
 const CHECKPOINT_TIMES = 4;
-/** The least that counts as a jump of the time of day, in milliseconds. */
+/** The smallest change of the wall clock that is recorded as a clock jump, in milliseconds. */
 const JUMP_MS = 1_000;
 
-/** The events for whose sake a stretch is kept. */
+/** The node events that count as faults. A section that contains a fault is retained longer. */
 export const TROUBLE: ReadonlySet<string> = new Set([
   ...["leader", "no_leader", "disconnected", "members", "snapshot_installed", "stopped"],
   ...["alarm", "disk_full", "directory_gone", "witness_called", "witness_full"],
 ]);
 
-/** The fields of an event that are kept; its others may hold addresses, paths and names. */
+/**
+ * The event fields that are recorded. Other fields are dropped, because they may contain addresses,
+ * paths or names.
+ */
 const EVENT_NUMBERS = ["peer", "node", "index", "durationMs"] as const;
 
 export class BlackBox {
@@ -64,22 +86,22 @@ export class BlackBox {
   readonly #file: BoxFile | null;
   readonly #notebook = new Notebook();
   readonly #stretchBytes: number;
-  /** What is added to the monotonic clock. */
+  /** The offset from the monotonic clock to the recorder's timestamps. */
   readonly #offsetMs: number;
-  /** Null before there is a core, and once it is closed. */
+  /** Null before `createCore` and after `close`. Nothing is recorded while it is null. */
   #owner: BoxOwner | null = null;
   #packer = this.#createPacker();
   #packedAtMs = 0;
-  /** When the stretch under way ends, and how many bytes it has, and may have. */
+  /** The end time, the current size and the minimum size of the current section. */
   #stretch = { endMs: 0, bytes: 0, bytesMin: 0 };
   #saveAtMs = 0;
   #restAtMs = 0;
   #syncAtMs = Infinity;
   #savedIndex: Index = 0;
-  /** How far the time of day was ahead of its clock when it last looked. */
+  /** The wall clock minus the recorder's clock, as of the last check. */
   #wallAheadMs = 0;
 
-  /** Holds what was left, and records nothing before it has a core. */
+  /** Loads the pages of the previous process. Recording starts with `createCore`. */
   constructor({ clock, bytesMax, saved }: BlackBoxOptions) {
     this.#clock = clock;
     this.#pages = new Pages(bytesMax, saved?.left ?? new Uint8Array(0));
@@ -88,7 +110,7 @@ export class BlackBox {
     this.#offsetMs = this.#pages.endMs + 1 - clock.nowMs();
   }
 
-  /** The core of the node, whose happenings it records. */
+  /** Creates the node's consensus core, and starts to record its inputs and outputs. */
   createCore(options: ConsensusOptions, owner: BoxOwner): Consensus {
     const core = new RecordedCore(options, {
       notebook: this.#notebook,
@@ -103,20 +125,26 @@ export class BlackBox {
     return core;
   }
 
-  /** Keeps an event of the node's journal. */
+  /** Records an event from the node's event journal. */
   event(event: string, fields: Readonly<Record<string, unknown>>): void {
     const numbers = EVENT_NUMBERS.filter((name) => typeof fields[name] === "number");
     const kept = Object.fromEntries(numbers.map((name) => [name, fields[name]]));
     this.#noteNow({ type: "event", event, ...kept }, TROUBLE.has(event));
   }
 
-  /** Whole stretches, from the first one on that has at least this number. */
+  /**
+   * Returns a batch of sections whose numbers are at least `fromStretch`. A section is never split
+   * between batches.
+   */
   read(fromStretch: number): PagesRead {
     if (this.#owner !== null) this.#pack(this.#nowMs);
     return this.#pages.read(fromStretch);
   }
 
-  /** The node has stopped, by this error or as it was asked to; never rejects. */
+  /**
+   * Records that the node has stopped, and closes the file. `error` is null for a graceful stop.
+   * Never rejects.
+   */
   async close(error: Error | null): Promise<void> {
     this.#noteNow({ type: "event", event: "stopped", ...(error !== null && codesOf(error)) }, true);
     this.#owner = null;
@@ -133,7 +161,10 @@ export class BlackBox {
     if (count >= JOTTINGS_MAX || atMs >= this.#saveAtMs) this.#tend(core, atMs);
   }
 
-  /** What is done now and then, between two turns. */
+  /**
+   * Does the periodic work between two turns: packs the buffer, starts a new section if one is due,
+   * and writes the file.
+   */
   #tend(core: Consensus, atMs: number): void {
     if (this.#owner === null) return void this.#notebook.take();
     this.#pack(atMs);
@@ -156,7 +187,10 @@ export class BlackBox {
     if (Math.abs(jumpMs) >= JUMP_MS) this.#noteNow({ type: "clock", jumpMs, wallMs }, true);
   }
 
-  /** Begins a stretch: at a start with the options of the core, else with its checkpoint. */
+  /**
+   * Starts a new section. The first section of a process records the core's `options`, and later
+   * sections record a checkpoint.
+   */
   #begin(core: Consensus, options?: ConsensusOptions): void {
     const atMs = this.#nowMs;
     const wallMs = this.#clock.wallMs();
@@ -172,7 +206,7 @@ export class BlackBox {
     this.#stretch.bytesMin = CHECKPOINT_TIMES * this.#stretch.bytes;
   }
 
-  /** Keeps what happens outside of the core's turns. */
+  /** Records something that happens outside a turn of the core. */
   #noteNow(happening: Happening, isTrouble: boolean): void {
     if (this.#owner === null) return;
     const atMs = this.#nowMs;
@@ -185,7 +219,7 @@ export class BlackBox {
   }
 
   #storageChanged(input: Input): void {
-    // The journal has no event for a stall.
+    // Mark a storage stall as a fault here, because the event journal has no event for it.
     if (input.type !== "storageRoom") this.#troubled();
     else if (this.#file !== null) this.#file.isDiskFull = input.isFull;
   }
@@ -210,7 +244,10 @@ export class BlackBox {
   }
 }
 
-/** The words for programs of an error and of the system's error behind it: those name nobody. */
+/**
+ * Returns the code of an error and of the system error that caused it. Unlike error messages, codes
+ * contain no addresses or paths.
+ */
 function codesOf(error: Error): Pick<BoxEvent, "code" | "systemCode"> {
   const ownCode = error instanceof AssertionError ? "assertion" : "internal";
   const code = error instanceof RaftError ? error.code : ownCode;
@@ -222,16 +259,16 @@ function codesOf(error: Error): Pick<BoxEvent, "code" | "systemCode"> {
   return { code };
 }
 
-/** Where a core's happenings go. */
+/** The callbacks through which `RecordedCore` reports to the flight recorder. */
 interface Recorder {
   readonly notebook: Notebook;
-  /** Its effects were taken. */
+  /** Called at the end of each turn, after the effects have been recorded. */
   turned(): void;
   storageChanged(input: Input): void;
   noteNow(happening: Happening): void;
 }
 
-/** A core that has all that goes in and comes out written down. */
+/** A consensus core that records all of its inputs and outputs. */
 class RecordedCore extends Consensus {
   readonly #recorder: Recorder;
 

@@ -1,8 +1,12 @@
 /**
- * The file of a black box, which has each page at its place. It is written beside the loop, one
- * write at a time, and synced only after trouble: a process that is killed leaves it, a machine
- * that loses power what the system had written by then. A disk that is full, slow or broken costs
- * the node nothing here: pages stay unsaved, and are tried again with the next ones.
+ * Persists the flight recorder's pages. Each page slot has a fixed offset in the file.
+ *
+ * Writes run outside the event loop, one at a time, and the file is synced only after a fault or on
+ * close. The written pages survive a killed process. After a power loss, only the pages that the
+ * operating system had flushed survive.
+ *
+ * A full, slow or broken disk never affects the node through this file. Pages that could not be
+ * written stay dirty, and are retried with the next write.
  *
  * @module
  */
@@ -10,19 +14,19 @@ import { BLACK_BOX_BYTES_MAX } from "../../base/limits.ts";
 import type { Clock, File } from "../../base/runtime/runtime.ts";
 import { newestPages, PAGE_BYTES, type Pages } from "./pages.ts";
 
-/** So many pages at most are copied for one write. */
+/** The maximum number of pages in one write. */
 const WRITE_PAGES_MAX = 64;
 
-/** For so many milliseconds a node that stops waits for the file. */
+/** How long a stopping node waits for the file to be synced and closed, in milliseconds. */
 const CLOSE_MS_MAX = 250;
 
-/** An open file, and the pages that an earlier process has left in it. */
+/** The open recorder file, with the pages that the previous process wrote to it. */
 export interface LeftFile {
   readonly file: File;
   readonly left: Uint8Array;
 }
 
-/** Reads a file; one of more than `bytesMax` is shortened to its newest stretches. */
+/** Reads the recorder file. If it is larger than `bytesMax`, shrinks it to its newest sections. */
 export async function readLeftFile(file: File, bytesMax: number): Promise<LeftFile> {
   const size = await file.size();
   const bytes = new Uint8Array(Math.min(size, BLACK_BOX_BYTES_MAX));
@@ -35,34 +39,45 @@ export async function readLeftFile(file: File, bytesMax: number): Promise<LeftFi
 }
 
 export class BoxFile {
-  /** The log lacks room, and is to get what is freed: the file does not grow. */
+  /**
+   * True while the disk is full. The file then does not grow, so that the Raft log gets any space
+   * that is freed.
+   */
   isDiskFull = false;
   readonly #file: File;
   readonly #pages: Pages;
-  /** How many pages long it is. */
+  /** The length of the file, in pages. */
   #length: number;
   #saving: Promise<void> | null = null;
-  /** It was asked to save again while it did. */
+  /** True if a save was requested and has not started yet. */
   #isAsked = false;
   #isSyncAsked = false;
-  /** Nobody waits for it any more, and the next process may have it. */
+  /**
+   * True after `close` has returned. No further write may start, because the next process may own
+   * the file.
+   */
   #isGivenUp = false;
 
-  /** Keeps `pages` in the file. */
   constructor({ file, left }: LeftFile, pages: Pages) {
     this.#file = file;
     this.#pages = pages;
     this.#length = Math.floor(left.length / PAGE_BYTES);
   }
 
-  /** Begins to write the pages that are unsaved, and with `isSynced` to make all durable. */
+  /**
+   * Starts to write the dirty pages in the background. If `isSynced` is true, also syncs the file
+   * afterwards.
+   */
   save({ isSynced = false }: { readonly isSynced?: boolean } = {}): void {
     this.#isAsked = true;
     this.#isSyncAsked ||= isSynced;
     this.#saving ??= this.#saveWhileAsked();
   }
 
-  /** Makes them durable and closes, or soon gives up waiting for that; never rejects. */
+  /**
+   * Writes the dirty pages, syncs the file and closes it. Waits at most `CLOSE_MS_MAX`, and never
+   * rejects.
+   */
   async close(clock: Clock): Promise<void> {
     this.save({ isSynced: true });
     await new Promise<void>((resolve) => {
@@ -87,7 +102,7 @@ export class BoxFile {
     this.#saving = null;
   }
 
-  /** Pages that are neighbours share a write. */
+  /** Writes the given pages, with one write for each run of adjacent pages. */
   async #saveAll(places: readonly number[]): Promise<void> {
     const { unsaved } = this.#pages;
     for (let end = 0; end < places.length && !this.#isGivenUp;) {

@@ -1,6 +1,7 @@
 /**
- * The happenings that a black box holds: what a core was told, what it did, and a little of the
- * node around it. No entry's bytes are among them, as the core never sees any.
+ * The record types of the flight recorder: the inputs and outputs of the consensus core, and a few
+ * events of the node. Records never contain the payload of log entries, because the core never sees
+ * it.
  *
  * @module
  */
@@ -18,28 +19,34 @@ import type {
   TermRun,
 } from "../../base/types.ts";
 
-/** The node that a black box is of. */
+/** The identity and timing settings of the recorded node. */
 export interface BoxOwner {
   readonly nodeId: NodeId;
   readonly clusterId: ClusterId;
   readonly instanceId: InstanceId;
-  /** Of its program. */
+  /** The version of the raft software. */
   readonly version: string;
   readonly heartbeatMs: number;
   readonly electionTimeoutMs: number;
 }
 
-/** The first happening of a stretch, with what its core starts from; its standing follows. */
+/**
+ * The first record of a section of the recording. It holds the options or the checkpoint from which
+ * a replay creates the core. The `Standing` records follow it.
+ */
 export type Beginning =
   & BoxOwner
   & { readonly type: "begin"; readonly wallMs: number }
   & (
-    /** The node has just started. */
+    /** The first section after a node start has `options`. Later sections have a `checkpoint`. */
     | { readonly options: ConsensusOptions; readonly checkpoint?: undefined }
     | { readonly checkpoint: Checkpoint; readonly options?: undefined }
   );
 
-/** How a core stands: each part is told where a stretch begins, and where it has changed. */
+/**
+ * One part of the core's state. All parts are recorded at the start of a section, and each part
+ * again after it has changed.
+ */
 export type Standing =
   | {
     readonly type: "role";
@@ -53,7 +60,10 @@ export type Standing =
     readonly baseIndex: Index;
     readonly lastIndex: Index;
     readonly commitIndex: Index;
-    /** The last ones. Until more is told, further entries are of the last one's term. */
+    /**
+     * The most recent term runs of the log. Entries appended later have the term of the last run,
+     * until the next `log` record.
+     */
     readonly termRuns: readonly TermRun[];
   }
   | {
@@ -62,21 +72,26 @@ export type Standing =
     readonly configuration: Configuration;
   };
 
-/** What a core has done with the inputs of a turn; `effects` comes last. */
+/**
+ * An output of the core in one turn (a batch of inputs). The `effects` record is the last output of
+ * each turn.
+ */
 export type Output =
   | Standing
   /**
-   * Whether entries went out, and how many, the input `sent` tells. `isRepeated`: not the core's,
-   * but a heartbeat that the transport sent ahead of large entries.
+   * An outgoing message. A later `sent` input records how many entries were really sent.
+   * `isRepeated` marks a heartbeat that the transport, not the core, sent ahead of large entries.
    */
   | { readonly type: "send"; readonly send: Send; readonly isRepeated?: true }
   | { readonly type: "read"; readonly readId: number; readonly readIndex: Index }
   | ({ readonly type: "promised" } & RoundPromised)
-  /** The entries behind this one gave way to those of a leader. */
+  /**
+   * The entries after `lastIndexKept` were removed because they conflicted with the leader's log.
+   */
   | { readonly type: "truncated"; readonly lastIndexKept: Index }
-  /** A snapshot of the leader, up to this entry, replaced the log. */
+  /** A snapshot from the leader, which covers the entries up to `index`, replaced the log. */
   | { readonly type: "installed"; readonly index: Index }
-  /** A request has ended: `result` is `done`, or the core's word for why not. */
+  /** A request has finished. `result` is `done`, or the core's reason code for the failure. */
   | {
     readonly type: "outcome";
     readonly of: "proposal" | "read" | "change" | "transfer";
@@ -87,12 +102,12 @@ export type Output =
     readonly commitIndex: Index;
     readonly lastIndex: Index;
     readonly durableIndex: Index;
-    /** More may be applied now. */
+    /** True if more entries became ready to apply in this turn. */
     readonly isAppliable: boolean;
     readonly timers: readonly TimerChange[];
   };
 
-/** An event of the node's journal, without its words; or `stopped`, its last one. */
+/** An event from the node's journal without its text fields, or the final `stopped` event. */
 export interface BoxEvent {
   readonly type: "event";
   readonly event: string;
@@ -100,19 +115,24 @@ export interface BoxEvent {
   readonly node?: NodeId;
   readonly index?: Index;
   readonly durationMs?: number;
-  /** Of `stopped`, where the node failed: the code of the error, and the system's behind it. */
+  /**
+   * Set on a `stopped` event if the node failed: the error code, and the code of the underlying
+   * system error.
+   */
   readonly code?: string;
   readonly systemCode?: string;
 }
 
-/** Something that a black box holds. */
+/** One record of the flight recorder. */
 export type Happening =
   | Beginning
   | { readonly type: "input"; readonly input: Input }
   | { readonly type: "joinedAnew"; readonly index: Index }
   | Output
-  /** The core threw at the last input, or as its effects were taken. */
+  /** The core threw an exception while it processed the last input, or in `takeEffects`. */
   | { readonly type: "broke"; readonly at: "input" | "effects" }
   | BoxEvent
-  /** The time of day has moved by so much more than the monotonic clock, and is this now. */
+  /**
+   * The wall clock jumped by `jumpMs` relative to the monotonic clock. `wallMs` is its new value.
+   */
   | { readonly type: "clock"; readonly jumpMs: number; readonly wallMs: number };

@@ -1,6 +1,6 @@
 /**
- * The notebook in which the happenings of a core are written down as they come. A black box packs
- * what is in it from time to time; a replay compares it with what was recorded.
+ * An in-memory buffer for the records of a consensus core. The flight recorder periodically packs
+ * the buffer into pages. A replay uses the buffer to compare the core's output with the recording.
  *
  * @module
  */
@@ -11,44 +11,47 @@ import type { Configuration } from "../../base/types.ts";
 import type { Happening } from "./happening.ts";
 import { effectsRow, inputRow, promisedRow, readRow, type Row, sendRow } from "./rows.ts";
 
-/** A happening as a row or as JSON; or a number, the time at which those before it happened. */
+/**
+ * A buffered item: a record encoded as a row or as JSON, or a timestamp (a number) for the records
+ * before it.
+ */
 export type Jotting = Row | string | number;
 
-/** How many terms of a log are told. */
+/** The maximum number of term runs in a `log` record. */
 const TERM_RUNS_MAX = 16;
 
 /**
- * The fields that hold or lead to the application's bytes, or a checksum of them. The core hands
- * them on and never looks inside.
+ * Fields that are not recorded, because they contain or reference application data or its checksum.
+ * The core passes them through without reading them.
  */
 const OPAQUE: ReadonlySet<string> = new Set(["source", "data", "dataChecksum"]);
 
-/** The JSON of something that a core was told or knows. */
+/** Serializes an input or state of the core as JSON, with null in place of application data. */
 export function jsonOf(value: unknown): string {
   return JSON.stringify(value, (name, field) => OPAQUE.has(name) ? null : field);
 }
 
 export class Notebook {
-  /** What was written down and not taken, oldest first. */
+  /** The buffered items, oldest first. */
   jottings: Jotting[] = [];
-  /** What was last told of the core's standing. */
+  /** The most recently recorded state of the core, for detecting changes. */
   #lastTerm = 0;
   #baseIndex = 0;
   #configuration: Configuration | null = null;
 
-  /** Writes down what has no row. */
+  /** Appends a record as JSON. Used for records that have no row encoding. */
   note(happening: Happening): void {
     this.jottings.push(jsonOf(happening));
   }
 
-  /** Writes down what the core is about to be told. */
+  /** Records an input before the core processes it. */
   input(input: Input): void {
     const row = inputRow(input);
     if (row === null) this.note({ type: "input", input });
     else this.jottings.push(row);
   }
 
-  /** Writes down what the core has done. */
+  /** Records the outputs of one turn of the core. */
   effects(core: Consensus, effects: Effects): void {
     const { jottings } = this;
     const { messagesNow, reads, logChanges, roundPromised } = effects;
@@ -71,14 +74,14 @@ export class Notebook {
     jottings.push(effectsRow(core, effects));
   }
 
-  /** Writes down how the core stands, all of it. */
+  /** Records the core's current role, log state and configuration. */
   standing(core: Consensus): void {
     this.#noteRole(core);
     this.#noteLog(core);
     this.#noteMembers(core);
   }
 
-  /** Hands out what was written down. */
+  /** Returns the buffered items and empties the buffer. */
   take(): Jotting[] {
     const { jottings } = this;
     this.jottings = [];

@@ -1,15 +1,20 @@
 /**
- * The packing of a stretch's happenings into bytes, about five for each row. Each item begins with
- * a byte:
+ * The binary encoding of one section of the flight recording. It needs about five bytes per row
+ * (see rows.ts). Each item starts with a tag byte:
  *
- * - 0: a time, as the tenths of milliseconds since the last one. It ends a turn.
- * - 31: JSON, behind its length in bytes.
- * - else a row: its kind in the low five bits, and above them the low three of its peer, where it
- *   has one. It is told by how it differs from the last row with the same byte: a number whose bits
- *   say which fields do, and the difference of each. The first such row has its length before that.
+ * - 0: A timestamp, as the difference from the previous timestamp in units of 0.1 ms. It ends a
+ *   turn.
+ * - 31: A JSON record, prefixed with its length in bytes.
+ * - Any other value: A row. The low five bits are the row's kind. If the row has a peer, the high
+ *   three bits are the low three bits of the peer's id.
  *
- * A number has its sign in the lowest bit of its first byte and six bits above that; each further
- * byte has seven more, and the highest bit of a byte says that one follows.
+ * A row is delta-encoded against the previous row with the same tag: a bitmask of the changed
+ * fields, followed by the difference for each changed field. The first row with a given tag has its
+ * length before the bitmask.
+ *
+ * Numbers are signed varints. The first byte has the sign in its lowest bit, and six value bits
+ * above it. Each further byte has seven value bits. The highest bit of a byte is set if another
+ * byte follows.
  *
  * @module
  */
@@ -21,36 +26,36 @@ const TIME = 0;
 const JSON_TEXT = 31;
 const TICKS_PER_MS = 10;
 
-/** No item but JSON is longer, in bytes. */
+/** The maximum encoded size of a row or a timestamp, in bytes. */
 const ITEM_BYTES_MAX = 256;
 
-/** A happening as it is stored. */
+/** A record in its stored form: a row of numbers, or a parsed JSON object. */
 export type Stored = Row | Happening;
 
-/** What happened at a node at one time. */
+/** The records that share one timestamp. */
 export interface StoredTurn {
-  /** By the clock of its black box. */
+  /** The timestamp, on the flight recorder's clock. */
   readonly atMs: number;
   readonly stored: readonly Stored[];
 }
 
-/** Shared by all packers: what is in it is handed on before anything else runs. */
+/** All packers can share this buffer, because `pack` flushes it synchronously before it returns. */
 const scratch = new Uint8Array(4096);
 const encoder = new TextEncoder();
 
-/** Packs one stretch. */
+/** Encodes one section of the recording. */
 export class Packer {
   readonly #append: (bytes: Uint8Array) => void;
-  /** By the first byte. */
+  /** The previous row for each tag byte, used for delta encoding. */
   readonly #lastRows = new Array<Row | undefined>(256);
   #lastTicks = 0;
 
-  /** `append` takes the bytes, and copies them. */
+  /** `append` receives the encoded bytes. It must copy them, because the buffer is reused. */
   constructor(append: (bytes: Uint8Array) => void) {
     this.#append = append;
   }
 
-  /** Packs what follows what was packed before. */
+  /** Encodes the next items of the section. */
   pack(jottings: readonly Jotting[]): void {
     let at = 0;
     for (let i = 0; i < jottings.length; i += 1) {
@@ -108,7 +113,10 @@ function putNumber(start: number, value: number): number {
   return at + 1;
 }
 
-/** The turns of a stretch, up to the last one that is whole: a crash may have cut it anywhere. */
+/**
+ * Decodes the turns of a section. Stops after the last complete turn, because a crash may have
+ * truncated the section at any byte.
+ */
 export function* unpack(bytes: Uint8Array): Generator<StoredTurn> {
   const reader = new Reader(bytes);
   let stored: Stored[] = [];
@@ -127,7 +135,9 @@ export function* unpack(bytes: Uint8Array): Generator<StoredTurn> {
   }
 }
 
-/** No row has more fields: the bits that say which have changed are those of one integer. */
+/**
+ * The maximum length of a row, because the bitmask of changed fields must fit in a 32-bit integer.
+ */
 const ROW_LENGTH_MAX = 31;
 
 class Reader {
@@ -139,7 +149,7 @@ class Reader {
     this.#bytes = bytes;
   }
 
-  /** Whether all that was read was there. */
+  /** False after a read has gone past the end of the data. */
   get isWhole(): boolean {
     return this.#at <= this.#bytes.length;
   }

@@ -1,26 +1,30 @@
 /**
- * The pages of a black box, which have the same bytes in memory, in its file and on the wire. They
- * hold *stretches*: each begins with what a core starts from, and so can be read without any other.
+ * The page store of the flight recorder. A page has the same bytes in memory, in the file and on
+ * the wire.
+ *
+ * Pages hold *sections* of the recording (called stretches in the wire protocol). Each section
+ * starts with the initial state of the core, so it can be read independently.
  *
  * ```
- *  0  u32  CRC-32 of the bytes from 4 to the end of the content
+ *  0  u32  CRC-32 of the bytes from offset 4 to the end of the content
  *  4  u8   version: 1
- *  5  u8   flags: 1 there was trouble, 2 the next stretch goes on where this page ends
- *  6  u16  bytes of content
- *  8  u64  the number of the stretch, from 1 on
- * 16  u64  when it was last added to, by the clock of the black box, in milliseconds
- * 24  u32  the place of the page in the stretch, from 0 on
- * 28       content (packing.ts), and zeros up to 4,096
+ *  5  u8   flags: 1 = contains a fault, 2 = the next section follows this page without a gap
+ *  6  u16  content length in bytes
+ *  8  u64  section number, starting at 1
+ * 16  u64  time of the last append, in milliseconds on the recorder's clock
+ * 24  u32  position of the page within its section, starting at 0
+ * 28       content (see packing.ts), padded with zeros to 4,096 bytes
  * ```
  *
- * Pages lie in any order. Whatever a crash tears or loses, a stretch counts up
- * to its first page that is missing or not full.
+ * Pages can be stored in any order. If a crash tears or loses pages, a section is valid up to its
+ * first page that is missing or not full.
  *
- * # What is kept
+ * # Retention
  *
- * The last ten minutes, as far as the pages last. A stretch with trouble stays beyond that, with
- * the one before and the one behind it, so that the night's election is still there in the morning.
- * Those give way to newer ones once they take more than half of all pages.
+ * The recorder retains the last ten minutes, if they fit. A section with a fault is retained
+ * longer, together with the sections before and after it, so that an election during the night can
+ * still be examined in the morning. If those sections take more than half of all pages, the oldest
+ * of them are evicted first.
  *
  * @module
  */
@@ -28,7 +32,6 @@ import { getUint32, getUint64, joinBytes, putUint32, putUint64 } from "../../bas
 import { BLACK_BOX_ANSWER_BYTES, BLACK_BOX_CALM_MS } from "../../base/limits.ts";
 import { crc32 } from "../../base/runtime/checksum.ts";
 
-/** The size of a page. */
 export const PAGE_BYTES = 4096;
 const HEADER_BYTES = 28;
 const CONTENT_BYTES = PAGE_BYTES - HEADER_BYTES;
@@ -36,35 +39,38 @@ const VERSION = 1;
 const TROUBLED = 1;
 const FOLLOWED = 2;
 
-/** Some pages of a black box. */
+/** One batch of pages that was read from the flight recorder. */
 export interface PagesRead {
   readonly bytes: Uint8Array;
-  /** The stretch to ask for next; 0 where these were the last. */
+  /** The section number to request next, or 0 if this is the last batch. */
   readonly nextStretch: number;
 }
 
-/** A stretch as it was found. */
+/** The location and metadata of one section. */
 export interface FoundStretch {
   readonly number: number;
-  /** Where its pages are among the bytes, counted in pages. */
+  /** The slots (indexes in the page array) of the section's pages, in section order. */
   readonly places: number[];
   isTroubled: boolean;
-  /** The stretch with the next number goes on where it ends, or is of the next start. */
+  /**
+   * True if no records are missing between this section and the next one. The next section may
+   * belong to a restarted process.
+   */
   isFollowed: boolean;
   endMs: number;
 }
 
-/** What some pages hold. */
+/** The result of scanning pages for sections. */
 interface Found {
-  /** Ascending by number. */
+  /** Sorted by section number. */
   readonly stretches: FoundStretch[];
-  /** The largest number of a stretch, also of one whose beginning is gone. */
+  /** The highest section number on any page, even if that section's first page is missing. */
   readonly lastNumber: number;
-  /** Some pages are whole, and of a later version. */
+  /** True if some pages have a valid checksum but a newer format version. */
   readonly hasNewerPages: boolean;
 }
 
-/** Finds the stretches in pages that come in any order, some of them damaged. */
+/** Reassembles the sections from pages in any order. Skips corrupt pages. */
 export function findStretches(bytes: Uint8Array): Found {
   const all = Array.from({ length: Math.floor(bytes.length / PAGE_BYTES) }, (_, place) => {
     const page = pageAt(bytes, place);
@@ -91,7 +97,7 @@ export function findStretches(bytes: Uint8Array): Found {
   return { stretches, lastNumber, hasNewerPages: pages.length < all.length };
 }
 
-/** The packed happenings of a stretch that was found in `bytes`. */
+/** Returns the packed records of a section that `findStretches` found in `bytes`. */
 export function contentOf(bytes: Uint8Array, { places }: FoundStretch): Uint8Array {
   return joinBytes(places.map((place) => {
     const page = pageAt(bytes, place);
@@ -99,7 +105,7 @@ export function contentOf(bytes: Uint8Array, { places }: FoundStretch): Uint8Arr
   }));
 }
 
-/** The pages of as many of the newest stretches as have no more than `bytesMax` together. */
+/** Returns the pages of the newest sections that together fit in `bytesMax`. */
 export function newestPages(bytes: Uint8Array, bytesMax: number): Uint8Array {
   const places: number[] = [];
   for (const stretch of findStretches(bytes).stretches.reverse()) {
@@ -109,21 +115,27 @@ export function newestPages(bytes: Uint8Array, bytesMax: number): Uint8Array {
   return joinBytes(places.map((place) => pageAt(bytes, place)));
 }
 
-/** The pages of one node. */
+/** The in-memory pages of one node's flight recorder. */
 export class Pages {
-  /** The places of the pages that the file lacks, or has in an older state. */
+  /** The slots of the dirty pages, which still have to be written to the file. */
   readonly unsaved = new Set<number>();
   readonly #countMax: number;
   readonly #pages: Uint8Array[] = [];
-  /** The places that are in no stretch, descending: so a file stays as short as it can. */
+  /**
+   * The unused slots, in descending order. The lowest slot is reused first, which keeps the file
+   * short.
+   */
   #free: number[] = [];
-  /** Oldest first; the last one is added to once one was begun. */
+  /** The sections, oldest first. After `begin`, the last one is the current section. */
   #stretches: FoundStretch[];
   #lastNumber: number;
-  /** The page that is added to; null where there is none, or a stretch has outgrown all pages. */
+  /**
+   * The page that receives appends. Null before `begin`, or if the current section has filled all
+   * pages.
+   */
   #page: Uint8Array | null = null;
 
-  /** Begins with what an earlier process left, which is no longer than `bytesMax`. */
+  /** `left` contains the pages from the previous process. It must not be larger than `bytesMax`. */
   constructor(bytesMax: number, left: Uint8Array) {
     this.#countMax = Math.floor(bytesMax / PAGE_BYTES);
     const { stretches, lastNumber } = findStretches(left);
@@ -137,12 +149,12 @@ export class Pages {
     this.#free.reverse();
   }
 
-  /** The latest time that it holds. */
+  /** The latest timestamp in the recording. */
   get endMs(): number {
     return this.#stretches.at(-1)?.endMs ?? 0;
   }
 
-  /** Ends the stretch under way, if there is one, and begins the next. */
+  /** Ends the current section, evicts expired sections, and starts a new section. */
   begin(atMs: number): void {
     this.#flag(FOLLOWED);
     const number = this.#lastNumber += 1;
@@ -152,7 +164,7 @@ export class Pages {
     this.#addPage();
   }
 
-  /** Adds to the stretch under way. */
+  /** Appends bytes to the current section. */
   append(bytes: Uint8Array, atMs: number): void {
     const stretch = this.#stretches.at(-1)!;
     stretch.endMs = atMs;
@@ -171,20 +183,23 @@ export class Pages {
     }
   }
 
-  /** There is trouble in the stretch under way. */
+  /** Marks the current section as containing a fault, so that it is retained longer. */
   markTrouble(): void {
     this.#stretches.at(-1)!.isTroubled = true;
     this.#flag(TROUBLED);
   }
 
-  /** A copy of the pages at these places, each with its checksum. */
+  /** Updates the checksums of the pages in the given slots, and returns a copy of those pages. */
   copy(places: readonly number[]): Uint8Array {
     const pages = places.map((place) => this.#pages[place]!);
     for (const page of pages) putUint32(page, 0, checksumOf(page));
     return joinBytes(pages);
   }
 
-  /** Whole stretches, from the first one on that has at least this number. */
+  /**
+   * Returns a batch of sections whose numbers are at least `fromStretch`. A section is never split
+   * between batches.
+   */
   read(fromStretch: number): PagesRead {
     const places: number[] = [];
     for (const stretch of this.#stretches) {
@@ -224,7 +239,10 @@ export class Pages {
     if (oldest !== undefined) this.#drop(oldest);
   }
 
-  /** The stretches before the one under way: those that are kept for trouble, and the others. */
+  /**
+   * Splits the finished sections into those that contain or are next to a fault (`kept`), and the
+   * others (`calm`).
+   */
   #sorted(): { readonly calm: FoundStretch[]; readonly kept: FoundStretch[] } {
     const stretches = this.#stretches;
     const troubled = new Set(stretches.filter((one) => one.isTroubled).map((one) => one.number));

@@ -1,10 +1,11 @@
 /**
- * The rows of numbers that stand for the happenings which come with each put, read and heartbeat.
- * All others are kept as JSON, which needs no code here and has room for new fields.
+ * Encodes frequent flight recorder records as *rows*, which are arrays of integers. These are the
+ * records that every write, read and heartbeat produces. All other records are stored as JSON,
+ * which needs no code here and allows new fields.
  *
- * A row begins with its kind. The numbers of the kinds and the order of their fields are part of
- * files: a new field goes behind the others. Those that change most often come first, as
- * packing.ts spends the least on them there.
+ * The first element of a row is its kind. The kind numbers and the field order are part of the file
+ * format, so add new fields only at the end. The fields that change most often come first, because
+ * packing.ts encodes changes to early fields in fewer bytes.
  *
  * @module
  */
@@ -15,7 +16,7 @@ import type { AppendEntriesRequest, Message } from "../consensus/messages.ts";
 import type { EntryKind, Index, NodeId } from "../../base/types.ts";
 import type { Happening } from "./happening.ts";
 
-/** Whole numbers from 0 to 2^53 - 1. */
+/** An array of integers from 0 to 2^53 - 1. */
 export type Row = readonly number[];
 
 const EFFECTS = 1;
@@ -26,10 +27,10 @@ const AGE_TOKEN = 5;
 const READ_INDEX = 6;
 const READ = 7;
 const PROMISED = 8;
-/** From this kind on, the first field is a peer. */
+/** In rows of this kind and higher kinds, the first field is the id of a peer. */
 export const FIRST_PEER_KIND = 15;
 const SENT = 15;
-/** Each of these is a message that came; one that is sent has the next number. */
+/** The kinds for received messages. The kind for the same message when sent is one higher. */
 const REQUEST = 16;
 const ACCEPTED = 18;
 const READ_REQUEST = 20;
@@ -40,7 +41,10 @@ const REQUEST_FIELDS = "prevLogIndex leaderCommit count readSequence provenToken
 const ACCEPTED_FIELDS = "matchIndex readSequence ageToken term session promiseMs storageFull " +
   "isApplyBehind";
 
-/** The name and the fields of each kind, for whoever reads a file without this program. */
+/**
+ * The name and the fields of each row kind. Incident files include this table, so that other tools
+ * can read them.
+ */
 export const ROW_FIELDS: Readonly<Record<number, string>> = {
   [EFFECTS]: "effects: commitIndex lastIndex durableIndex isAppliable armed canceled",
   [DURABLE]: "durable: sequence",
@@ -61,7 +65,7 @@ export const ROW_FIELDS: Readonly<Record<number, string>> = {
   [READ_RESPONSE + 1]: "readIndexResponse: to readId readIndex term",
 };
 
-/** The bit of each timer. */
+/** The bit that represents each timer in a row. */
 const TIMER_BITS: Readonly<Record<Timer, number>> = {
   election: 1,
   leaderContact: 2,
@@ -75,7 +79,7 @@ const TIMER_BITS: Readonly<Record<Timer, number>> = {
 
 const TIMERS = Object.keys(TIMER_BITS) as Timer[];
 
-/** The row of an input; null for one that has none. */
+/** Encodes an input as a row. Returns null if the input must be stored as JSON. */
 export function inputRow(input: Input): Row | null {
   switch (input.type) {
     case "message":
@@ -97,7 +101,7 @@ export function inputRow(input: Input): Row | null {
   }
 }
 
-/** The row of what is to be sent; null for what has none. */
+/** Encodes an outgoing message as a row. Returns null if the message must be stored as JSON. */
 export function sendRow(send: Send): Row | null {
   if (send.type !== "message" && send.type !== "entries") return null;
   const row = messageRow(send.to, send.message);
@@ -107,17 +111,17 @@ export function sendRow(send: Send): Row | null {
   return row;
 }
 
-/** The row of a read that has its index. */
+/** Encodes a read whose read index has been determined. */
 export function readRow(readId: number, readIndex: Index): Row {
   return [READ, readId, readIndex];
 }
 
-/** The row of a lease. */
+/** Encodes a leader lease that a quorum has granted. */
 export function promisedRow({ readSequence, term, promiseMs }: RoundPromised): Row {
   return [PROMISED, readSequence, term, promiseMs];
 }
 
-/** The last row of a turn. */
+/** Encodes the core's indexes and timer changes. This row ends the records of a turn. */
 export function effectsRow(core: Consensus, { timers, appliableIndex }: Effects): Row {
   let changed = 0;
   let armed = 0;
@@ -185,7 +189,7 @@ function requestRow(peer: NodeId, request: AppendEntriesRequest): number[] | nul
   ];
 }
 
-/** The happening that a row of a known kind stands for. */
+/** Decodes a row. The row's kind must be known. */
 export function happeningOf(row: Row): Happening {
   const [kind = 0, a = 0, b = 0, c = 0, d = 0, armed = 0, canceled = 0] = row;
   if (kind === READ) return { type: "read", readId: a, readIndex: b };
@@ -265,7 +269,8 @@ function requestOf(row: Row): AppendEntriesRequest {
     session,
     provenToken,
     isNotice: isNotice === 1,
-    // The core leaves it to the driver to put entries into what it sends.
+    // Outgoing requests have no entries here, because the driver attaches them after the core has
+    // emitted the message.
     entries: count === 0 || kind !== REQUEST ? null : {
       firstIndex,
       lastIndex: prevLogIndex + count,
