@@ -1,6 +1,7 @@
 /**
- * The addresses that people write: `HOST:PORT`, lists of them, and `--peers`. What is wrong with
- * one is said in words for them; src/base/address.ts takes a good one apart.
+ * Parses and validates addresses from user input: `HOST:PORT`, address lists and `--peers`. The
+ * errors explain what is wrong. To split an address that is known to be valid, use
+ * src/base/address.ts.
  *
  * @module
  */
@@ -15,25 +16,26 @@ import { MEMBERS_MAX } from "../../base/limits.ts";
 import type { Address, NodeId } from "../../base/types.ts";
 import { UsageError } from "./usage_error.ts";
 
-/** The forms of an address that are accepted, for messages. */
+/** The accepted address formats, for error messages. */
 export const ADDRESS_FORMS = "HOST:PORT, as in 127.0.0.1:7238, node-1.example:7238 or [::1]:7238";
 
-/** The port of a node unless somebody names another. */
 const PORT_DEFAULT = 7238;
 
-/** A text is not a valid address. */
+/** Thrown if a string is not a valid address. */
 export class AddressError extends UsageError {
-  /** What is wrong with the text. */
+  /** The reason alone, without the rest of the error message. */
   readonly reason: string;
 
-  /** Creates the error. */
   constructor(text: string, reason: string) {
     super(`Cannot use "${text}" as an address: ${reason}`, { fix: [`expected ${ADDRESS_FORMS}`] });
     this.reason = reason;
   }
 }
 
-/** Whether `host` is four numbers up to 255; something like it is no name either. */
+/**
+ * Throws unless `host` is a valid IP address or host name. A host that consists only of digits and
+ * dots must be an IPv4 address.
+ */
 function checkHost(text: string, host: string, isBracketed: boolean): void {
   if (host === "") throw new AddressError(text, "the host is missing");
   if (isBracketed) {
@@ -52,11 +54,7 @@ function checkHost(text: string, host: string, isBracketed: boolean): void {
   }
 }
 
-/**
- * Splits `HOST:PORT`; throws a {@linkcode UsageError} where it is not one.
- *
- * @param text What the user wrote.
- */
+/** Parses `HOST:PORT`. Throws a {@linkcode UsageError} if the text is invalid. */
 export function parseAddress(text: string): HostAndPort {
   const trimmed = text.trim();
   const url = /^([a-z][a-z0-9+.-]*):\/\/([^/]*)/i.exec(trimmed);
@@ -80,23 +78,26 @@ export function parseAddress(text: string): HostAndPort {
   return { host, port };
 }
 
-/** Whether nobody can be reached at the address, because it means "every interface". */
+/**
+ * True if the host means "all interfaces". A node can listen on such an address, but clients cannot
+ * connect to it.
+ */
 export function isWildcard(address: Address): boolean {
   const { host } = parseAddress(address);
   return host === "0.0.0.0" || /^[0:]+$/.test(host) || host === "*";
 }
 
-/** Whether only processes on the same machine can be reached at the address. */
+/** True if the address is reachable only from the same host. */
 export function isLoopback(address: Address): boolean {
   return isLoopbackHost(parseAddress(address).host);
 }
 
-/** Checks an address and gives it back in its normal form. */
+/** Validates an address and returns its normalized form. */
 export function normalAddress(text: string): Address {
   return joinAddress(parseAddress(text));
 }
 
-/** The same for that of a node, whose port may be left out where it is the usual one. */
+/** Like `normalAddress`, but adds the default port if the text has no port. */
 function nodeAddress(text: string): Address {
   const host = text.trim();
   const isHost = /^(?:\[[^\]]*\]|[\w.-]*[A-Za-z.][\w.-]*)$/.test(host);
@@ -105,7 +106,9 @@ function nodeAddress(text: string): Address {
   return normalAddress(`${host}:${PORT_DEFAULT}`);
 }
 
-/** A comma-separated list of addresses without the duplicates; at least one. */
+/**
+ * Parses a comma-separated list of addresses and removes duplicates. Throws if the list is empty.
+ */
 export function parseAddressList(text: string): Address[] {
   const addresses = text.split(",").map((part) => part.trim()).filter((part) => part !== "");
   if (addresses.length === 0) {
@@ -122,7 +125,7 @@ function hostError(text: string, reason: string): UsageError {
   });
 }
 
-/** A host without its port, where one follows, and without the brackets of IPv6. */
+/** Validates a host, and returns it in lower case without a port or IPv6 brackets. */
 function parseHost(text: string): string {
   const isIpv6 = text.split(":").length > 2;
   const host = isIpv6
@@ -138,14 +141,14 @@ function parseHost(text: string): string {
   return host.toLowerCase();
 }
 
-/** A comma-separated list of hosts without the duplicates; at least one. */
+/** Parses a comma-separated list of hosts and removes duplicates. Throws if the list is empty. */
 export function parseHostList(text: string): string[] {
   const hosts = text.split(",").map((part) => part.trim()).filter((part) => part !== "");
   if (hosts.length === 0) throw hostError(text, "it is empty");
   return [...new Set(hosts.map(parseHost))];
 }
 
-/** A node of `--peers`. */
+/** One entry of `--peers`. */
 export interface Peer {
   readonly id: NodeId;
   readonly address: Address;
@@ -159,16 +162,15 @@ function peersError(text: string, reason: string): UsageError {
   });
 }
 
-/** A positive integer, or null. */
+/** Returns null unless the text is a positive integer. */
 function parseNodeId(text: string): NodeId | null {
   const id = /^[0-9]{1,16}$/.test(text.trim()) ? Number(text) : 0;
   return id > 0 && Number.isSafeInteger(id) ? id : null;
 }
 
 /**
- * The nodes of `1=H:P,2=H:P,3=H:P` by ascending id; ids and addresses must differ.
- *
- * @param text What the user wrote.
+ * Parses `1=HOST:PORT,2=HOST:PORT,…` and sorts the peers by id. Throws if an id or an address
+ * occurs twice.
  */
 export function parsePeers(text: string): Peer[] {
   const parts = text.split(",").map((part) => part.trim()).filter((part) => part !== "");

@@ -1,5 +1,6 @@
 /**
- * The configuration file: one JSON object that may hold every configurable setting.
+ * The schema of the configuration file, which is one JSON object that can contain any configurable
+ * setting.
  *
  * @module
  */
@@ -14,13 +15,16 @@ import {
 } from "./settings.ts";
 import { startSettings } from "./start_settings.ts";
 
-/** Every setting that the environment and the configuration file may hold. */
+/** Returns all settings that can be set by an environment variable or in the configuration file. */
 export function configurableFields(): SettingField[] {
   const groups = [globalSettings, startSettings];
   return groups.flatMap(fieldsOf).filter(({ isConfigurable }) => isConfigurable);
 }
 
-/** The settings that a configuration file with these keys sets, one group each. */
+/**
+ * Returns one single-setting group for each known key in `fileKeys`, so that each value can be
+ * validated separately.
+ */
 export function configurableGroups(fileKeys: readonly string[]): Settings[] {
   const shapes: SettingShape = { ...globalSettings.shape, ...startSettings.shape };
   return configurableFields()
@@ -28,7 +32,7 @@ export function configurableGroups(fileKeys: readonly string[]): Settings[] {
     .map(({ key }) => settings({ [key]: shapes[key]! }));
 }
 
-/** The JSON schema of a configuration file, for editors. */
+/** Returns the JSON Schema of the configuration file, for use in editors. */
 export function configurationJsonSchema(): Record<string, unknown> {
   const shapes: SettingShape = { ...globalSettings.shape, ...startSettings.shape };
   const properties: Record<string, unknown> = {};

@@ -1,5 +1,5 @@
 /**
- * The flags that every command takes.
+ * The global flags, which every CLI command accepts.
  *
  * @module
  */
@@ -14,7 +14,6 @@ import {
   toggle,
 } from "./settings.ts";
 
-/** The settings that every command takes. */
 export const globalSettings = settings({
   endpoints: addressList({
     short: "e",

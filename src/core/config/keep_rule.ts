@@ -1,18 +1,17 @@
 /**
- * The rule that says which backups are kept, as people write it: `24h,7d,4w`. What it means is in
- * backup/retention.ts.
+ * Parses a backup retention policy such as `24h,7d,4w`. backup/retention.ts applies the policy.
  *
  * @module
  */
 import { UsageError } from "./usage_error.ts";
 
-/** So many hours, days or the like. */
+/** One period of a retention policy, such as `7d`. */
 export interface KeepTerm {
   readonly count: number;
   readonly unitMs: number;
 }
 
-/** At least one term, the shortest first. */
+/** A retention policy: one or more periods, ordered from the shortest unit to the longest. */
 export type KeepRule = readonly KeepTerm[];
 
 const DAY_MS = 86_400_000;
@@ -33,7 +32,7 @@ const FIX = [
   "the units are s, m (minutes), h, d, w, mo (30 days) and y",
 ];
 
-/** Understands a rule; throws a {@linkcode UsageError} for none. */
+/** Parses a retention policy. Throws a {@linkcode UsageError} if the text is invalid. */
 export function parseKeepRule(text: string): KeepRule {
   const refusal = (why: string): UsageError =>
     new UsageError(`Cannot use "${text}" as a retention policy: ${why}`, { fix: FIX });
@@ -43,7 +42,7 @@ export function parseKeepRule(text: string): KeepRule {
     if (unitMs !== undefined && Number(count) > 0) return { count: Number(count), unitMs };
     throw refusal(`"${word.trim()}" is not a positive integer with a unit`);
   });
-  // Who writes 7d,4w,12m means months, and would be left with twelve minutes.
+  // Reject input such as `7d,4w,12m`. The user means 12 months, but `m` is minutes.
   if (terms.some(({ unitMs }, at) => at > 0 && unitMs <= terms[at - 1]!.unitMs)) {
     throw refusal("each unit must be longer than the previous one");
   }

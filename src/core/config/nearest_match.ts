@@ -1,9 +1,12 @@
 /**
- * The nearest match of a mistyped word: the one that was meant, for "did you mean …?".
+ * Finds the closest match for a mistyped word, for "did you mean …?" suggestions.
  *
  * @module
  */
-/** How many edits turn one word into another: insert, remove, replace, or swap two neighbours. */
+/**
+ * Returns the edit distance between two strings. An edit inserts, deletes or replaces a character,
+ * or swaps two adjacent characters.
+ */
 function editDistance(from: string, to: string): number {
   let beforePrevious: number[] = [];
   let previous = Array.from({ length: to.length + 1 }, (_, column) => column);
@@ -28,15 +31,13 @@ function editDistance(from: string, to: string): number {
 }
 
 /**
- * The candidate that somebody who typed `word` most likely meant, or undefined where none is near.
- *
- * @param word What was typed.
- * @param candidates What would have been understood.
+ * Returns the candidate that is closest to `word`, or undefined if no candidate is close enough.
  */
 export function nearestMatch(word: string, candidates: Iterable<string>): string | undefined {
   const typed = word.toLowerCase();
   let best: string | undefined;
-  // A third of the letters may be wrong, and at least two of a word that is longer than three.
+  // Allow one edit per three characters, and at least two edits for words longer than three
+  // characters.
   let bestDistance = Math.max(Math.floor(typed.length / 3), typed.length > 3 ? 2 : 1) + 1;
   for (const candidate of candidates) {
     const other = candidate.toLowerCase();

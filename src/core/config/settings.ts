@@ -1,8 +1,9 @@
 /**
- * Every setting and its schema: flags, arguments, environment and configuration file. This is the
- * only file that knows zod; commands declare their options with the functions below.
+ * Builders and validation for settings, which come from flags, positional arguments, environment
+ * variables and the configuration file. This is the only file that uses zod. Commands declare their
+ * options with the functions below.
  *
- * A value comes from the first of: flag, environment variable, configuration file, default.
+ * The order of precedence is: flag, environment variable, configuration file, default.
  *
  * @module
  */
@@ -28,48 +29,50 @@ import {
 } from "./units.ts";
 import { UsageError } from "./usage_error.ts";
 
-/** What people are told about a setting, and how they set it. */
+/** The help text of a setting, and the ways in which it can be set. */
 export interface SettingMetadata {
-  /** What it does, in a few words. */
+  /** A short description for the help text. */
   readonly summary: string;
-  /** The word that stands for its value in help, such as `DUR`; a switch has none. */
+  /** The placeholder for the value in the help text, such as `DUR`. Boolean flags have none. */
   readonly placeholder?: string;
-  /** The flag without its dashes, where it is not the property's name. */
+  /** The flag name without leading dashes. Default: the property name in kebab case. */
   readonly flag?: string;
   /** The one-letter flag. */
   readonly short?: string;
-  /** Whether `RAFT_…` and the configuration file may set it too. */
+  /** True if a `RAFT_…` environment variable or the configuration file can also set the value. */
   readonly isConfigurable?: boolean;
-  /** Whether every sign of the value counts, such as one that nobody sees at its end. */
+  /**
+   * True if the value is used exactly as given, without trimming whitespace or splitting at commas.
+   */
   readonly isVerbatim?: boolean;
-  /** Understood, and not shown in help. */
+  /** True if the setting is accepted but not shown in help. */
   readonly isHidden?: boolean;
-  /** The values that TAB offers. */
+  /** The values that shell completion offers. */
   readonly choices?: readonly string[];
-  /** Whether giving the flag again adds to the list instead of replacing the value. */
+  /** True if repeating the flag appends to a list instead of replacing the value. */
   readonly isList?: boolean;
-  /** For the last argument: it takes every word that is left. */
+  /** True if this last positional argument takes all remaining arguments. */
   readonly isRest?: boolean;
-  /** For the last argument: it takes the words behind `--`, and only those. */
+  /** True if this last positional argument takes only the arguments after `--`. */
   readonly isProgram?: boolean;
-  /** What holds where nobody sets it, as a user would write it. */
+  /** The default value, written as a user would type it. */
   readonly defaultText?: string;
-  /** Told in help where the default is not a constant. */
+  /** Describes the default in the help text if the default is not a constant. */
   readonly defaultNote?: string;
 }
 
-/** What a builder adds to what the caller says. */
+/** The caller's metadata plus the fields that the builder functions add. */
 interface StoredMetadata extends SettingMetadata {
   readonly isSwitch: boolean;
   readonly isRequired: boolean;
 }
 
-/** A setting that becomes a `T`. */
+/** A setting whose parsed value has type `T`. */
 export interface Setting<T> {
   readonly metadata: StoredMetadata;
   /**
-   * Makes what checks it. Only what somebody has set is checked: the schemas of all settings would
-   * take a command longer than its request.
+   * Creates the zod schema lazily, so that only the settings that have a value need one. Building
+   * all schemas would take longer than a typical command's request.
    */
   readonly schema: () => z.ZodMiniType<T, unknown>;
 }
@@ -77,36 +80,35 @@ export interface Setting<T> {
 /** Settings by property name. */
 export type SettingShape = Readonly<Record<string, Setting<unknown>>>;
 
-/** Several settings: the options or the arguments of a command. */
+/** A group of settings, such as the options or the positional arguments of a command. */
 export interface Settings<S extends SettingShape = SettingShape> {
   readonly shape: S;
 }
 
-/** What several settings become. */
+/** The parsed values of a group of settings. */
 export type SettingValues<S extends SettingShape> = {
   readonly [K in keyof S]: S[K] extends Setting<infer T> ? T : never;
 };
 
-/** A setting as the parser, help and completion see it. */
+/** A setting with its derived names, as used by the parser, help and shell completion. */
 export interface SettingField extends StoredMetadata {
-  /** The property of the values. */
+  /** The property name in the parsed values. */
   readonly key: string;
-  /** The flag without its dashes. */
+  /** The flag name without leading dashes. */
   readonly flag: string;
-  /** `RAFT_…`, where the environment may set it. */
+  /** The name of the `RAFT_…` environment variable, or null if the setting has none. */
   readonly environment: string | null;
   /** The key in the configuration file. */
   readonly fileKey: string;
 }
 
-/** Makes a schema. */
 type MakeSchema<T> = Setting<T>["schema"];
 
 function setting<T>(schema: MakeSchema<T>, metadata: SettingMetadata): Setting<T> {
   return { schema, metadata: { ...metadata, isSwitch: false, isRequired: true } };
 }
 
-/** Runs a parser of text inside a schema: its UsageError becomes the issue. */
+/** Wraps a text parser in a zod schema. A `UsageError` from the parser becomes a zod issue. */
 function parsed<T>(parse: (text: string) => T, description: string): MakeSchema<T> {
   return () => {
     const input = z.union([z.string(), z.number()]).check(z.meta({ examples: [description] }));
@@ -128,7 +130,7 @@ function parsed<T>(parse: (text: string) => T, description: string): MakeSchema<
   };
 }
 
-/** A name, of a file say: not empty, and UTF-8. */
+/** Validates a name, such as a file name. It must be non-empty and valid UTF-8. */
 function parseName(value: string): string {
   if (value === "") {
     throw new UsageError("The value must not be empty", {
@@ -143,7 +145,10 @@ function parseName(value: string): string {
   });
 }
 
-/** What a user has typed, byte for byte where it is not UTF-8: see escaped_text.ts. */
+/**
+ * Accepts an argument with arbitrary bytes, unless the platform has lost some of them. See
+ * escaped_text.ts for how bytes that are not UTF-8 are represented.
+ */
 function parseData(value: string): string {
   if (!hasLostBytes(value)) return value;
   throw new UsageError(`Cannot use "${value.toWellFormed()}": it is not UTF-8`, {
@@ -155,29 +160,29 @@ function parseData(value: string): string {
   });
 }
 
-/** A text that names something. */
+/** A setting for a non-empty string, such as a name or a path. */
 export function text(metadata: SettingMetadata): Setting<string> {
   return setting(parsed(parseName, "text"), { isVerbatim: true, ...metadata });
 }
 
-/** A key, a value, or the beginning of one: any bytes, also none. */
+/** A setting for a key, a value or a prefix. It accepts any bytes, and may be empty. */
 export function data(metadata: SettingMetadata): Setting<string> {
   return setting(parsed(parseData, "text"), metadata);
 }
 
-/** For the last argument: every word that is left, one by one. */
+/** A last positional argument that collects all remaining arguments as a list. */
 export function texts(metadata: SettingMetadata): Setting<readonly string[]> {
   const schema: MakeSchema<readonly string[]> = () => z.array(parsed(parseName, "text")());
   return setting(schema, { ...metadata, isRest: true, isList: true });
 }
 
-/** A flag that may be given several times, or not at all: each value as it is. */
+/** An optional flag that can be repeated. Each value is kept unchanged. */
 export function repeated(metadata: SettingMetadata): Setting<readonly string[] | undefined> {
   const schema: MakeSchema<readonly string[]> = () => z.array(z.string());
   return optional(setting(schema, { ...metadata, isList: true, isVerbatim: true }));
 }
 
-/** A word for another program, which may be empty. */
+/** Validates an argument for a child process. It must be valid UTF-8, and may be empty. */
 function parseProgramWord(value: string): string {
   if (value.isWellFormed()) return value;
   throw new UsageError(`Cannot pass "${value.toWellFormed()}" to the command: it is not UTF-8`, {
@@ -185,14 +190,14 @@ function parseProgramWord(value: string): string {
   });
 }
 
-/** For the last argument: a program to run and its arguments, which stand behind `--`. */
+/** A last positional argument for a command to run and its arguments, given after `--`. */
 export function program(metadata: SettingMetadata): Setting<readonly string[] | undefined> {
   const schema: MakeSchema<readonly string[]> = () => z.array(parsed(parseProgramWord, "text")());
   const described = { placeholder: "CMD", isProgram: true, isRest: true, isList: true };
   return optional(setting(schema, { ...described, ...metadata }));
 }
 
-/** A switch: true where the flag is given. */
+/** A boolean flag, which is true if it is given. */
 export function toggle(metadata: SettingMetadata): Setting<boolean> {
   const schema: MakeSchema<boolean> = () => {
     const words = z.enum(["true", "false", "1", "0", ""]);
@@ -203,13 +208,12 @@ export function toggle(metadata: SettingMetadata): Setting<boolean> {
   return { schema, metadata: { ...metadata, isSwitch: true, isRequired: false } };
 }
 
-/** The bounds of {@linkcode integer}. */
 export interface IntegerMetadata extends SettingMetadata {
   readonly min?: number;
   readonly max?: number;
 }
 
-/** An integer between `min` (0 unless told) and `max`. */
+/** An integer setting between `min` (default: 0) and `max`. */
 export function integer(metadata: IntegerMetadata): Setting<number> {
   const { min = 0, max = INTEGER_MAX, ...rest } = metadata;
   const parse = (value: string): number => {
@@ -223,30 +227,30 @@ export function integer(metadata: IntegerMetadata): Setting<number> {
   return setting(parsed(parse, `${Math.max(min, 1)}`), rest);
 }
 
-/** A duration in milliseconds. */
+/** A duration setting, parsed to milliseconds. */
 export function duration(metadata: IntegerMetadata): Setting<number> {
   const parse = (value: string): number => parseDuration(value, metadata);
   return setting(parsed(parse, DURATION_FORMS), { placeholder: "DUR", ...metadata });
 }
 
-/** A size in bytes. */
+/** A size setting, parsed to bytes. */
 export function size(metadata: SettingMetadata & QuantityRange): Setting<number> {
   const parse = (value: string): number => parseSize(value, metadata);
   return setting(parsed(parse, SIZE_FORMS), { placeholder: "SIZE", ...metadata });
 }
 
-/** A size within its range, or 0. */
+/** A size setting that also accepts 0, even if 0 is below `min`. */
 export function sizeOrZero(metadata: SettingMetadata & QuantityRange): Setting<number> {
   const parse = (value: string): number =>
     parseSize(value, parseFloat(value) === 0 ? {} : metadata);
   return setting(parsed(parse, SIZE_FORMS), { placeholder: "SIZE", ...metadata });
 }
 
-/** A size that may be without a bound: `none`, which is 0. */
+/** A size limit that also accepts `none` for no limit. `none` is parsed as 0. */
 export function sizeOrNone(metadata: SettingMetadata): Setting<number> {
   const parse = (value: string): number => {
     if (value === "none") return 0;
-    // What is below zero means "no bound" elsewhere.
+    // Other tools use a negative value for "no limit", so show the hint about `none` for it.
     const bytes = /^-\d/.test(value) ? 0 : parseSize(value);
     if (bytes > 0) return bytes;
     throw new UsageError(`Cannot use "${value}" as a limit: it must be greater than 0`, {
@@ -259,7 +263,7 @@ export function sizeOrNone(metadata: SettingMetadata): Setting<number> {
   });
 }
 
-/** A count of bytes: a bare number, or a size with its unit. */
+/** A setting for a number of bytes, given as a plain number or as a size with a unit. */
 export function byteCount(metadata: IntegerMetadata): Setting<number> {
   const { min = 0, max = INTEGER_MAX, ...rest } = metadata;
   const parse = (value: string): number => {
@@ -270,7 +274,7 @@ export function byteCount(metadata: IntegerMetadata): Setting<number> {
   return setting(parsed(parse, SIZE_FORMS), { placeholder: "BYTES", ...rest });
 }
 
-/** One of the choices. */
+/** A setting whose value must be one of `choices`. */
 export function choice<const T extends string>(
   choices: readonly T[],
   metadata: SettingMetadata,
@@ -287,43 +291,48 @@ export function choice<const T extends string>(
   return setting(schema, { placeholder: choices.join("|"), ...metadata, choices });
 }
 
-/** `HOST:PORT`. */
+/** A setting for one `HOST:PORT` address. */
 export function address(metadata: SettingMetadata): Setting<Address> {
   return setting(parsed(normalAddress, ADDRESS_FORMS), { placeholder: "HOST:PORT", ...metadata });
 }
 
-/** Several `HOST:PORT` with commas between. */
+/** A setting for a comma-separated list of `HOST:PORT` addresses. */
 export function addressList(metadata: SettingMetadata): Setting<Address[]> {
   const described = { placeholder: "HOST:PORT,…", isList: true, ...metadata };
   return setting(parsed(parseAddressList, ADDRESS_FORMS), described);
 }
 
-/** Hosts that a certificate is for, with commas between. */
+/**
+ * A setting for a comma-separated list of host names and IP addresses, as used in a certificate.
+ */
 export function hostList(metadata: SettingMetadata): Setting<string[]> {
   const described = { placeholder: "HOST,…", isList: true, ...metadata };
   return setting(parsed(parseHostList, "node-1.example,10.0.0.1"), described);
 }
 
-/** `ID=HOST:PORT` with commas between. */
+/** A setting for a comma-separated list of `ID=HOST:PORT` entries. */
 export function peerList(metadata: SettingMetadata): Setting<Peer[]> {
   const described = { isList: true, ...metadata };
   return setting(parsed(parsePeers, "1=10.0.0.1:7238,2=10.0.0.2:7238"), described);
 }
 
-/** Which backups are kept: spans with commas between. */
+/** A setting for a backup retention policy, such as `24h,7d,4w`. */
 export function keepRule(metadata: SettingMetadata): Setting<KeepRule> {
   const described = { placeholder: "SPAN,…", isList: true, ...metadata };
   return setting(parsed(parseKeepRule, "24h,7d,4w"), described);
 }
 
-/** How fresh a read must be. */
+/** The parsed value of `--consistency`. */
 export interface ReadConsistency {
   readonly level: "linearizable" | "lease" | "stale";
-  /** For a stale read the oldest contact with the leader that is good enough; 0 for any. */
+  /**
+   * For a stale read, the maximum time since the node's last contact with the leader. 0 means no
+   * limit.
+   */
   readonly maxAgeMs: number;
 }
 
-/** 0 stands for any age, so nobody may mean it. */
+/** Parses the `MAX_AGE` of `stale:MAX_AGE`. Rejects 0, because internally 0 means no limit. */
 function parseMaxAge(value: string, age: string): number {
   const maxAgeMs = parseDuration(age);
   if (maxAgeMs >= 1) return maxAgeMs;
@@ -351,27 +360,26 @@ function parseConsistency(value: string): ReadConsistency {
   });
 }
 
-/** `linearizable`, `lease` or `stale[:MAX_AGE]`. */
+/** A setting for a consistency level: `linearizable`, `lease` or `stale[:MAX_AGE]`. */
 export function consistency(metadata: SettingMetadata): Setting<ReadConsistency> {
   const choices = ["linearizable", "lease", "stale"];
   const described = { placeholder: "linearizable|lease|stale[:MAX_AGE]", choices, ...metadata };
   return setting(parsed(parseConsistency, "stale:500ms"), described);
 }
 
-/** The same setting, and undefined where nobody sets it. */
+/** Makes a setting optional. Its value is undefined if it is not set. */
 export function optional<T>({ schema, metadata }: Setting<T>): Setting<T | undefined> {
   return { schema, metadata: { ...metadata, isRequired: false } };
 }
 
-/** Several settings together. */
 export function settings<S extends SettingShape>(shape: S): Settings<S> {
   return { shape };
 }
 
-/** What {@linkcode fieldsOf} has made: a command line asks for the same fields many times. */
+/** Cache for {@linkcode fieldsOf}, which the CLI calls many times for the same group. */
 const knownFields = new WeakMap<Settings, readonly SettingField[]>();
 
-/** The settings one by one, in the order of their declaration. */
+/** Returns the settings of a group with their derived names, in declaration order. */
 export function fieldsOf(group: Settings): readonly SettingField[] {
   const known = knownFields.get(group);
   if (known !== undefined) return known;
@@ -390,37 +398,36 @@ export function fieldsOf(group: Settings): readonly SettingField[] {
   return fields;
 }
 
-/** The settings that help and completion show. */
+/** Returns the settings that appear in help and shell completion. */
 export function shownFields(group: Settings): SettingField[] {
   return fieldsOf(group).filter(({ isHidden }) => !isHidden);
 }
 
-/** The word that stands for an argument in help and messages: `KEY`. */
+/** Returns the placeholder of an argument for help and messages, such as `KEY`. */
 export function placeholderOf({ placeholder, key }: SettingField): string {
   return placeholder ?? key.toUpperCase();
 }
 
-/** What the user set, before it is checked: property name to raw value. */
+/** The unvalidated values from the user, by property name. */
 export type RawValues = Readonly<Record<string, unknown>>;
 
-/** How messages call a setting. */
+/** Returns the name of a setting for error messages. */
 export type NameOf = (field: SettingField) => string;
 
-/** What is wrong with a value; of our own parsers with advice. */
+/** A zod validation issue. Issues from this file's parsers carry advice in `params`. */
 interface Issue {
-  /** `custom` where one of our own parsers refuses. */
+  /** `custom` if one of this file's parsers rejected the value. */
   readonly code: string;
   readonly message: string;
   readonly params?: { readonly why?: readonly string[]; readonly fix?: readonly string[] };
 }
 
 /**
- * Checks raw values and turns them into what the program works with; throws a
- * {@linkcode UsageError} for the first that does not fit.
+ * Validates and parses the raw values of a group of settings. Throws a {@linkcode UsageError} for
+ * the first missing or invalid value.
  *
- * @param group The settings.
- * @param raw Their raw values, each a string but for switches.
- * @param nameOf How the message calls a setting, such as `--timeout`.
+ * @param raw The raw values. They are strings, except for boolean flags.
+ * @param nameOf Returns the name of a setting for error messages, such as `--timeout`.
  */
 export function checkSettings<S extends SettingShape>(
   { group, raw, nameOf }: { group: Settings<S>; raw: RawValues; nameOf: NameOf },
@@ -451,13 +458,16 @@ function missing(field: SettingField, name: string): UsageError {
   });
 }
 
-/** The JSON schema of one setting as a user writes it in a file. */
+/** Returns the JSON Schema for one setting in the configuration file. */
 export function jsonSchemaOf({ schema, metadata }: Setting<unknown>): Record<string, unknown> {
   const { $schema: _, ...json } = z.toJSONSchema(schema(), { io: "input" });
   return { description: metadata.summary, ...json };
 }
 
-/** Lets environment variables and the configuration file set every setting of `shape`. */
+/**
+ * Allows every setting in `shape` to be set by an environment variable or in the configuration
+ * file.
+ */
 export function configurable<S extends SettingShape>(shape: S): S {
   const entries = Object.entries(shape).map((
     [key, { schema, metadata }],

@@ -1,6 +1,7 @@
 /**
- * The flags of `raft start`. Help, TAB completion, `RAFT_…` and the configuration file follow from
- * what is declared here; cli/commands/start/start_command.ts does what they say.
+ * The flags of `raft start`. Help, shell completion, the `RAFT_…` environment variables and the
+ * configuration file schema are derived from these declarations.
+ * cli/commands/start/start_command.ts implements the command.
  *
  * @module
  */
@@ -52,10 +53,13 @@ import {
 import { storeSettings } from "./store_settings.ts";
 import { formatDuration, formatSize } from "./units.ts";
 
-/** The name of a cluster that nobody named. */
+/** The default cluster name. */
 export const CLUSTER_DEFAULT = "raft";
 
-/** What one client may have, which is known by the name in its certificate or by its address. */
+/**
+ * Declares a per-client limit. A client is identified by the name in its certificate, or by its
+ * address.
+ */
 function clientBound(summary: string): Setting<number | undefined> {
   const defaultNote = "75% of the overall limit";
   return optional(
@@ -64,8 +68,8 @@ function clientBound(summary: string): Setting<number | undefined> {
 }
 
 /**
- * What the node is told word by word: each is the option of that name in options/node_options.ts, and
- * a new one needs no more than to stand in both places.
+ * Settings that are passed to the node unchanged. Each has an option of the same name in
+ * options/node_options.ts. To add a setting, declare it in both places.
  */
 export const nodeSettings = configurable({
   heartbeatMs: duration({
@@ -163,7 +167,10 @@ export const nodeSettings = configurable({
   leasesPerClient: clientBound("Maximum number of leases per client, enforced by the leader"),
 });
 
-/** The settings of `raft start` that a flag, a variable or the configuration file can set. */
+/**
+ * The settings of `raft start` that can come from a flag, an environment variable or the
+ * configuration file.
+ */
 const configurableSettings = configurable({
   id: optional(integer({
     placeholder: "N",
@@ -350,7 +357,6 @@ const configurableSettings = configurable({
   }),
 });
 
-/** The settings of `raft start`. */
 export const startSettings = settings({
   ...configurableSettings,
   trace: optional(text({

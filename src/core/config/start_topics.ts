@@ -1,12 +1,13 @@
 /**
- * The topics under which help, the man page and the reference list the flags of `raft start`.
+ * Groups the flags of `raft start` by topic for the help text, the man page and the reference
+ * documentation.
  *
  * @module
  */
 import type { globalSettings } from "./global_settings.ts";
 import type { startSettings } from "./start_settings.ts";
 
-/** A topic also lists the global flags that configure a node. */
+/** Includes the global flags, because some of them also configure a node. */
 type SettingKey = keyof typeof startSettings.shape | keyof typeof globalSettings.shape;
 
 /** The keys of the settings by topic, in display order. */

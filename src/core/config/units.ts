@@ -1,5 +1,6 @@
 /**
- * Durations and sizes as people write them: a number and its unit, which has to be there.
+ * Parses and formats durations and sizes, such as `5s` and `16MiB`. The unit is required, except
+ * for 0.
  *
  * @module
  */
@@ -14,7 +15,7 @@ const DURATION_UNITS_MS: ReadonlyMap<string, number> = new Map([
   ["d", 86_400_000],
 ]);
 
-/** How else people spell them. */
+/** Alternative spellings of the duration units. */
 const DURATION_WORDS: readonly (readonly [word: RegExp, unit: string])[] = [
   [/^(?:msecs?|millis(?:econds?)?)$/, "ms"],
   [/^sec(?:ond)?s?$/, "s"],
@@ -34,27 +35,27 @@ const SIZE_UNITS_BYTES: ReadonlyMap<string, number> = new Map([
   ["GB", 1e9],
 ]);
 
-/** The forms of a duration that are accepted, for messages. */
+/** Examples of valid durations, for error messages. */
 export const DURATION_FORMS = "500ms, 5s, 2m, 1h or 1d";
 
-/** The forms of a size that are accepted, for messages. */
+/** Examples of valid sizes, for error messages. */
 export const SIZE_FORMS = "512B, 64KiB, 16MiB or 1GiB (also kB, MB, GB)";
 
-/** From where to where a quantity may go: 0 and what a number can hold unless given. */
+/** The allowed values of a duration or size. Default: 0 to `INTEGER_MAX`. */
 export interface QuantityRange {
   readonly min?: number;
   readonly max?: number;
-  /** Only multiples of this; any amount unless given. */
+  /** The value must be a multiple of this number. Default: 1. */
   readonly step?: number;
 }
 
-/** What is read, and how messages call it. */
+/** Describes one kind of quantity (duration or size) for the parser and its error messages. */
 interface Quantity {
   readonly what: string;
   readonly forms: string;
   readonly units: ReadonlyMap<string, number>;
   readonly format: (amount: number) => string;
-  /** The units that a number without one may have meant. */
+  /** Returns the units to suggest if the user wrote `number` without a unit. */
   readonly guesses: (number: number) => readonly string[];
 }
 
@@ -70,11 +71,14 @@ const SIZE: Quantity = {
   forms: SIZE_FORMS,
   units: SIZE_UNITS_BYTES,
   format: formatSize,
-  // From here on a number of bytes is likelier than one of MiB.
+  // A number of 1024 or more probably means bytes, so do not suggest MiB.
   guesses: (number) => number < 1024 ? ["B", "MiB"] : ["B"],
 };
 
-/** A duration of several parts, each in a smaller unit, or with a unit spelled out, in `ms`. */
+/**
+ * Converts a duration such as `1h30m` or `5 minutes` to the form `<number>ms`. Each part must have
+ * a smaller unit than the previous part. Returns invalid text unchanged.
+ */
 function plainDuration(text: string): string {
   if (!/^(?:\d+(?:\.\d+)?\s*[a-z]+\s*)+$/.test(text)) return text;
   let [totalMs, lastUnitMs] = [0, Infinity];
@@ -88,7 +92,10 @@ function plainDuration(text: string): string {
   return Number.isFinite(totalMs) ? `${BigInt(Math.round(totalMs))}ms` : text;
 }
 
-/** The amount that a text means, in the smallest unit; throws a {@linkcode UsageError} for none. */
+/**
+ * Parses `text` into milliseconds or bytes. Throws a {@linkcode UsageError} if the text is invalid
+ * or the value is out of range.
+ */
 function parseQuantity(text: string, quantity: Quantity, range: QuantityRange): number {
   const { what, forms, units } = quantity;
   const plain = quantity === DURATION ? plainDuration(text.trim()) : text.trim();
@@ -98,7 +105,7 @@ function parseQuantity(text: string, quantity: Quantity, range: QuantityRange): 
       fix: [`expected ${forms}`],
     });
   }
-  // Nothing is as much in every unit.
+  // Zero needs no unit, because it is the same in every unit.
   if (unit === "" && Number(number) > 0) {
     throw new UsageError(`Cannot use "${text}" as ${what}: the unit is missing`, {
       fix: [adviseUnit(number, quantity, range)],
@@ -122,12 +129,15 @@ function stepText({ format }: Quantity, { step = 1 }: QuantityRange): string {
   return `a multiple of ${format(step)}`;
 }
 
-/** Leaves out a bound that nobody can mean. */
+/** Formats the allowed range for an error message. Omits the upper bound if it is the default. */
 function rangeText({ format }: Quantity, { min = 0, max = INTEGER_MAX }: QuantityRange): string {
   return max === INTEGER_MAX ? `at least ${format(min)}` : `${format(min)} to ${format(max)}`;
 }
 
-/** Says how a number may have been meant: a wrong guess would be off by a thousand. */
+/**
+ * Returns advice that suggests units for a number without a unit. The parser does not assume a
+ * unit, because a wrong guess would be off by a factor of 1000 or more.
+ */
 function adviseUnit(number: string, quantity: Quantity, range: QuantityRange): string {
   const { forms, units, format, guesses } = quantity;
   const amountIn = (unit: string): number => Math.round(Number(number) * units.get(unit)!);
@@ -145,28 +155,22 @@ function adviseUnit(number: string, quantity: Quantity, range: QuantityRange): s
 }
 
 /**
- * Milliseconds from `500ms`, `1.5m`, `1h30m`, `5min`; throws a {@linkcode UsageError} otherwise.
- *
- * @param text What the user wrote.
+ * Parses a duration such as `500ms`, `1.5m`, `1h30m` or `5min` into milliseconds. Throws a
+ * {@linkcode UsageError} if the text is invalid or the value is out of range.
  */
 export function parseDuration(text: string, range: QuantityRange = {}): number {
   return parseQuantity(text, DURATION, range);
 }
 
 /**
- * Bytes from `64KiB`, `16MiB`; throws a {@linkcode UsageError} otherwise.
- *
- * @param text What the user wrote.
+ * Parses a size such as `64KiB` or `16MiB` into bytes. Throws a {@linkcode UsageError} if the text
+ * is invalid or the value is out of range.
  */
 export function parseSize(text: string, range: QuantityRange = {}): number {
   return parseQuantity(text, SIZE, range);
 }
 
-/**
- * Milliseconds as people write them: `350ms`, `5s`, `2.5m`.
- *
- * @param durationMs Not negative.
- */
+/** Formats a non-negative duration for display, such as `350ms`, `5s` or `2.5m`. */
 export function formatDuration(durationMs: number): string {
   if (durationMs < 1000) return `${Math.round(durationMs)}ms`;
   const [unit, factor] = durationMs < 60_000
@@ -179,11 +183,7 @@ export function formatDuration(durationMs: number): string {
   return `${Math.round((durationMs / Number(factor)) * 10) / 10}${unit}`;
 }
 
-/**
- * Bytes as people write them: `512B`, `64KiB`, `1.5MiB`.
- *
- * @param bytes Not negative.
- */
+/** Formats a non-negative size for display, such as `512B`, `64KiB` or `1.5MiB`. */
 export function formatSize(bytes: number): string {
   const power = bytes < 2 ** 10 ? 0 : bytes < 2 ** 20 ? 1 : bytes < 2 ** 30 ? 2 : 3;
   const unit = ["B", "KiB", "MiB", "GiB"][power];

@@ -1,29 +1,32 @@
 /**
- * The error for what somebody has typed or configured wrong.
+ * The error for invalid command line input or configuration.
  *
  * @module
  */
-/** What a {@linkcode UsageError} tells beyond its message. */
+/** Optional details of a {@linkcode UsageError}. */
 export interface UsageErrorOptions extends ErrorOptions {
-  /** Why it cannot be used, one reason an element. */
+  /** The reasons why the input is invalid. */
   readonly why?: readonly string[];
-  /** What to do instead, one step an element. */
+  /** The steps that the user can take to correct the input. */
   readonly fix?: readonly string[];
   /** The key of the setting whose value is invalid. */
   readonly settingKey?: string;
 }
 
-/** A flag, an argument or a configuration that cannot be used: nothing was sent, exit code 2. */
+/**
+ * Thrown for an invalid flag, argument or configuration, before any request is sent. The CLI exits
+ * with code 2.
+ */
 export class UsageError extends Error {
   override readonly name = "UsageError";
-  /** Why it cannot be used. */
+  /** The reasons why the input is invalid. */
   readonly why: readonly string[];
-  /** What to do instead. */
+  /** The steps that the user can take to correct the input. */
   readonly fix: readonly string[];
-  /** The key of the setting whose value is invalid; null for any other mistake. */
+  /** The key of the setting whose value is invalid, or null if the error is not about a setting. */
   readonly settingKey: string | null;
 
-  /** Creates the error; `message` says what is wrong in one line. */
+  /** `message` describes the problem in one line. */
   constructor(message: string, options: UsageErrorOptions = {}) {
     super(message, options);
     this.why = options.why ?? [];
@@ -32,7 +35,7 @@ export class UsageError extends Error {
   }
 }
 
-/** Where `raft help` says more of a command, for the last line of a message. */
+/** Returns the hint `see: raft help <name>`, for the last line of an error message. */
 export function seeHelp(name = ""): string {
   return `see: raft help${name === "" ? "" : ` ${name}`}`;
 }
