@@ -1,6 +1,6 @@
 /**
- * The metrics of a node under the names that alerts and dashboards made for etcd ask for: an alert
- * whose metric is not there stays quiet, whatever happens.
+ * Exposes the node's metrics under etcd's names, so that existing etcd alerts and dashboards work.
+ * An alert on a missing metric would never fire.
  *
  * @module
  */
@@ -16,7 +16,7 @@ import {
 } from "./metric_catalogue.ts";
 import type { PeerReadings } from "./node_readings.ts";
 
-/** Names of etcd's, each with the metric of this node that says the same. */
+/** Maps each etcd metric name to the equivalent metric of this node. */
 const SAME = {
   ["etcd_server_has_leader"]: "raft_has_leader",
   ["etcd_server_is_leader"]: "raft_is_leader",
@@ -26,7 +26,7 @@ const SAME = {
   ["etcd_server_proposals_pending"]: "raft_proposals_pending",
   ["etcd_server_proposals_failed_total"]: "raft_proposals_refused_total",
   ["etcd_disk_wal_fsync_duration_seconds"]: "raft_log_sync_duration_seconds",
-  // There is no database beside the log: its sync is the only commit to disk that a write has.
+  // There is no separate backend database. The log fsync is the only disk commit of a write.
   ["etcd_disk_backend_commit_duration_seconds"]: "raft_log_sync_duration_seconds",
   ["etcd_mvcc_db_total_size_in_bytes"]: "raft_store_bytes",
   ["etcd_mvcc_db_total_size_in_use_in_bytes"]: "raft_store_bytes",
@@ -34,7 +34,7 @@ const SAME = {
   ["etcd_debugging_mvcc_watcher_total"]: "raft_watches",
 };
 
-/** A value for each of the others, under its id as etcd writes one. */
+/** Produces one sample per peer, labeled with the peer's id in hexadecimal, as in etcd. */
 function ofPeers<Key extends keyof PeerReadings>(label: "To" | "From", key: Key): {
   readonly labels: readonly string[];
   readonly read: (readings: MetricReadings) => readonly Sample<PeerReadings[Key]>[];
@@ -59,7 +59,7 @@ export const etcdMetrics: readonly Metric[] = [
     metricCatalogue.filter((metric) => metric.name === own).map((metric) => ({ ...metric, name }))
   ),
   gauge("etcd_server_quota_backend_bytes", {
-    // Alerts divide by it: they would take 0 for a full database.
+    // Report "no quota" as +Inf. Alerts divide by this value, and would treat 0 as a full database.
     help: "The storage quota in bytes; +Inf if no quota is set",
     worry: "no quota is set",
     value: ({ quota }) => quota === null ? null : quota.quotaBytes || Infinity,

@@ -1,9 +1,9 @@
 /**
- * The journal of a node: the events that it remembers of itself and its cluster, for `raft events`.
+ * Keeps a node's recent events in memory for `raft events`.
  *
- * The parts of a node tell it as they tell their log lines: one that has a field `event`, a word
- * for programs, is remembered as well. So it costs nothing where nothing happens, and needs no way
- * of its own through the node.
+ * The journal wraps the logger. Any log line with an `event` field, which is a machine-readable
+ * name, is also recorded as an event. Components therefore need no separate event API, and the
+ * journal costs nothing while no events occur.
  *
  * @module
  */
@@ -12,26 +12,25 @@ import type { Clock } from "../../base/runtime/runtime.ts";
 import type { ToldEvent } from "../wire/messages/client_messages.ts";
 import { type LogFields, type Logger, silentLogger } from "./logger.ts";
 
-/** An event as it is kept. */
+/** A stored event. It has a monotonic timestamp instead of an age. */
 type KeptEvent = Omit<ToldEvent, "ageMs"> & { readonly atMs: number };
 
-/** The events that the console is told of where a program wants no log lines. */
+/** Events that are printed to the console even if the application has not configured a logger. */
 const URGENT_EVENTS = ["alarm", "other_code"];
 
-/** A logger that remembers events, and hands every line on. */
+/** A logger that records events and forwards every line to another logger. */
 export class Journal implements Logger {
-  /** Is told each event as it happens. */
+  /** Called synchronously for each event. */
   listener: ((name: string, fields: LogFields) => void) | null = null;
   readonly #logger: Logger;
   readonly #clock: Clock;
   #events: KeptEvent[] = [];
   #last = 0;
-  /** What the console is yet to hear of, once. */
+  /** The urgent events that have not been printed to the console yet. Each is printed only once. */
   readonly #urgent: Set<string>;
-  /** Those who wait for an event. */
+  /** Callbacks of the callers that are waiting for the next event. */
   readonly #waiters = new Set<() => void>();
 
-  /** Creates a journal that remembers nothing yet. */
   constructor(logger: Logger | undefined, clock: Clock) {
     this.#logger = logger ?? silentLogger;
     this.#urgent = new Set(logger === undefined ? URGENT_EVENTS : []);
@@ -54,12 +53,13 @@ export class Journal implements Logger {
     this.#logger.error(message, this.#heard(message, fields));
   }
 
-  /** Remembers an event that is worth no line. */
+  /** Records an event without logging it. */
   note(name: string, message: string, fields: LogFields = {}): void {
     this.listener?.(name, fields);
     const details = JSON.stringify(fields);
     const isLarge = details.length > EVENT_CHARACTERS_MAX;
-    // The next one is told from the last also after a restart, and where two come at once.
+    // Use the wall clock so that event numbers keep increasing across restarts. Add 1 if two events
+    // occur in the same millisecond.
     this.#last = Math.max(this.#last + 1, Math.floor(this.#clock.wallMs()));
     this.#events.push({
       number: this.#last,
@@ -68,14 +68,18 @@ export class Journal implements Logger {
       message: message.slice(0, EVENT_CHARACTERS_MAX),
       details: isLarge ? "{}" : details,
     });
-    // Half are forgotten at once, so that each costs little.
+    // Drop half of the events at once to amortize the cost of copying.
     if (this.#events.length >= 2 * EVENTS_KEPT) this.#events = this.#events.slice(-EVENTS_KEPT);
     this.#wake();
   }
 
-  /** The events with a larger number; where there is none, waits so long for one. */
+  /**
+   * Returns the events with a number greater than `after`. If there are none, waits up to `waitMs`
+   * for one.
+   */
   async since(after: number, waitMs = 0): Promise<ToldEvent[]> {
-    // A number that is yet to come is of an earlier run of this node, whose clock was ahead.
+    // A cursor in the future comes from before a restart, when this node's clock was ahead. Start
+    // from the beginning in that case.
     const told = (): number => after > this.#last ? 0 : after;
     if (this.#last <= told() && waitMs > 0) await this.#next(waitMs);
     const from = told();
@@ -84,7 +88,7 @@ export class Journal implements Logger {
       .map(({ atMs, ...event }) => ({ ...event, ageMs: Math.max(0, Math.round(nowMs - atMs)) }));
   }
 
-  /** Nobody waits any longer. */
+  /** Wakes all callers that are waiting for an event. */
   close(): void {
     this.#wake();
   }
@@ -105,7 +109,9 @@ export class Journal implements Logger {
     for (const end of [...this.#waiters]) end();
   }
 
-  /** The fields for the log line. */
+  /**
+   * Records the line as an event if it has an `event` field. Returns the remaining fields to log.
+   */
   #heard(message: string, fields: LogFields = {}): LogFields {
     const { event, ...rest } = fields;
     if (typeof event !== "string") return fields;

@@ -1,13 +1,15 @@
 /**
- * The limits that clients have met at a node: each refusal is counted for the metrics, and the
- * first of many is said in the log and in `raft events`.
+ * Reports requests that are rejected because a client reached a limit. Every rejection is counted
+ * in the metrics. Reports in the log and in `raft events` are rate limited.
  *
  * @module
  */
 import type { Clock } from "../../base/runtime/runtime.ts";
 import type { Logger } from "./logger.ts";
 
-/** What has a limit that a client can meet, as the metrics name it; none was met. */
+/**
+ * A zero counter for each limit that a client can reach. The keys are the metric's label values.
+ */
 export const NO_REFUSALS = {
   connections: 0,
   ["connections_per_address"]: 0,
@@ -22,47 +24,49 @@ export const NO_REFUSALS = {
   quota: 0,
 };
 
-/** One of them. */
+/** The name of a limit that a client can reach, as it appears in the metrics. */
 export type LimitName = keyof typeof NO_REFUSALS;
 
-/** A refusal in words. */
+/** The description of a rejection, for the log. */
 export interface LimitReport {
-  /** Whom it concerns: the name or the address of a client; empty where it is everybody. */
+  /** The client's name or address. Empty if the limit affects all clients. */
   readonly client: string;
-  /** What was refused, and how much of the limit is used. */
+  /** Describes the rejected request and the current usage of the limit. */
   readonly reason: string;
   readonly fix: string;
 }
 
-/** The same refusal is news again after so long, and that of another client after this. */
+/**
+ * The minimum interval between two log lines about one limit: for the same client, and for a
+ * different client.
+ */
 const SAID_AGAIN_MS = 10 * 60_000;
 const OTHER_CLIENT_MS = 10_000;
 
 export class LimitReports {
-  /** Where it is said; that of the port until there is a node. */
+  /** Initially the logger of the listening port. It is replaced after the node has been created. */
   logger: Logger;
   readonly #clock: Clock;
   readonly #counts = { ...NO_REFUSALS };
-  /** What was said last of each limit, and how many were refused by then. */
+  /** The last logged report for each limit, with the rejection count at that time. */
   readonly #said = new Map<LimitName, { client: string; atMs: number; count: number }>();
 
-  /** Nothing was refused yet. */
   constructor(clock: Clock, logger: Logger) {
     this.#clock = clock;
     this.logger = logger;
   }
 
-  /** How often each limit was met since the start. */
+  /** The number of rejections for each limit since startup. */
   get counts(): Readonly<Record<LimitName, number>> {
     return this.#counts;
   }
 
-  /** Counts a refusal that is said elsewhere. */
+  /** Counts a rejection without logging it, for callers that log it themselves. */
   count(limit: LimitName): void {
     this.#counts[limit] += 1;
   }
 
-  /** Counts a refusal, and says it where it is news. */
+  /** Counts a rejection, and logs it unless this limit was logged recently. */
   refused(limit: LimitName, { client, reason, fix }: LimitReport): void {
     this.count(limit);
     const count = this.#counts[limit];

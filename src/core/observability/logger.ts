@@ -1,34 +1,33 @@
 /**
- * The interface by which a running node logs. This file imports nothing, so that every part may
- * take a logger; the one that writes lines is logtape_logger.ts.
+ * The logging interface of a node. This file has no imports, so any module can depend on it. The
+ * implementation is in logtape_logger.ts.
  *
- * A line never holds the value of a key; the key itself only at the level debug.
+ * A log line never contains the value of a key. The key itself may appear only at debug level.
  *
  * @module
  */
 
-/** What belongs to a line, by name: numbers, words, ids. */
+/** The structured fields of a log line, such as numbers, strings and ids. */
 export type LogFields = Readonly<Record<string, unknown>>;
 
-/** The levels, the least important first. */
+/** The log levels, in order of increasing severity. */
 const logLevels = ["debug", "info", "warn", "error"] as const;
 
-/** One of the levels. */
 export type LogLevel = (typeof logLevels)[number];
 
-/** Takes log lines. Never blocks, never throws. */
+/** Receives a node's log messages. The methods must not block or throw. */
 export interface Logger {
-  /** For whoever looks for a defect. */
+  /** Logs details that help with debugging. */
   debug(message: string, fields?: LogFields): void;
-  /** What an operator wants to know afterwards. */
+  /** Logs a normal event that an operator may want to review later. */
   info(message: string, fields?: LogFields): void;
-  /** What an operator should look at some day. */
+  /** Logs a problem that an operator should investigate, but not urgently. */
   warn(message: string, fields?: LogFields): void;
-  /** What an operator should look at now. */
+  /** Logs a problem that needs an operator's attention now. */
   error(message: string, fields?: LogFields): void;
 }
 
-/** Says nothing: for tests, and for libraries whose user wants no lines. */
+/** A logger that discards all messages. Use it in tests, or to disable logging. */
 export const silentLogger: Logger = {
   debug: () => {},
   info: () => {},
@@ -36,7 +35,7 @@ export const silentLogger: Logger = {
   error: () => {},
 };
 
-/** Writes to another logger, with these fields in every line. */
+/** Returns a logger that adds the fields in `own` to every line and forwards it to `logger`. */
 export function loggerWith(logger: Logger, own: LogFields): Logger {
   return {
     debug: (message, fields) => logger.debug(message, { ...own, ...fields }),

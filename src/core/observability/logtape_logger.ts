@@ -1,5 +1,5 @@
 /**
- * Log lines by `@logtape/logtape`: text for people, or one JSON object a line.
+ * A logger based on `@logtape/logtape`. It writes human-readable text, or one JSON object per line.
  *
  * @module
  */
@@ -7,24 +7,23 @@ import { configureSync, getLogger, type LogRecord } from "@logtape/logtape";
 import { LOG_CHARACTERS_WAITING_MAX } from "../../base/limits.ts";
 import type { LogFields, Logger, LogLevel } from "./logger.ts";
 
-/** How lines are written. */
 export interface LogtapeLoggerOptions {
   readonly level: LogLevel;
   readonly format: "text" | "json";
   readonly isColored: boolean;
-  /** Takes each line, its line end included. */
+  /** Receives each line, including its trailing newline. */
   readonly write: (line: string) => void;
 }
 
-/** A logger whose level can be changed while it is in use. */
+/** A logger whose level can be changed at runtime. */
 export interface LogtapeLogger extends Logger {
-  /** From now on lines below `level` are dropped. */
+  /** Sets the minimum level. Later lines below `level` are dropped. */
   setLevel(level: LogLevel): void;
 }
 
 const CATEGORY = "raft";
 
-/** The names of the levels in the library. */
+/** Maps our log levels to LogTape's level names. */
 const libraryLevels = { debug: "debug", info: "info", warn: "warning", error: "error" } as const;
 
 const levelWords: Readonly<Record<LogRecord["level"], LogLevel>> = {
@@ -38,14 +37,17 @@ const levelWords: Readonly<Record<LogRecord["level"], LogLevel>> = {
 
 const levelColors: Readonly<Record<LogLevel, number>> = { debug: 2, info: 36, warn: 33, error: 31 };
 
-/** What JSON cannot say, as text. */
+/** Converts bigints and errors, which JSON cannot represent, to numbers and messages. */
 function plain(value: unknown): unknown {
   if (typeof value === "bigint") return Number(value);
   if (value instanceof Error) return value.message;
   return value;
 }
 
-/** A field behind the message: bare where it is one word, as JSON where it is not. */
+/**
+ * Formats a field as `name=value`. The value is JSON unless it is a string without whitespace,
+ * quotes or `=`.
+ */
 function formatField([name, value]: readonly [string, unknown]): string {
   const simple = plain(value);
   if (typeof simple === "string") {
@@ -54,7 +56,7 @@ function formatField([name, value]: readonly [string, unknown]): string {
   return `${name}=${JSON.stringify(simple)}`;
 }
 
-/** `06:17:02.123 INFO  Connected to a peer  peer=2` */
+/** Formats a text line, for example `06:17:02.123 INFO  Connected to a peer  peer=2`. */
 function formatText(record: LogRecord, isColored: boolean): string {
   const time = new Date(record.timestamp).toISOString().slice(11, 23);
   const level = levelWords[record.level];
@@ -64,7 +66,10 @@ function formatText(record: LogRecord, isColored: boolean): string {
   return `${time} ${colored} ${String(record.rawMessage)}${fields === "" ? "" : `  ${fields}`}\n`;
 }
 
-/** A field with the name of one of the record's own keys gets the prefix `fields.`. */
+/**
+ * Formats a JSON line. A field named `time`, `level` or `message` gets the prefix `fields.` to
+ * avoid a collision.
+ */
 function formatJson(record: LogRecord): string {
   const own = {
     time: new Date(record.timestamp).toISOString(),
@@ -76,7 +81,10 @@ function formatJson(record: LogRecord): string {
   return `${JSON.stringify({ ...own, ...Object.fromEntries(fields) })}\n`;
 }
 
-/** Creates the logger of this process; a second one replaces the first. */
+/**
+ * Creates the logger of this process. LogTape's configuration is global, so a second call replaces
+ * the first logger.
+ */
 export function createLogtapeLogger(options: LogtapeLoggerOptions): LogtapeLogger {
   const sink = (record: LogRecord): void => {
     options.write(
@@ -89,7 +97,7 @@ export function createLogtapeLogger(options: LogtapeLoggerOptions): LogtapeLogge
       sinks: { lines: sink },
       loggers: [
         { category: CATEGORY, lowestLevel: libraryLevels[level], sinks: ["lines"] },
-        // The library's own talk about itself.
+        // Suppress LogTape's own diagnostic messages.
         { category: ["logtape", "meta"], lowestLevel: "error", sinks: [] },
       ],
     });
@@ -105,41 +113,40 @@ export function createLogtapeLogger(options: LogtapeLoggerOptions): LogtapeLogge
   };
 }
 
-/** What an output works with. */
 export interface LogOutputOptions {
-  /** Writes a line; resolves when the reader's side has taken it. */
+  /** Writes a line. Resolves after the destination has accepted it. */
   readonly write: (line: string) => Promise<void>;
-  /** Lines are taken again, and so many were left out before. */
+  /** Called when output resumes, with the number of lines that were dropped. */
   readonly lost: (count: number) => void;
 }
 
 /**
- * Writes lines for as long as somebody reads them.
+ * A bounded buffer between the logger and its destination, such as a service manager, a container
+ * runtime or a terminal.
  *
- * Where a node's log lines go, which somebody reads: a service manager, a container runtime, a
- * terminal. A reader that has stopped must neither hold the node up nor fill its memory, so lines
- * wait up to a limit, and those beyond it are counted and left out.
+ * A stalled destination must not block the node or exhaust its memory. Lines are therefore buffered
+ * up to a limit. Further lines are dropped and counted.
  */
 export class LogOutput {
   readonly #options: LogOutputOptions;
   #waitingCharacters = 0;
   #lostCount = 0;
 
-  /** Creates an output on which nothing waits. */
   constructor(options: LogOutputOptions) {
     this.#options = options;
   }
 
-  /** Takes a line, or leaves it out where too many wait; never blocks, never throws. */
+  /** Writes a line, or drops it if the buffer is full. Never blocks or throws. */
   write(line: string): void {
-    // What was left out is told first, and that needs a reader.
+    // After the first drop, keep dropping until the buffer has drained, so that the loss is
+    // reported before any newer line.
     if (this.#lostCount > 0 || this.#waitingCharacters >= LOG_CHARACTERS_WAITING_MAX) {
       this.#lostCount += 1;
       return;
     }
     this.#waitingCharacters += line.length;
     const taken = (): void => this.#taken(line.length);
-    // A log that cannot be written is no reason to stop a node.
+    // Ignore write errors. A logging failure must not stop the node.
     this.#options.write(line).then(taken, taken);
   }
 

@@ -1,9 +1,10 @@
 /**
- * Every metric and alarm of a node, as data. `npm run metrics` generates the tables of
- * docs/reference/metrics.md from it.
+ * Defines every metric and alarm of a node. `npm run metrics` generates the tables in
+ * docs/reference/metrics.md from these definitions.
  *
- * Names follow Prometheus: `raft_` in front, but for what every process or server of gRPC has;
- * units in full at the end, `_total` for what only grows. Indexes, terms and counts have no unit.
+ * The names follow Prometheus conventions. They start with `raft_`, except for the standard process
+ * and gRPC server metrics. They end with the full unit name, and counters end with `_total`.
+ * Indexes, terms and counts have no unit.
  *
  * @module
  */
@@ -23,60 +24,59 @@ import {
   lagOf,
 } from "../wire/messages/node_status.ts";
 
-/** What is read for one answer. */
+/** The values that are collected from the node for one scrape. */
 export interface MetricReadings extends NodeReadings {
-  /** Null where nobody can tell. */
+  /** The resource usage of the process, or null if it is unavailable. */
   readonly process: ProcessUsage | null;
-  /** The verdict on the cluster, from this node's status alone. */
+  /** The health of the cluster, evaluated from this node's status only. */
   readonly health: HealthVerdict;
 }
 
-/** One value of a metric. */
+/** One value of a metric, with its labels. */
 export interface Sample<Kind = number> {
   readonly labels: Readonly<Record<string, string>>;
   readonly value: Kind;
 }
 
-/** What people are told of a metric. */
+/** The documentation of a metric. */
 interface Explanation {
-  /** What it says, in a sentence. */
+  /** A one-sentence description, used as the Prometheus help text. */
   readonly help: string;
-  /** When to worry: what it should not be, or do. */
+  /** The condition under which an operator should investigate. */
   readonly worry: string;
 }
 
-/** A metric of single values. */
+/** A gauge or a counter. */
 export interface ValueMetric extends Explanation {
   readonly type: "gauge" | "counter";
   readonly name: string;
   readonly labels: readonly string[];
-  /** The values now; none where there is nothing to say. */
+  /** Returns the current samples. The list is empty if the metric does not apply. */
   readonly read: (readings: MetricReadings) => readonly Sample[];
 }
 
-/** A metric of durations. */
+/** A histogram of durations. */
 export interface HistogramMetric extends Explanation {
   readonly type: "histogram";
   readonly name: string;
   readonly labels: readonly string[];
-  /** What was counted; none where there is nothing to say. */
+  /** Returns the current histograms. The list is empty if the metric does not apply. */
   readonly read: (readings: MetricReadings) => readonly Sample<DurationReadings>[];
 }
 
-/** A metric. */
 export type Metric = ValueMetric | HistogramMetric;
 
 type Value = number | boolean | null;
 
-/** Something that somebody must act upon. */
+/** A condition that requires action by an operator. */
 export interface Alarm {
   readonly name: string;
-  /** What is wrong. */
+  /** A description of the problem. */
   readonly help: string;
   readonly isRaised: (readings: NodeReadings, raft: RaftReadings) => boolean;
 }
 
-/** The alarms that `raft_alarm` tells of. */
+/** The alarms that the `raft_alarm` metric reports. */
 export const alarms: readonly Alarm[] = [
   {
     name: "state_divergence",
@@ -176,7 +176,7 @@ function samples(value: Value): Sample[] {
   return value === null ? [] : [{ labels: {}, value: Number(value) }];
 }
 
-/** What a metric says, and how it is read. */
+/** The documentation of a metric and the function that computes its value. */
 interface Reader<Parts extends readonly unknown[]> extends Explanation {
   readonly value: (...parts: Parts) => Value;
 }
@@ -209,7 +209,7 @@ function raftCounter(name: string, reader: Reader<[RaftReadings]>): Metric {
   return raftMetric("counter", name, reader);
 }
 
-/** A value for each of the others. */
+/** A gauge with one sample per peer. */
 function ofPeers(
   name: string,
   { value, ...words }: Reader<[MetricReadings["status"]["members"][number], MetricReadings]>,
@@ -222,17 +222,17 @@ function ofPeers(
   return { type: "gauge", name, ...words, labels: ["peer"], read };
 }
 
-/** The labels of a metric of calls. */
+/** The label names of the gRPC call metrics. */
 export const CALL_LABELS: readonly string[] = ["grpc_type", "grpc_service", "grpc_method"];
 
-/** How gRPC calls the statuses with which calls end, by their numbers. */
+/** The names of the gRPC status codes, indexed by code. */
 const CALL_CODES = [
   ...["OK", "Canceled", "Unknown", "InvalidArgument", "DeadlineExceeded", "NotFound"],
   ...["AlreadyExists", "PermissionDenied", "ResourceExhausted", "FailedPrecondition", "Aborted"],
   ...["OutOfRange", "Unimplemented", "Internal", "Unavailable", "DataLoss", "Unauthenticated"],
 ];
 
-/** What they say of these calls. */
+/** Returns the metric labels for a gRPC method. */
 export function labelsOf(
   { service, method, isStream }: CallReadings,
 ): Readonly<Record<string, string>> {
@@ -250,9 +250,8 @@ function leads({ status }: MetricReadings): boolean {
   return status.role === "leader";
 }
 
-/** Every metric. */
 export const metricCatalogue: readonly Metric[] = [
-  // The node.
+  // Node.
   {
     type: "gauge",
     name: "raft_build_info",
@@ -336,7 +335,7 @@ export const metricCatalogue: readonly Metric[] = [
     value: ({ backups }) => backups?.failedCount ?? null,
   }),
 
-  // Who leads.
+  // Leadership.
   gauge("raft_is_leader", {
     help: "1 if this node is the leader, otherwise 0",
     worry: "the sum over the cluster differs from 1 for several seconds",
@@ -381,7 +380,7 @@ export const metricCatalogue: readonly Metric[] = [
       })),
   },
 
-  // The log.
+  // Log.
   gauge("raft_commit_index", {
     help: "Index of the last log entry that is known to be committed",
     worry: "it stops increasing while `raft_proposals_pending` is above 0",
@@ -431,7 +430,7 @@ export const metricCatalogue: readonly Metric[] = [
     value: ({ stateAgeMs }) => stateAgeMs === null ? null : stateAgeMs / 1000,
   }),
 
-  // Commands of clients.
+  // Client commands.
   raftCounter("raft_proposals_total", {
     help: "Commands appended to the log while this node was the leader",
     worry: "it stops increasing while clients write",
@@ -453,7 +452,7 @@ export const metricCatalogue: readonly Metric[] = [
     value: ({ proposals }) => proposals.unknown,
   }),
 
-  // Members.
+  // Membership.
   gauge("raft_voters", {
     help: "Number of voting members",
     worry: "an even number, or fewer than expected",
@@ -544,7 +543,7 @@ export const metricCatalogue: readonly Metric[] = [
     value: ({ isRestoring }) => isRestoring,
   }),
 
-  // The state.
+  // State machine and clients.
   gauge("raft_keys", {
     help: "Number of keys in the key-value store",
     worry: "the keys approach the memory size of the machine",
@@ -607,7 +606,7 @@ export const metricCatalogue: readonly Metric[] = [
     value: ({ deniedRequests }) => deniedRequests,
   }),
 
-  // The calls of etcd's clients, under the names that every server of gRPC has for them.
+  // etcd API calls, under the standard metric names of gRPC servers.
   {
     type: "counter",
     name: "grpc_server_started_total",
@@ -632,7 +631,7 @@ export const metricCatalogue: readonly Metric[] = [
       ),
   },
 
-  // The process.
+  // Process.
   gauge("process_resident_memory_bytes", {
     help: "Resident memory of the process",
     worry: "near the memory size of the machine",

@@ -1,7 +1,9 @@
 /**
- * The readings of a running node at a moment: its status, and what it has counted since its start.
- * Reading costs something; what is read is kept anyway. What is counted is counted where something
- * happens seldom or once a batch, never once a command; but for the calls of etcd's clients.
+ * The values that metrics read from a running node: its status, and its counters since startup.
+ *
+ * Collecting the readings has a cost, but maintaining them is nearly free. Most are values that the
+ * node keeps anyway. Counters are updated on rare events or once per batch, never once per command.
+ * The exception is the counters for etcd API calls.
  *
  * @module
  */
@@ -9,182 +11,200 @@ import type { Index, NodeId } from "../../base/types.ts";
 import type { LimitName } from "./limit_reports.ts";
 import type { StatusAnswer } from "../wire/messages/client_messages.ts";
 
-/** The commands that clients of this node proposed. */
+/** Counters for the commands that this node's clients have proposed. */
 export interface ProposalReadings {
-  /** How many came into its log. */
+  /** The number of commands appended to this node's log. */
   readonly logged: number;
-  /** How many wait for the log, or in it to be applied. */
+  /** The number of commands that are waiting to be appended or applied. */
   readonly pending: number;
-  /** How many were refused: not applied. */
+  /** The number of rejected commands. They were not applied. */
   readonly refused: number;
-  /** How many were answered as unknown: they may have been applied. */
+  /** The number of commands that failed with an unknown outcome. They may have been applied. */
   readonly unknown: number;
 }
 
-/** The snapshots of the state. */
+/** Counters for the snapshots that this node has taken or received. */
 export interface SnapshotReadings {
-  /** How many were taken here, and the time that took. */
+  /** The number of snapshots that this node has taken, and their total duration. */
   readonly taken: number;
   readonly takenSeconds: number;
-  /** How many could not be taken; and whether that was so with the last one. */
+  /** The number of failed attempts to take a snapshot, and whether the last attempt failed. */
   readonly failed: number;
   readonly lastFailed: boolean;
-  /** How many came from a leader; and whether the last one could not be stored. */
+  /** The number of snapshots received from a leader, and whether storing one failed recently. */
   readonly received: number;
   readonly notReceived: boolean;
-  /** How many were found to be of no use; and whether one was of late. */
+  /** The number of corrupt or unreadable snapshots, and whether one was found in the last hour. */
   readonly unusable: number;
   readonly recentlyUnusable: boolean;
 }
 
-/** What only a node can tell that takes part in a cluster. */
+/** Readings that exist only after the node has become part of a cluster. */
 export interface RaftReadings {
   readonly durableIndex: Index;
-  /** How often a leader was elected, this node or another, as far as it was heard of. */
+  /** The number of leader elections that this node has seen, including those that it won. */
   readonly leaderChanges: number;
-  /** Milliseconds since the state is known to have held all that was committed; null: not known. */
+  /**
+   * Milliseconds since the state was last known to include all committed entries. Null if unknown.
+   */
   readonly stateAgeMs: number | null;
-  /** How long it takes until a batch of entries is durable. */
+  /** The time needed to write and fsync a batch of entries. */
   readonly syncs: DurationReadings;
   readonly proposals: ProposalReadings;
   readonly snapshots: SnapshotReadings;
-  /** Its state is wrong: it serves nobody. */
+  /**
+   * True if this node's state has diverged from the majority, so that it rejects client requests.
+   */
   readonly deviates: boolean;
-  /** Its state machine has failed at an entry. */
+  /** True if the state machine has thrown an exception at a log entry. */
   readonly isStuck: boolean;
-  /** Nothing becomes durable. */
+  /** True if fsyncs are pending and none has completed for two election timeouts. */
   readonly isStalled: boolean;
-  /** There is no room for more of the log. */
+  /** True if there is no space left for the log. */
   readonly isFull: boolean;
-  /** The data directory is not in its place. */
+  /** True if the data directory has been removed or replaced. */
   readonly isDirectoryGone: boolean;
-  /** A snapshot replaces the state: no read is answered. */
+  /**
+   * True while the state is being restored from a snapshot. No reads are served during that time.
+   */
   readonly isRestoring: boolean;
   readonly sessions: number;
   readonly rememberedAnswers: number;
 }
 
-/** How large the key-value store is, and may get. */
+/** The size and the quota of the key-value store. */
 export interface QuotaReadings {
   readonly usedBytes: number;
-  /** 0 for no bound. */
+  /** 0 if no quota is set. */
   readonly quotaBytes: number;
-  /** 1 where it is nearly full, 2 where it is full and takes no writes. */
+  /**
+   * 0 if there is enough space, 1 if the store is nearly full, 2 if it is full and rejects writes.
+   */
   readonly fullness: 0 | 1 | 2;
 }
 
-/** The watches that are open at a node. */
+/** Counters for the watches on a node. */
 export interface WatchReadings {
   readonly count: number;
-  /** How often one was told of a change. */
+  /** The number of changes delivered, counted once per watch. */
   readonly toldCount: number;
 }
 
-/** The calls of one method of gRPC. */
+/** Counters for the calls of one gRPC method. */
 export interface CallReadings {
   readonly service: string;
   readonly method: string;
-  /** Whether such a call goes on until one side ends it. */
+  /** True for a streaming method, whose calls stay open until one side ends them. */
   readonly isStream: boolean;
   readonly begun: number;
-  /** How many have ended, by the number of their status. */
+  /** The number of completed calls, indexed by gRPC status code. */
   readonly ended: readonly number[];
-  /** How long those took; null where they wait for others, as streams and locks do. */
+  /**
+   * The durations of completed calls. Null for methods that wait indefinitely, such as streams and
+   * locks.
+   */
   readonly durations: DurationReadings | null;
-  /** Their messages, in gRPC. */
+  /** The total size of the gRPC messages sent and received, in bytes. */
   readonly sentBytes: number;
   readonly receivedBytes: number;
 }
 
-/** What went to another member, and came from it. */
+/** Traffic counters for one peer. */
 export interface PeerReadings {
   readonly id: NodeId;
   readonly sentBytes: number;
   readonly receivedBytes: number;
-  /** Messages that were not sent, for want of a connection. */
+  /** The number of messages that were dropped because the peer was not connected. */
   readonly droppedCount: number;
-  /** From a heartbeat to its answer, while this node led. */
+  /** The times from a heartbeat to its response, measured while this node was the leader. */
   readonly roundTrips: DurationReadings;
 }
 
-/** The certificate of a node. */
+/** The expiry state of a node's TLS certificate. */
 export interface CertificateReadings {
-  /** When it ends, in milliseconds since 1970; and when its authority does. */
+  /** The expiry times of the node certificate and the CA certificate, in Unix milliseconds. */
   readonly expiresAtMs: number;
   readonly authorityExpiresAtMs: number;
-  /** One of them ends soon, or a new one cannot be used. */
+  /** True if either certificate expires soon, or if a new certificate is unusable. */
   readonly isDue: boolean;
 }
 
-/** The backups of a cluster, as one of its nodes sees them at their place. */
+/** The state of the cluster's backups, as this node sees it at the backup destination. */
 export interface BackupReadings {
-  /** Milliseconds since the last verified one was begun; null where none is known. */
+  /** Milliseconds since the start of the last verified backup. Null if none is known. */
   readonly ageMs: number | null;
   readonly isLate: boolean;
-  /** How often this node could not write one, or read the place. */
+  /**
+   * The number of times that this node failed to write a backup or to read the backup destination.
+   */
   readonly failedCount: number;
-  /** True if the backups of this cluster are held or retired, so that no restore takes them. */
+  /**
+   * True if this cluster's backups are held or retired, so that an automatic restore does not use
+   * them.
+   */
   readonly hasConflict?: boolean;
 }
 
-/** What can be read off a node. */
+/** All values that metrics read from a node. */
 export interface NodeReadings {
   readonly status: Omit<StatusAnswer, "type" | "requestId">;
-  /** Null before its cluster has formed. */
+  /** Null until the node has become part of a cluster. */
   readonly raft: RaftReadings | null;
-  /** Set while the node joins an existing cluster and has not copied its data yet. */
+  /** Set while the node is joining an existing cluster and has not copied the data yet. */
   readonly lacksData?: true;
-  /** What the log takes on disk; null where it does not say. */
+  /** The disk usage of the log. Null if the log implementation does not report it. */
   readonly log: { readonly segments: number; readonly bytes: number } | null;
-  /** The size of the newest snapshot, 0 for none. */
+  /** The size of the newest snapshot in bytes, or 0 if there is none. */
   readonly snapshotBytes: number;
   readonly clientConnections: number;
-  /** How often clients were refused something for a limit, by its name. */
+  /** The number of rejections for each client limit. */
   readonly limitRefusals: Readonly<Record<LimitName, number>>;
-  /** How large the key-value store is, and may get; null for another state machine. */
+  /** The size and the quota of the key-value store. Null for other state machines. */
   readonly quota: QuotaReadings | null;
-  /** Requests of clients that may not ask them. */
+  /** The number of requests that were denied because the client lacked permission. */
   readonly deniedRequests: number;
-  /** Of the key-value store; null for another state machine. */
+  /** The number of keys and leases in the key-value store. Null for other state machines. */
   readonly keys: number | null;
   readonly leases: number | null;
-  /** Of the state machine; null for one without. */
+  /** Null if the state machine does not support watches. */
   readonly watches: WatchReadings | null;
   readonly peers: readonly PeerReadings[];
-  /** The calls of etcd's clients; none where there is no port for them. */
+  /** Counters for each etcd API method. Empty if the etcd port is not enabled. */
   readonly etcdCalls: readonly CallReadings[];
-  /** Null for a node without TLS. */
+  /** Null if the node does not use TLS. */
   readonly certificate: CertificateReadings | null;
-  /** Left out where the node is told of no place for them. */
+  /** Omitted if no backup destination is configured. */
   readonly backups?: BackupReadings;
 }
 
-/** The upper bounds of the buckets, in seconds: from a fast disk to one that stands still. */
+/**
+ * The upper bounds of the histogram buckets, in seconds. They range from a fast disk to a stalled
+ * disk.
+ */
 const BOUNDS_SECONDS = [
   ...[0.0005, 0.001, 0.002, 0.004, 0.008, 0.016, 0.032, 0.064],
   ...[0.128, 0.256, 0.512, 1, 2, 4, 8],
 ] as const;
 
-/** What was counted so far. */
+/** The current values of a duration histogram. */
 export interface DurationReadings {
-  /** How often it took at most so long, for each bound; the next ones include the ones before. */
+  /** Cumulative buckets: `count` is the number of observations that took at most `seconds`. */
   readonly buckets: readonly { readonly seconds: number; readonly count: number }[];
-  /** How often it happened. */
+  /** The total number of observations. */
   readonly count: number;
-  /** How long it took altogether. */
+  /** The sum of all observed durations. */
   readonly totalSeconds: number;
 }
 
 /**
- * Counts how long something took: an addition and a few comparisons each time, cheap enough for
- * what happens once a batch.
+ * A histogram of durations. Each observation costs an addition and a few comparisons, which is
+ * cheap enough to run once per batch.
  */
 export class DurationHistogram {
-  /** One for each bound, and one for what took longer. */
+  /** One counter per bucket, plus one for durations above the last bound. */
   readonly #counts = BOUNDS_SECONDS.map(() => 0).concat(0);
   #totalMs = 0;
 
-  /** It took so long. */
   add(durationMs: number): void {
     const seconds = durationMs / 1000;
     let bucket = 0;
@@ -193,7 +213,7 @@ export class DurationHistogram {
     this.#totalMs += durationMs;
   }
 
-  /** What was counted so far. */
+  /** Returns the current cumulative bucket counts and the totals. */
   read(): DurationReadings {
     let count = 0;
     const buckets = BOUNDS_SECONDS.map((seconds, bucket) => {

@@ -1,6 +1,6 @@
 /**
- * Metrics by prom-client, in the text format of Prometheus. Nothing is counted here: each metric is
- * read off the node when it is asked for.
+ * Renders metrics in the Prometheus text format with prom-client. This module keeps no counters.
+ * All values are read from the node on each scrape.
  *
  * @module
  */
@@ -13,23 +13,23 @@ import {
 } from "./metric_catalogue.ts";
 import type { DurationReadings } from "./node_readings.ts";
 
-/** The metrics of one node. */
 export interface PrometheusMetrics {
-  /** The type of the text. */
+  /** The HTTP content type of the text. */
   readonly contentType: string;
-  /** The metrics as they are now. */
+  /** Renders the current metrics in the Prometheus text format. */
   text(): Promise<string>;
 }
 
 /**
- * Loads prom-client and declares every metric; `read` is called once for each text. `more` are
- * metrics beside those of the catalogue.
+ * Loads prom-client and registers every metric. `read` is called once per scrape. `more` lists
+ * metrics to register in addition to the catalogue.
  */
 export async function loadPrometheusMetrics(
   read: () => MetricReadings,
   more: readonly Metric[] = [],
 ): Promise<PrometheusMetrics> {
-  // A CommonJS module: some runtimes hand out its names, others its default.
+  // prom-client is a CommonJS module. Some runtimes expose named exports, and others only a default
+  // export.
   const module: object = await import("prom-client");
   const client = ("default" in module ? module.default : module) as typeof PrometheusClient;
   const registry = new client.Registry();
@@ -43,8 +43,8 @@ export async function loadPrometheusMetrics(
       aggregator: "sum",
       values: values(metric, latest),
     });
-    // Of a metric a registry uses its name, and what it is when it is asked for. The library's own
-    // metrics count themselves; here all is counted already.
+    // The registry needs only a metric's `name` and `get`. The library's metric classes are not
+    // used, because they keep their own counters and the node already has the values.
     registry.registerMetric({ name, get } as unknown as PrometheusClient.Metric);
   }
   return {
@@ -56,7 +56,7 @@ export async function loadPrometheusMetrics(
   };
 }
 
-/** A line of the text: without a name of its own it has that of its metric. */
+/** One line of the output. `metricName` defaults to the name of the metric. */
 interface Line extends Sample {
   readonly metricName?: string;
 }

@@ -1,6 +1,6 @@
 /**
- * The writer of trace files: the transitions of cores, one JSON object a line, as the TLA+ trace
- * reader of etcd-io/raft takes them: see docs/internals/traces.md.
+ * Writes the state transitions of consensus cores to a trace file, one JSON object per line. The
+ * format is that of the TLA+ trace validation in etcd-io/raft. See docs/internals/traces.md.
  *
  * @module
  */
@@ -8,24 +8,25 @@ import type { Tracer, Transition } from "../consensus/tracing.ts";
 import type { Clock, File, Runtime } from "../../base/runtime/runtime.ts";
 import type { Logger } from "./logger.ts";
 
-/** Lines wait for the end of the turn, or until they have this many characters. */
+/**
+ * Lines are buffered until the next event loop iteration, or until they reach this many characters.
+ */
 const PENDING_CHARACTERS_MAX = 1024 * 1024;
 
 const utf8 = new TextEncoder();
 
-/** The digits of a position: enough for any file. */
+/** Positions are zero-padded to this many digits, which is enough for any file size. */
 const POSITION_DIGITS = 16;
 
 /**
- * One line of a trace, without its end. `position` says where it stands among the others: etcd's
- * validate.sh sorts by the text behind the second colon.
+ * Formats one trace line, without a newline. `position` defines the order of the lines, because
+ * etcd's validate.sh sorts them by the text after the second colon.
  */
 function traceLine(transition: Transition, position: number): string {
   const ts = String(position).padStart(POSITION_DIGITS, "0");
   return JSON.stringify({ tag: "trace", ts, event: transition });
 }
 
-/** A file that traces go to. */
 export class TraceWriter {
   readonly #file: File;
   readonly #clock: Clock;
@@ -43,9 +44,9 @@ export class TraceWriter {
   }
 
   /**
-   * Opens `path` and writes behind what it holds.
+   * Opens `path` and appends to its existing content.
    *
-   * @throws {FileError} If it cannot be opened.
+   * @throws {FileError} If the file cannot be opened.
    */
   static async open(runtime: Runtime, path: string, logger: Logger): Promise<TraceWriter> {
     const file = await runtime.files.open(path, "write");
@@ -53,9 +54,9 @@ export class TraceWriter {
   }
 
   /**
-   * Opens `path` for a trace of its own, and forgets what it held.
+   * Opens `path` for a new trace, and discards its existing content.
    *
-   * @throws {FileError} If it cannot be opened.
+   * @throws {FileError} If the file cannot be opened.
    */
   static async create(runtime: Runtime, path: string, logger: Logger): Promise<TraceWriter> {
     const file = await runtime.files.open(path, "write");
@@ -63,10 +64,13 @@ export class TraceWriter {
     return new TraceWriter(file, 0, { clock: runtime.clock, logger });
   }
 
-  /** Takes transitions, of one core or of several in one order. */
+  /**
+   * Records a transition. Several cores may share this tracer, which puts their transitions into
+   * one order.
+   */
   readonly tracer: Tracer = (transition) => {
     if (this.#failed) return;
-    // All of it is ASCII, so that characters are bytes.
+    // The trace is pure ASCII, so string lengths equal byte offsets.
     this.#pending += `${traceLine(transition, this.#position + this.#pending.length)}\n`;
     if (this.#pending.length >= PENDING_CHARACTERS_MAX) this.#flush();
     if (this.#scheduled) return;
@@ -77,14 +81,14 @@ export class TraceWriter {
     });
   };
 
-  /** Writes what waits, and closes the file. */
+  /** Flushes the buffered lines and closes the file. */
   async close(): Promise<void> {
     this.#flush();
     this.#failed = true;
     await this.#file.close();
   }
 
-  /** A trace that cannot be written harms nobody: the node goes on without. */
+  /** Writes the buffered lines. A write error only disables tracing, and the node keeps running. */
   #flush(): void {
     if (this.#failed || this.#pending === "") return;
     const bytes = utf8.encode(this.#pending);
