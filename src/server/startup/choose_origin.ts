@@ -1,6 +1,6 @@
 /**
- * The part of the startup decision that reads the restore flags: whether a new cluster starts empty
- * or from the latest backup.
+ * The part of the startup decision that uses the restore flags to choose whether a new cluster
+ * starts empty or from the latest backup.
  *
  * @module
  */
@@ -8,10 +8,13 @@ import { deriveClusterId } from "./cluster_id.ts";
 import type { StartupReason } from "./startup_decision.ts";
 import type { StartupFacts } from "./startup_facts.ts";
 
-/** What a new cluster starts with. */
+/** The initial data of a new cluster. */
 export type Origin = "empty" | "backup";
 
-/** Returns the origin, or the reason why the destination allows no new cluster. */
+/**
+ * Returns the origin, or the reason why the state of the backup destination prevents creating a
+ * cluster.
+ */
 export function chooseOrigin(
   { options, backups }: Pick<StartupFacts, "options" | "backups">,
 ): Origin | StartupReason {
@@ -20,7 +23,8 @@ export function chooseOrigin(
   const { formation, clusterName } = options;
   if (listing.kind === "pending") return { code: "destination_pending" };
   if (mayBeNew && !wantsLatest) {
-    // Only a list of several peers gives a cluster id that an earlier cluster may have had.
+    // A cluster id can repeat an earlier one only if it is derived from a list of several peers.
+    // Other ids are unique.
     if (formation.kind !== "peers" || formation.peers.length === 1) return "empty";
     if (listing.kind === "unreadable") return { code: "destination_unreadable" };
     const listedId = deriveClusterId(clusterName, formation.peers);

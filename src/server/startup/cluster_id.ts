@@ -1,20 +1,18 @@
 /**
- * The id of a cluster that forms from a list: every node derives the same one from it.
+ * Derives a cluster id from the list of initial members, so that every node computes the same id.
  *
  * @module
  */
 import type { Address, ClusterId, Member, NodeId } from "../../base/types.ts";
 
-/** The parameters of FNV-1a with 128 bits. */
+/** The parameters of the 128-bit FNV-1a hash. */
 const FNV_OFFSET = 0x6c62272e07bb014262b821756295c58dn;
 const FNV_PRIME = 0x0000000001000000000000000000013bn;
 const MASK = (1n << 128n) - 1n;
 
 /**
- * Derives the id from the name and the members. The order of the list does not matter.
- *
- * @param clusterName The name that people gave the cluster; may be empty.
- * @param members Every node that forms the cluster.
+ * Derives the cluster id from the cluster name, which may be empty, and all initial members. The
+ * order of `members` does not matter.
  */
 export function deriveClusterId(
   clusterName: string,
@@ -30,8 +28,8 @@ export function deriveClusterId(
 }
 
 /**
- * The id of a cluster whose initial members discovered each other. It includes their instance ids,
- * so new data directories at the same addresses get a different id.
+ * Derives the id of a cluster whose initial members discovered each other. The hash includes their
+ * instance ids, so new data directories at the same addresses produce a different id.
  */
 export function clusterIdOf(clusterName: string, members: readonly Member[]): ClusterId {
   const named = members.map(({ id, address, instanceId }) => ({

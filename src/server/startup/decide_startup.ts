@@ -1,16 +1,17 @@
 /**
- * The startup decision: whether a node resumes, joins, bootstraps, restores, waits or refuses.
- * It is a pure function. The CLI, the library and the simulator gather its facts and act on it.
+ * The startup decision: whether a node resumes, joins, bootstraps, restores, waits or refuses to
+ * start. It is a pure function. The CLI, the library and the simulator gather its input and act on
+ * the result.
  *
- * An empty node asks these questions in order:
+ * For a node with an empty data directory, the steps are:
  *
- * 1. Is a cluster running that this node was pointed at? It joins that cluster. If there are two,
- *    it waits.
- * 2. What would a new cluster start with: nothing, or the latest backup? (`choose_origin.ts`)
- * 3. Could the cluster be alive although no member has responded? Then it waits.
- * 4. Which node creates the cluster? (`listed_creator.ts`, `discovered_members.ts`)
+ * 1. If the node's configuration leads to a running cluster, join that cluster. If it leads to two,
+ *    wait.
+ * 2. Choose whether a new cluster would start empty or from the latest backup (`choose_origin.ts`).
+ * 3. If the cluster could still be running although no member has responded, wait.
+ * 4. Choose the node that creates the cluster (`listed_creator.ts`, `discovered_members.ts`).
  *
- * docs/reference/failure-scenarios.md lists the forks that these rules cannot prevent.
+ * docs/reference/failure-scenarios.md lists the split-brain cases that these rules cannot prevent.
  *
  * @module
  */
@@ -36,8 +37,8 @@ export function decideStartup(given: StartupFacts): StartupDecision {
   const { options: { formation }, directory, backups } = given;
   if (directory.kind === "member") return { action: "resume" };
   if (formation.kind === "existing") return { action: "refuse", reason: { code: "no_formation" } };
-  // Without a destination there is nothing to probe for. A list of peers is safe by itself, because
-  // every listed node must accept the new cluster.
+  // Without a backup destination, these two modes need no probes. A list of peers is safe by
+  // itself, because every listed node must accept the new cluster.
   if (backups === null && formation.kind === "bootstrap") return bootstrap("alone");
   if (backups === null && formation.kind === "peers") return bootstrap("listed");
   const facts = { ...given, directory };
@@ -60,8 +61,8 @@ function decideOnRunningCluster(facts: EmptyNodeFacts): StartupDecision | null {
   }
   const isConfigured = members.some(({ source }) => source === "configured");
   if (formation.kind === "peers" && isConfigured) {
-    // The other peers may have counted this directory before it crashed. If they have not, they
-    // reject it and report how to rejoin.
+    // The other peers may have accepted this directory as an initial member before this node
+    // crashed. If they have not, they reject the node and report how to rejoin.
     const wasCounted = facts.directory.formingClusterId === cluster.clusterId;
     const isListed = cluster.clusterId === deriveClusterId(clusterName, formation.peers);
     if (wasCounted || (isListed && !backups?.wantsLatest)) return bootstrap("listed");
@@ -82,7 +83,8 @@ function decideOnNewCluster(facts: EmptyNodeFacts): StartupDecision {
   }
   if (address === null) return wait({ code: "no_address" });
   if (!mayCreate(facts)) return wait(findLostCluster(facts, "empty") ?? { code: "no_member" });
-  // Another initial member may have created the empty cluster already, so this commitment is final.
+  // This node has committed to an empty cluster. The commitment is final, because another initial
+  // member may already have created that cluster.
   if (formation.kind === "find" && own.isWritten && !own.restores && own.knownClusterId === "") {
     return completeAgreement(facts);
   }
@@ -108,7 +110,11 @@ function mayCreate({ options: { formation } }: EmptyNodeFacts): boolean {
   return formation.kind === "find" ? formation.expect !== null : formation.kind !== "join";
 }
 
-/** True if the node was pointed at the probed cluster. Being dialed by a cluster is not enough. */
+/**
+ * True if the probed cluster is one that this node may join: it is at a configured address, is
+ * remembered in the data directory, or is recorded at the backup destination. An inbound connection
+ * from a cluster is not enough.
+ */
 function isOwn(probe: Probe, { directory, backups }: EmptyNodeFacts): boolean {
   const clusterId = clusterIdAt(probe);
   return probe.source === "configured" || clusterId === directory.own.knownClusterId ||
@@ -116,8 +122,9 @@ function isOwn(probe: Probe, { directory, backups }: EmptyNodeFacts): boolean {
 }
 
 /**
- * A running cluster of this name that this node must not join. It may still be this node's cluster,
- * seen through stale DNS or under a new id, so no second cluster is created beside it.
+ * Looks for a running cluster with the same name that this node must not join. That cluster may
+ * still be this node's own, seen through stale DNS or under a new id, so the node must not create a
+ * second cluster.
  */
 function findForeignCluster(facts: EmptyNodeFacts): StartupReason | null {
   const [cluster] = distinctClusters(
@@ -127,8 +134,9 @@ function findForeignCluster(facts: EmptyNodeFacts): StartupReason | null {
 }
 
 /**
- * True if the operator has declared that a recorded address no longer matters: with `--new` alone,
- * or with a `--restore-after` of zero.
+ * True if the operator has chosen to ignore a member address that is recorded at the backup
+ * destination. The operator does so with `--new` without `--restore`, or with a `--restore-after`
+ * of zero.
  */
 function isWaived({ source }: Probe, { backups }: EmptyNodeFacts): boolean {
   if (source !== "recorded" || backups === null) return false;
@@ -147,8 +155,8 @@ function findUntrusted(facts: EmptyNodeFacts, origin: Origin): StartupReason | n
 }
 
 /**
- * Evidence that a cluster existed, although no member with data responds. Only a backup of that
- * cluster's history may replace it.
+ * Looks for evidence that a cluster existed, although no member with data responds. Such a cluster
+ * may be replaced only by restoring a backup from its own history.
  */
 function findLostCluster(facts: EmptyNodeFacts, origin: Origin): StartupReason | null {
   const { options, directory: { own }, probes, backups } = facts;
@@ -168,7 +176,10 @@ function findLostCluster(facts: EmptyNodeFacts, origin: Origin): StartupReason |
   return lost === undefined ? null : { code: "cluster_lost", ...lost };
 }
 
-/** An address that does not respond may belong to a member with data. */
+/**
+ * Returns a reason to wait if an address does not respond, because it may belong to a member that
+ * has data.
+ */
 function findUnreachable(facts: EmptyNodeFacts, origin: Origin): StartupReason | null {
   const { probes, backups } = facts;
   const isListed = formsFromList(facts, origin);
@@ -176,7 +187,8 @@ function findUnreachable(facts: EmptyNodeFacts, origin: Origin): StartupReason |
   for (const probe of probes) {
     const { address, source, result, inconclusiveMs } = probe;
     if (source === "recorded") {
-      // If a node of another cluster has the address, the member may be alive at a new one.
+      // If a node of another cluster has taken the address, the member may still be running at a
+      // new address.
       const isInconclusive = result.kind === "unreachable" || result.kind === "other_name";
       if (!isInconclusive || !isCurrentMember(probe, facts) || isWaived(probe, facts)) continue;
     } else if (result.kind !== "unreachable" || isListed) continue;
@@ -191,11 +203,12 @@ function isCurrentMember({ address }: Probe, { backups }: EmptyNodeFacts): boole
 }
 
 /**
- * True if the listed peers form an empty cluster together, under the id that the list gives.
+ * True if the listed peers bootstrap an empty cluster together, with the id derived from the list.
  *
- * They do so only with `--new` alone, or if a peer has already begun. Otherwise one node bootstraps
- * alone with a random id: an empty destination may be an unmounted share, and an empty cluster with
- * the old id cannot write backups beside those of the lost cluster.
+ * They do so only with `--new` without `--restore`, or if a peer has already started that
+ * bootstrap. Otherwise one node bootstraps alone with a random id. The reason is that an empty
+ * backup destination may be an unmounted share, and an empty cluster with the old id cannot write
+ * its backups next to those of the lost cluster.
  */
 function formsFromList({ options, probes, backups }: EmptyNodeFacts, origin: Origin): boolean {
   const { formation, clusterName } = options;
@@ -205,10 +218,11 @@ function formsFromList({ options, probes, backups }: EmptyNodeFacts, origin: Ori
     probes.some(({ result }) => result.kind === "forming" && result.clusterId === listedId);
 }
 
-/** The backup destination allows no new cluster. */
+/** Decides between waiting and refusing after `chooseOrigin` has ruled out a new cluster. */
 function stopForOrigin(facts: EmptyNodeFacts, reason: StartupReason): StartupDecision {
   if (reason.code === "destination_pending") return wait(reason);
-  // This directory may be an initial member of the cluster that wrote the backups.
+  // A directory with an unfinished bootstrap may be an initial member of the cluster that wrote the
+  // backups. In that case, wait for the unreachable peers.
   const down = facts.directory.formingClusterId === null
     ? undefined
     : facts.probes.find(({ source, result }) =>
@@ -218,7 +232,10 @@ function stopForOrigin(facts: EmptyNodeFacts, reason: StartupReason): StartupDec
   return wait({ code: "unreachable", address: down.address, detail: down.result.detail });
 }
 
-/** A node with an id exits, so that its operator sees the error. A node with discovery waits. */
+/**
+ * A node with a fixed id refuses to start, so that the operator sees the error. A node that uses
+ * discovery waits instead.
+ */
 function stop({ options }: EmptyNodeFacts, reason: StartupReason): StartupDecision {
   return { action: options.formation.kind === "find" ? "wait" : "refuse", reason };
 }

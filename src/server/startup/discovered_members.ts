@@ -3,13 +3,14 @@
  * members of a new cluster.
  *
  * 1. Each node proposes the `expect` nodes with the lowest instance ids.
- * 2. A node commits to the list, durably, after every listed node has proposed it for a while. The
- *    delay gives DNS time to settle, and a running cluster time to dial the node.
+ * 2. A node durably commits to the list after every listed node has proposed the same list for some
+ *    time. The delay gives DNS time to settle, and gives a running cluster time to connect to the
+ *    node.
  * 3. The cluster is created after every listed node has committed. For a restore, the first listed
- *    node restores and the others join it.
+ *    node restores the backup and the others join that node.
  *
- * A node commits to one list at a time, so two clusters need two disjoint sets of empty nodes that
- * never see each other.
+ * A node commits to only one list at a time. Two clusters can therefore form only from two disjoint
+ * sets of empty nodes that never see each other.
  *
  * @module
  */
@@ -20,25 +21,28 @@ import type { Origin } from "./choose_origin.ts";
 import { type StartupDecision, type StartupReason, wait } from "./startup_decision.ts";
 import type { EmptyNodeFacts, Probe } from "./startup_facts.ts";
 
-/** Another empty node. */
+/** Another node with an empty data directory. */
 interface Peer extends Newcomer {
   readonly address: Address;
   readonly isConfigured: boolean;
 }
 
-/** What the earlier steps of the decision have established. */
+/** The results of the earlier steps of the startup decision. */
 interface Plan {
   readonly origin: Origin;
   readonly address: Address;
   readonly expect: number;
 }
 
-/** The caller has checked that no cluster is running and that no wait is due. */
+/**
+ * Returns this node's next step in the agreement. The caller must have checked that no cluster is
+ * running and that there is no other reason to wait.
+ */
 export function agreeOnMembers(facts: EmptyNodeFacts, plan: Plan): StartupDecision {
   const { directory: { own }, probes } = facts;
   if (own.isWritten) {
-    // A commitment to restore is no use if the backup is gone, and one to start empty is no use
-    // after another cluster has been seen.
+    // A commitment to restore cannot be completed if the backup is gone. A commitment to start
+    // empty reaches this point only after another cluster has been seen, and is withdrawn.
     if (own.restores && plan.origin === "backup") return completeAgreement(facts);
     return own.restores ? wait({ code: "no_backup" }) : { action: "withdraw" };
   }
@@ -49,7 +53,10 @@ export function agreeOnMembers(facts: EmptyNodeFacts, plan: Plan): StartupDecisi
   return propose(facts, plan);
 }
 
-/** This node has committed to a list, and waits until the other listed nodes have. */
+/**
+ * Returns the next step for a node that has committed to a list. The node waits until the other
+ * listed nodes have committed too.
+ */
 export function completeAgreement(facts: EmptyNodeFacts): StartupDecision {
   const { own } = facts.directory;
   const peers = peersOf(facts);
@@ -79,7 +86,7 @@ function obstacleAt({ address, result }: Probe, own: Newcomer, plan: Plan): Star
   if (result.kind === "joining") return null;
   if (result.address === "") return { code: "peer_not_ready", address };
   if (result.state.instanceId === own.instanceId) return { code: "copied_directory", address };
-  // One node that sees a backup is enough to rule out an empty cluster.
+  // If any node sees a backup, the cluster must not start empty.
   const seesBackup = result.state.restores && plan.origin === "empty";
   return seesBackup ? { code: "backups_differ", address } : null;
 }
@@ -98,7 +105,8 @@ function propose(facts: EmptyNodeFacts, plan: Plan): StartupDecision {
   if (new Set(addresses).size < members.length) {
     return wait({ code: "duplicate_address", addresses });
   }
-  // The rival can see this node, but discovery does not lead from this node to the rival yet.
+  // A rival is a node that proposes a disjoint list of members. It has connected to this node, but
+  // this node's discovery does not return it yet.
   const rival = peers.find(({ isConfigured, founders }) =>
     !isConfigured && founders.length > 0 &&
     !founders.some(({ instanceId }) => includes(members, instanceId))
@@ -110,7 +118,10 @@ function propose(facts: EmptyNodeFacts, plan: Plan): StartupDecision {
   return { action: "propose", members, lacking, restores };
 }
 
-/** The list that other nodes have committed to, preferring one that can still be completed. */
+/**
+ * Returns the list that other nodes have committed to, or null if there is none. Prefers a list
+ * whose members have not committed to a different list.
+ */
 function committedList(peers: readonly Peer[]): readonly Member[] | null {
   const committed = peers.filter(({ isWritten }) => isWritten);
   const canComplete = ({ founders }: Peer): boolean =>
@@ -127,8 +138,9 @@ function chooseMembers(
   const configured = probes.filter(({ source, result }) =>
     source === "configured" && result.kind !== "self"
   );
-  // A node that only dials this node may belong to another installation. It counts only if the
-  // configured addresses cannot supply enough nodes, as when all nodes name a single seed.
+  // A node that is known only from an inbound connection may belong to another installation. Such a
+  // node is a candidate only if there are too few configured addresses, for example if all nodes
+  // use a single seed address.
   const needsInbound = configured.length + 1 < expect;
   const candidates = [
     { instanceId: own.instanceId, address },
@@ -146,7 +158,7 @@ function chooseMembers(
     .map(({ address, instanceId }, at) => ({ id: at + 1, address, instanceId }));
 }
 
-/** The other empty nodes, each once, even if it responds at several addresses. */
+/** Returns the other empty nodes. A node that responds at several addresses is listed once. */
 function peersOf({ probes, directory: { own } }: EmptyNodeFacts): Peer[] {
   const peers = new Map<InstanceId, Peer>();
   for (const { source, result } of probes) {
@@ -159,7 +171,7 @@ function peersOf({ probes, directory: { own } }: EmptyNodeFacts): Peer[] {
   return [...peers.values()];
 }
 
-/** The other listed nodes that do not propose the same list and origin. */
+/** Returns the members in this node's proposal that do not yet propose the same list and origin. */
 function lackingOf(own: Newcomer, peers: readonly Peer[]): Member[] {
   const agrees = ({ instanceId }: Member): boolean =>
     instanceId === own.instanceId ||

@@ -1,10 +1,11 @@
 /**
- * The part of the startup decision that picks, among empty nodes with fixed ids, the one node that
- * restores the backup or bootstraps alone. The other nodes join that node.
+ * The part of the startup decision for empty nodes with fixed ids. It picks the one node that
+ * restores the backup or bootstraps alone. The other nodes then join that node.
  *
- * The responding node with the lowest id creates the cluster. It first publishes a claim and then
- * probes once more. Of two nodes that reach each other, at least one therefore sees the other's
- * claim, even if a node with a lower id starts while a restore is running.
+ * Among the nodes that respond, the node with the lowest id creates the cluster. It first publishes
+ * a claim, and then probes the others again. If two nodes can reach each other, at least one of
+ * them therefore sees the other's claim. This holds even if a node with a lower id starts while a
+ * restore is running.
  *
  * @module
  */
@@ -13,7 +14,10 @@ import type { Origin } from "./choose_origin.ts";
 import { type StartupDecision, wait } from "./startup_decision.ts";
 import type { EmptyNodeFacts } from "./startup_facts.ts";
 
-/** The caller has checked that no cluster is running and that no wait is due. */
+/**
+ * Decides whether this node creates the cluster or waits for another node. The caller must have
+ * checked that no cluster is running and that there is no other reason to wait.
+ */
 export function chooseCreator(
   facts: EmptyNodeFacts,
   { origin, address }: { readonly origin: Origin; readonly address: Address },
@@ -25,7 +29,7 @@ export function chooseCreator(
     if (source === "inbound") continue;
     if (result.kind === "empty" && result.nodeId !== ANY_ID) {
       const { state } = result;
-      // One node that sees a backup is enough to rule out an empty cluster.
+      // If any node sees a backup, the cluster must not start empty.
       if (state.restores && !restores) return wait({ code: "backups_differ", address });
       const other = { id: result.nodeId, instanceId: state.instanceId };
       const goesFirst = state.restores === restores && precedes(other, self);
@@ -33,7 +37,7 @@ export function chooseCreator(
         return wait({ code: "others_create", addresses: [address] });
       }
     } else if (source === "configured" && !restores && result.kind !== "self") {
-      // This peer has not confirmed that it sees no backup.
+      // Wait, because this peer has not yet confirmed that it sees no backup.
       return wait({ code: "peer_not_ready", address });
     }
   }
@@ -46,8 +50,9 @@ export function chooseCreator(
 }
 
 /**
- * A node takes over from an unreachable peer with a lower id only if it reaches a majority of the
- * list. Otherwise every node of a partitioned list would restore.
+ * Returns a decision to wait if this node does not have the lowest id and cannot reach a majority
+ * of the listed peers. Without this rule, every side of a network partition would restore its own
+ * cluster.
  */
 function findShortfall(
   { options: { nodeId }, probes }: EmptyNodeFacts,

@@ -1,5 +1,5 @@
 /**
- * The classification of a node's handshake reply and status for the startup decision.
+ * Classifies a node's handshake reply and status for the startup decision.
  *
  * @module
  */
@@ -22,7 +22,8 @@ export function classifyReply(
   if (refusal === "wrongCertificate" && clusterId === "") {
     return { kind: "untrusted", detail: reply.reason };
   }
-  // A reply without any identity comes from a full port, or from a port that other clusters share.
+  // A reply without any identity comes from a port that has reached its connection limit, or from a
+  // port that is shared with other clusters.
   if (instanceId === "" && nodeId === ANY_ID && clusterId === "") {
     return { kind: "unreachable", detail: reply.reason };
   }
@@ -36,7 +37,7 @@ export function classifyReply(
     if (newcomer === undefined) return { kind: "joining", nodeId };
     return { kind: "empty", nodeId, address, state: newcomer };
   }
-  // Without a status the node must be assumed to have data.
+  // Without a status, assume that the node has data.
   if (status === null) return { kind: "member", clusterId };
   if (status.configurationIndex === 0) {
     return { kind: status.role === "learner" ? "stateless" : "forming", clusterId };

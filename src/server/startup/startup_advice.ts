@@ -1,6 +1,6 @@
 /**
- * The text for each reason why a node waits or refuses to start. Only the CLI uses discovery and
- * backups, so the text names its flags.
+ * The message and advice for each reason why a node waits or refuses to start. Only the CLI uses
+ * discovery and backups, so the text refers to CLI flags.
  *
  * @module
  */
@@ -9,16 +9,16 @@ import { formatDuration } from "../../core/config/units.ts";
 import { counted } from "../../base/counted.ts";
 import type { SeenCluster, StartupReason } from "./startup_decision.ts";
 
-/** For a node that the name of its cluster does not lead to. */
+/** Advice for a node whose own address is not among the results of discovery. */
 const ADVERTISE_FIX = "set --advertise to the address at which other nodes reach this machine";
 
-/** What is wrong, and what the operator can do. */
+/** A description of a startup problem, and the steps that the operator can take to fix it. */
 export interface StartupAdvice {
   readonly message: string;
   readonly fix: readonly string[];
 }
 
-/** The names that the text needs. */
+/** The settings that are inserted into the messages. */
 export interface AdviceContext {
   readonly clusterName: string;
   /** The argument of `--find`. */
@@ -31,13 +31,15 @@ export interface AdviceContext {
 /** The flag that skips the wait for unreachable members. */
 export const SKIP_WAIT_FLAG = "--restore-after 0s";
 
-/** Explains a reason. */
 export function adviseOn(reason: StartupReason, context: AdviceContext): StartupAdvice {
   return adviseOnClusters(reason, context) ?? adviseOnBackups(reason, context) ??
     adviseOnPeers(reason, context) ?? advice(reason.code);
 }
 
-/** Explains `two_clusters`, which a node that is started through the library also reports. */
+/**
+ * Returns the advice for `two_clusters`. Exported because a node started through the library also
+ * reports this reason.
+ */
 export function adviseOnTwoClusters(clusters: readonly SeenCluster[]): StartupAdvice {
   const seen = clusters.map(({ clusterId, address }) => `${clusterId} at ${address}`);
   return advice(

@@ -7,14 +7,16 @@ import type { Address, ClusterId, Member } from "../../base/types.ts";
 
 /** Why a node does not start. `startup_advice.ts` has the text for each code. */
 export type StartupReason =
-  /** The directory is empty, and no option says how to get a cluster. */
+  /** The data directory is empty, and no option specifies how to create or join a cluster. */
   | { readonly code: "no_formation" }
   | { readonly code: "no_address" }
   | { readonly code: "discovery_failed"; readonly detail: string }
-  /** The node only joins, and no member has responded. */
+  /** The node can only join an existing cluster, and no member has responded. */
   | { readonly code: "no_member" }
   | { readonly code: "two_clusters"; readonly clusters: readonly SeenCluster[] }
-  /** A cluster of this name responds, but this node was not pointed at it. */
+  /**
+   * A cluster with the same name responds, but this node's configured addresses do not lead to it.
+   */
   | ({ readonly code: "foreign_cluster" } & SeenCluster)
   /** `--new` was given, but the cluster recorded at the backup destination is running. */
   | ({ readonly code: "cluster_alive" } & SeenCluster)
@@ -27,25 +29,33 @@ export type StartupReason =
   | { readonly code: "backups_ambiguous" }
   /** There are backups, and neither `--restore` nor `--new` was given. */
   | { readonly code: "backups_exist" }
-  /** The list of peers gives the id of a cluster that has backups. */
+  /** The cluster id derived from the list of peers already has backups at the destination. */
   | { readonly code: "cluster_id_reused" }
-  /** A configured address must respond before an empty cluster is created. */
+  /**
+   * A configured address is unreachable. All of them must respond before an empty cluster is
+   * created.
+   */
   | { readonly code: "unreachable"; readonly address: Address; readonly detail: string }
-  /** These addresses may have members with data. The wait ends after `--restore-after`. */
+  /**
+   * These addresses do not respond, but may belong to members that have data. The wait ends after
+   * `--restore-after`.
+   */
   | { readonly code: "may_be_alive"; readonly addresses: readonly Address[] }
   | { readonly code: "untrusted"; readonly address: Address; readonly detail: string }
   | { readonly code: "other_name"; readonly address: Address; readonly clusterName: string }
   /** The node at `address` uses another way to form a cluster, or is not ready to agree. */
   | { readonly code: "peer_not_ready"; readonly address: Address }
   | { readonly code: "copied_directory"; readonly address: Address }
-  /** The node at `address` sees a backup and this node does not, or the reverse. */
+  /** The node at `address` sees a backup, and this node does not. */
   | { readonly code: "backups_differ"; readonly address: Address }
   | { readonly code: "too_few_nodes"; readonly found: readonly Address[]; readonly needed: number }
   | { readonly code: "expect_differs"; readonly addresses: readonly Address[] }
   | { readonly code: "duplicate_address"; readonly addresses: readonly Address[] }
   /** Other nodes create the cluster, and this node joins it afterwards. */
   | { readonly code: "others_create"; readonly addresses: readonly Address[] }
-  /** This node has committed to the initial members, and these have not. */
+  /**
+   * This node has committed to a list of initial members, but the nodes at `addresses` have not.
+   */
   | { readonly code: "members_not_agreed"; readonly addresses: readonly Address[] };
 
 /** A cluster, and an address at which it was seen. */
@@ -54,20 +64,20 @@ export interface SeenCluster {
   readonly address: Address;
 }
 
-/** What the node does next. */
+/** The action that a starting node takes next. */
 export type StartupDecision =
   | { readonly action: "resume" }
-  /** `clusterId` is null if no cluster has responded yet, and the node keeps asking. */
+  /** `clusterId` is null if no cluster has responded yet. The node then keeps trying to join. */
   | { readonly action: "join"; readonly clusterId: ClusterId | null }
   /**
-   * Create an empty cluster: `alone` with a random id, with the `listed` peers, or with the initial
-   * members that discovery has `agreed` on.
+   * Create an empty cluster. `members` selects the initial members: this node `alone` (with a
+   * random cluster id), the `listed` peers, or the members `agreed` on through discovery.
    */
   | { readonly action: "bootstrap"; readonly members: "alone" | "listed" | "agreed" }
   | { readonly action: "restore" }
   /**
-   * Show other starting nodes that this node intends to create the cluster with `members`, then
-   * probe again. `lacking` are the members that do not propose the same yet.
+   * Announce to other starting nodes that this node intends to create the cluster with `members`,
+   * then probe again. `lacking` lists the members that have not made the same proposal yet.
    */
   | {
     readonly action: "propose";
@@ -75,12 +85,14 @@ export type StartupDecision =
     readonly lacking: readonly Member[];
     readonly restores: boolean;
   }
-  /** Drop a commitment to restore with a node whose data directory has been replaced. */
+  /**
+   * Cancel this node's commitment to a list of initial members, for example because the data
+   * directory of a listed node was replaced before a restore.
+   */
   | { readonly action: "withdraw" }
   | { readonly action: "wait"; readonly reason: StartupReason }
   | { readonly action: "refuse"; readonly reason: StartupReason };
 
-/** Shorthand for the decision to wait. */
 export function wait(reason: StartupReason): StartupDecision {
   return { action: "wait", reason };
 }

@@ -6,7 +6,7 @@
 import type { Address, ClusterId, NodeId } from "../../base/types.ts";
 import type { Newcomer } from "../../core/wire/messages/newcomer.ts";
 
-/** How an empty node is configured to get a cluster. */
+/** The configured way for a node with an empty data directory to create or join a cluster. */
 export type StartupFormation =
   | { readonly kind: "existing" }
   | { readonly kind: "bootstrap" }
@@ -18,39 +18,45 @@ export type StartupFormation =
   /** `expect` is the number of initial members, or null for a learner or witness. */
   | { readonly kind: "find"; readonly expect: number | null };
 
-/** What the operator has configured. */
+/** The node options that affect the startup decision. */
 export interface StartupOptions {
   readonly clusterName: string;
-  /** ANY_ID with `find`, where the cluster assigns the id. */
+  /** `ANY_ID` if the node uses discovery (`find`), because the cluster then assigns the id. */
   readonly nodeId: NodeId;
   /** The advertised address; null while discovery has not returned it. */
   readonly address: Address | null;
   readonly formation: StartupFormation;
 }
 
-/** What the data directory holds. */
+/** The state of the data directory at startup. */
 export type DirectoryState =
   /** The directory has an identity that the node must start with. */
   | { readonly kind: "member" }
   /** The directory has never taken part in a cluster. */
   | {
     readonly kind: "empty";
-    /** The state that this node shows to other nodes that are starting. */
+    /** The state that this node reports to other starting nodes. */
     readonly own: Newcomer;
-    /** The cluster that an earlier start began to form from a list of peers. */
+    /**
+     * The id of the cluster that an earlier run began to bootstrap from a list of peers, or null.
+     */
     readonly formingClusterId: ClusterId | null;
   };
 
-/** Why an address is probed. An address with several reasons has the first that applies. */
+/**
+ * The reason why an address is probed. If several reasons apply, the first one in this list is
+ * used.
+ */
 export type ProbeSource =
-  /** The node's own flags lead to the address. */
+  /** The address comes from the node's own flags, directly or through discovery. */
   | "configured"
   /** The backup destination records a member at the address. */
   | "recorded"
-  /** A node at the address dialed this node, or another starting node named it. */
+  /**
+   * A node at the address connected to this node, or another starting node reported the address.
+   */
   | "inbound";
 
-/** What a probe found at an address. */
 export type ProbeResult =
   | { readonly kind: "self" }
   | { readonly kind: "unreachable"; readonly detail: string }
@@ -59,13 +65,17 @@ export type ProbeResult =
   | { readonly kind: "other_name"; readonly clusterName: string }
   /** A node that has data. */
   | { readonly kind: "member"; readonly clusterId: ClusterId }
-  /** A member with no data: a witness, or a node that has only been accepted. */
+  /** A member without data: a witness, or a new member that has not received the log yet. */
   | { readonly kind: "stateless"; readonly clusterId: ClusterId }
   /** A node that waits for the other initial members of a cluster. */
   | { readonly kind: "forming"; readonly clusterId: ClusterId }
-  /** An empty node that will only join. Its id is ANY_ID if it uses discovery. */
+  /**
+   * An empty node that can only join a cluster. `nodeId` is `ANY_ID` if the node uses discovery.
+   */
   | { readonly kind: "joining"; readonly nodeId: NodeId }
-  /** An empty node that may create a cluster. Its address is empty while it does not know it. */
+  /**
+   * An empty node that may create a cluster. `address` is "" until that node knows its own address.
+   */
   | {
     readonly kind: "empty";
     readonly nodeId: NodeId;
@@ -73,31 +83,30 @@ export type ProbeResult =
     readonly state: Newcomer;
   };
 
-/** The result of one probe. */
 export interface Probe {
   readonly address: Address;
   readonly source: ProbeSource;
   readonly result: ProbeResult;
-  /** For how long every probe of this address has been inconclusive, in milliseconds. */
+  /** How long all probes of this address have been inconclusive, in milliseconds. */
   readonly inconclusiveMs: number;
 }
 
-/** A cluster that the backup destination knows. */
+/** A cluster whose member addresses are recorded at the backup destination. */
 export interface RecordedCluster {
   readonly clusterId: ClusterId;
-  /** False if a later cluster has replaced it. */
+  /** False if a later cluster has replaced this cluster. */
   readonly isCurrent: boolean;
   readonly addresses: readonly Address[];
 }
 
-/** What the backup destination holds for this cluster name. */
+/** The contents of the backup destination for this cluster name. */
 export type BackupListing =
   /** The first listing has not returned yet. */
   | { readonly kind: "pending" }
   | { readonly kind: "unreadable" }
   | {
     readonly kind: "listed";
-    /** What `--restore latest` finds. */
+    /** The result of searching for the backup that `--restore latest` would use. */
     readonly latest: "none" | "backup" | "unusable" | "ambiguous";
     /** The cluster id of each backup, including those of retired clusters. */
     readonly backupClusterIds: readonly ClusterId[];
@@ -106,16 +115,16 @@ export type BackupListing =
 
 /** The restore options, and the listing that they apply to. */
 export interface BackupFacts {
-  /** `--restore latest` */
+  /** True if `--restore latest` was given. */
   readonly wantsLatest: boolean;
-  /** `--new` */
+  /** True if `--new` was given. */
   readonly mayBeNew: boolean;
   /** `--restore-after`, in milliseconds. */
   readonly restoreAfterMs: number;
   readonly listing: BackupListing;
 }
 
-/** Everything that the decision depends on. */
+/** The complete input of `decideStartup`. */
 export interface StartupFacts {
   readonly options: StartupOptions;
   readonly directory: DirectoryState;
@@ -126,17 +135,18 @@ export interface StartupFacts {
   readonly backups: BackupFacts | null;
 }
 
-/** The facts of a node whose directory is empty. */
+/** The startup input for a node whose data directory is empty. */
 export type EmptyNodeFacts = StartupFacts & {
   readonly directory: DirectoryState & { readonly kind: "empty" };
 };
 
-/** The state of a node that has promised nothing and remembers no cluster. */
+/**
+ * Returns the state of an uninitialized node that has proposed no members and remembers no cluster.
+ */
 export function blankState(instanceId: Newcomer["instanceId"]): Newcomer {
   return { instanceId, knownClusterId: "", founders: [], isWritten: false, restores: false };
 }
 
-/** The clusters that the backup destination records. */
 export function recordedClusters(backups: BackupFacts | null): readonly RecordedCluster[] {
   return backups?.listing.kind === "listed" ? backups.listing.clusters : [];
 }
