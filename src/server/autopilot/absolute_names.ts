@@ -1,13 +1,16 @@
 /**
- * The names that a `--find` list or file writes with a final dot. A member's address never has that
- * dot, so that `a.example` and `a.example.` are the same member. This module puts the dot back for
- * each lookup, so that the resolver does not append a search domain.
+ * DNS lookups for host names that have a trailing dot in a `--find` list or file. Member addresses
+ * are stored without the dot, so that `a.example` and `a.example.` are the same member. This module
+ * restores the dot for each lookup, so that the resolver does not append a search domain.
  *
  * @module
  */
 import type { Network } from "../../base/runtime/runtime.ts";
 
-/** Returns a network that resolves the hosts in `names` as absolute names. The set may change. */
+/**
+ * Wraps a network so that it resolves the hosts in `names` as absolute DNS names (with a trailing
+ * dot). The caller may change the set later.
+ */
 export function withAbsoluteNames(network: Network, names: ReadonlySet<string>): Network {
   const absolute = (host: string): string => names.has(host) ? `${host}.` : host;
   const { routes } = network;

@@ -1,6 +1,7 @@
 /**
- * The preparation of a data directory that has never taken part in a cluster: it runs the startup
- * loop, and writes what the outcome requires.
+ * Prepares a data directory that has never been part of a cluster. Runs the startup loop
+ * (startup_loop.ts), which decides whether to bootstrap, join or restore a cluster, and then writes
+ * the files that this decision requires.
  *
  * @module
  */
@@ -27,7 +28,10 @@ import type { Identity } from "../../core/wire/messages/storage_codec.ts";
 import type { AutopilotOptions, NamedStart } from "./autopilot_options.ts";
 import { StartupLoop, type StartupOutcome } from "./startup_loop.ts";
 
-/** Gives the directory of a node with discovery an identity, unless the process stops first. */
+/**
+ * Initializes the data directory of a node that uses discovery, including its identity file.
+ * Returns without an identity if the process is stopped first.
+ */
 export async function arrive(options: AutopilotOptions): Promise<void> {
   const { clusterName, logger } = options;
   await withOutcome(options, null, async (outcome) => {
@@ -44,16 +48,17 @@ export async function arrive(options: AutopilotOptions): Promise<void> {
 }
 
 /**
- * Prepares the directory of a node that has an id and a backup destination.
+ * Prepares the data directory of a node that has a configured id and a backup destination.
  *
- * @returns The formation to start the node with, or null if the process is stopped first.
+ * @returns How the node must form or join its cluster, or null if the process is stopped first.
  */
 export async function arriveNamed(
   options: AutopilotOptions,
   { nodeId, formation }: NamedStart,
 ): Promise<ClusterFormation | null> {
   const { runtime, dataPath, clusterName, logger } = options;
-  // The other formations create no cluster, and the node itself calls the startup decision.
+  // The other formations never create a cluster, so they need no startup loop. The node makes the
+  // startup decision itself.
   if (formation.kind !== "bootstrap" && formation.kind !== "peers") return formation;
   const hasIdentity = await runtime.files.size(identityPath(dataPath)) !== null;
   const begun = hasIdentity ? await readIdentity(runtime, dataPath) : null;
@@ -86,14 +91,20 @@ export async function arriveNamed(
   });
 }
 
-/** True if an earlier start of this node wrote the identity, but the node never took part. */
+/**
+ * True if an earlier start of this node wrote the identity file, but the node never took part in a
+ * cluster.
+ */
 function isUnused(identity: Identity, expected: Pick<Identity, "nodeId" | "clusterName">): boolean {
   const { born, removed, replaces, isWitness, nodeId, clusterName } = identity;
   return !born && !removed && replaces.length === 0 && isWitness !== true &&
     nodeId === expected.nodeId && ["", expected.clusterName].includes(clusterName);
 }
 
-/** Runs the loop under the directory's lock, then `act` while the port still responds. */
+/**
+ * Runs the startup loop while holding the directory lock, then calls `act` with the outcome. The
+ * port stays open until `act` finishes. Returns null if the process is stopped first.
+ */
 async function withOutcome<Result>(
   options: AutopilotOptions,
   forming: Identity | null,
@@ -102,7 +113,8 @@ async function withOutcome<Result>(
   const { runtime: { files }, dataPath: path, finding, backups } = options;
   await files.makeDirectory(path);
   const names = await files.readDirectory(path);
-  // An automatic restore that was interrupted is started again.
+  // Skip the directory check after an interrupted automatic restore, because that restore will be
+  // run again.
   const mayRedo = finding === null ? backups?.wantsLatest : names.includes(NEWCOMER_FILE);
   if (!mayRedo || !await hasAutomaticRestoreMark(files, path)) await inspectDirectory(files, path);
   const lock = await takeLock(files, path);
@@ -134,7 +146,10 @@ async function create(
   await (await openDataDirectory(runtime, made)).close();
 }
 
-/** Turns an interrupted restore into an unfinished creation, whose files the next open removes. */
+/**
+ * Marks an interrupted restore as an unfinished directory creation, so that its files are removed
+ * the next time the directory is opened.
+ */
 async function abandonRestore({ runtime: { files }, dataPath }: AutopilotOptions): Promise<void> {
   if (!(await files.readDirectory(dataPath)).includes(RESTORING_MARK)) return;
   await setMark(files, dataPath, CREATING_MARK);

@@ -1,11 +1,15 @@
 /**
- * The autopilot: it runs one node after the other on a data directory, and does between two of them
- * what else a person would. A directory without an id gets one (arrival.ts); that of a member that
- * was replaced is put aside, and comes back as a spare; a damaged one is repaired (self_repair.ts).
- * Who gets which vote, the leader decides (node/cluster/replacement.ts).
+ * The autopilot supervises the node on one data directory. Before each start of the node, it does
+ * the work that would otherwise need an operator:
  *
- * A node that was removed while it followed its leader was meant to go, and stays away until it is
- * started again.
+ * - It gets a node id for a directory that has none (arrival.ts).
+ * - It quarantines the data of a member that was replaced, and rejoins the cluster as a spare.
+ * - It repairs a damaged directory (self_repair.ts).
+ *
+ * The autopilot does not choose the voters. The leader does that (node/cluster/replacement.ts).
+ *
+ * If a node is removed while it is following a leader, the removal is taken to be deliberate. That
+ * node does not rejoin until its process is started again.
  *
  * @module
  */
@@ -28,14 +32,17 @@ import { Lookout } from "./lookout.ts";
 import { repairItself } from "./self_repair.ts";
 import { Waiting } from "./waiting.ts";
 
-/** Runs nodes until one is stopped; rejects with what only a person can mend. */
+/**
+ * Runs the node, and restarts it after each repair or replacement, until the node is stopped.
+ * Rejects if an error needs an operator.
+ */
 export function runAutopilot(options: AutopilotOptions): Promise<void> {
   return new Autopilot(options).run();
 }
 
 class Autopilot {
   readonly #options: AutopilotOptions;
-  /** What the next node is to tell of. */
+  /** Events that occurred while no node was running. The next node to start reports them. */
   readonly #events: NonNullable<Place["earlierEvents"]>[number][] = [];
 
   constructor(options: AutopilotOptions) {
@@ -63,7 +70,10 @@ class Autopilot {
     if (formation !== null) await this.#runNode({ nodeId: named.nodeId, formation }, () => {});
   }
 
-  /** Does what the data directory needs next. */
+  /**
+   * Does the next step for the data directory: initializes it, runs its node, or quarantines the
+   * data of a removed member.
+   */
   async #step(finding: Finding): Promise<"stopped" | "again"> {
     const { runtime, dataPath } = this.#options;
     if (await runtime.files.size(identityPath(dataPath)) === null) {
@@ -71,7 +81,8 @@ class Autopilot {
       return "again";
     }
     const identity = await readIdentity(runtime, dataPath);
-    // That of another cluster, or of one that was founded by mistake, the node refuses.
+    // Never quarantine a directory that belongs to another cluster, or to a cluster that was
+    // bootstrapped by mistake. Start the node instead, which rejects such a directory.
     const isOwn = identity.clusterName === this.#options.clusterName && !identity.earlierCluster;
     if (!(identity.removed && isOwn) && !await this.#serve(identity, finding)) return "stopped";
     const { nodeId, clusterId, deviatesSince } = await readIdentity(runtime, dataPath);
@@ -97,7 +108,7 @@ class Autopilot {
     return "again";
   }
 
-  /** Runs the node of an identity to its end; returns whether it was replaced. */
+  /** Runs the node until it stops. Returns true if the cluster has replaced the node. */
   async #serve(identity: Identity, finding: Finding): Promise<boolean> {
     const { voters, replaceAfterMs } = finding;
     const { nodeId, members } = identity;
@@ -126,7 +137,9 @@ class Autopilot {
     }
   }
 
-  /** Where the others reach this node; null where the autopilot ends before that is known. */
+  /**
+   * Waits until discovery returns this node's address. Returns null if the autopilot stops first.
+   */
   async #awaitAddress({ discovery }: Finding, stored: Address | null): Promise<Address | null> {
     const { runtime: { clock }, signal } = this.#options;
     let waiting: Waiting | null = null;
@@ -139,11 +152,15 @@ class Autopilot {
     return null;
   }
 
-  /** How a node comes to take part that has not done so yet. */
+  /**
+   * Derives from the identity file how the node starts: as an existing member, by joining, or by
+   * bootstrapping with its peers.
+   */
   #formationOf(identity: Identity): ClusterFormation {
     const { born, replaces, joinIndex, isAgreed, isWitness, members } = identity;
     if (born || replaces.length > 0) return { kind: "existing" };
-    // It is a member already, and asks who gave it its id, and whom the lookout finds.
+    // The cluster has already added this node. The node contacts the leader that assigned its id,
+    // and any members that the discovery loop finds.
     const endpoints = members.map(({ address }) => address);
     if (joinIndex > 0) return { kind: "join", endpoints, learner: !isWitness };
     if (isAgreed) {
@@ -181,14 +198,18 @@ class Autopilot {
     }
   }
 
-  /** Before the first start of a restored or recovered cluster, records its first revision. */
+  /**
+   * Before the first start of a restored or recovered cluster, records the cluster's first revision
+   * at the backup destination.
+   */
   async #claimRevisions({ place, wantsLatest }: BackupOptions): Promise<void> {
     const { runtime, dataPath, logger, signal } = this.#options;
-    // The node reports a missing or damaged identity.
+    // Ignore a missing or damaged identity file here. The node reports that error when it starts.
     const identity = await readIdentity(runtime, dataPath).catch(() => null);
     if (identity === null || identity.renumberTo === 0) return;
     const { renumberTo: revision, clusterName, clusterId, formerClusterIds } = identity;
-    // A read-only destination must not keep a cluster from coming back.
+    // Only warn on failure, because a read-only destination must not prevent the cluster from
+    // starting.
     await claimRevision(place.visit(signal), { clusterName, revision }).catch((error) =>
       logger.warn(
         "Cannot record this cluster's first revision at the backup destination: until it has a " +

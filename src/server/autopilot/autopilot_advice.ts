@@ -1,21 +1,27 @@
-/** Advice for states that the autopilot cannot repair. */
+/** Advice for problems that the autopilot cannot repair. */
 
-/** What brings a cluster back that has lost its majority. */
+/** Advice for a cluster that has lost its quorum. */
 export const NO_QUORUM_FIX: string = "start a majority of the voters with their data " +
   "directories; if those are permanently lost, stop the nodes that still have data and run " +
   "raft recover plan DIR on them";
 
-/** For a node that has forgotten its id, and does not know which silent member it is. */
+/** Advice for a node that has lost its id and cannot determine which unreachable member it was. */
 export const FORGOTTEN_ID_FIX =
   "start the members that are down, and remove those that are permanently lost: raft member " +
   "remove ID";
 
-/** For one that has forgotten whether it is a witness. */
+/**
+ * Advice for a node that has lost its id, if its `--witness` flag does not match the member that is
+ * registered at its address.
+ */
 export function forgottenPartFix(isWitness: boolean): string {
   return `if this node is that member, start it ${isWitness ? "with" : "without"} --witness`;
 }
 
-/** For one that has forgotten the name of its cluster, and meets a cluster of this name. */
+/**
+ * Advice for a node that has lost its identity file and finds a cluster with a different name than
+ * it expects.
+ */
 export function forgottenNameFix(clusterName: string): string {
   return `if this node belongs to that cluster, start it with --cluster ${clusterName}`;
 }

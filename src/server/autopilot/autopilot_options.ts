@@ -1,5 +1,5 @@
 /**
- * The options of the autopilot: what it is to look after, and how it has a node run.
+ * The options of the autopilot: the features to enable, and the callback that runs a node.
  *
  * @module
  */
@@ -14,7 +14,7 @@ import type { Address } from "../../base/types.ts";
 import type { Hello, MachineWord } from "../../core/wire/messages/hello.ts";
 import type { Discovery } from "./discovery.ts";
 
-/** What a node is started with that the autopilot has found out. */
+/** The node options that the autopilot determines before it starts a node. */
 export type Place = Partial<
   Pick<
     NodeOptions,
@@ -22,15 +22,15 @@ export type Place = Partial<
   >
 >;
 
-/** A node that runs, as far as the autopilot needs it. */
+/** The methods of a running node that the autopilot uses. */
 export interface PilotedNode {
   status(): RaftStatus;
   stop(options: { readonly handOver: boolean }): Promise<void>;
 }
 
-/** A node that is given its id. */
+/** The startup settings of a node whose id is configured by the operator. */
 export interface NamedStart extends Pick<NodeOptions, "nodeId" | "formation"> {
-  /** The advertised address. */
+  /** The address that the node advertises to its peers. */
   readonly address: Address;
 }
 
@@ -38,25 +38,36 @@ export interface NamedStart extends Pick<NodeOptions, "nodeId" | "formation"> {
 export interface BackupOptions
   extends Omit<BackupFacts, "listing">, Pick<ScheduleOptions, "place" | "everyMs" | "keep"> {}
 
-/** Details of why no node is running. */
+/** Details of why the autopilot is waiting and has not started a node. */
 export interface WaitDetails {
-  /** True if the node waits for a first bootstrap or a restore, and knows no existing cluster. */
+  /**
+   * True if the node is waiting for a bootstrap or a restore, and has not found an existing
+   * cluster.
+   */
   readonly isNewcomer?: boolean;
   readonly code?: StartupReason["code"];
-  /** A command that ends the wait. */
+  /** A command that an operator can run to end the wait. */
   readonly command?: string | undefined;
 }
 
-/** How a node comes to its cluster without being told an id. */
+/**
+ * The settings of a node that finds its cluster by discovery (`--find`) and has no configured id.
+ */
 export interface Finding {
   readonly discovery: Discovery;
-  /** How many found a cluster. */
+  /** The number of initial members needed to bootstrap a cluster. */
   readonly expect: number;
-  /** How many voters the cluster is to have. */
+  /** The target number of voters. */
   readonly voters: number;
-  /** For how many milliseconds a voter is silent before it is replaced; null for never. */
+  /**
+   * How long a voter may be unreachable before it is replaced, in milliseconds. Null disables
+   * automatic replacement.
+   */
   readonly replaceAfterMs: number | null;
-  /** What it joins as. Only a spare founds a cluster. */
+  /**
+   * The membership change that the node requests in order to join. Only a node with `addSpare` may
+   * bootstrap a cluster.
+   */
   readonly joinsAs: "addSpare" | "addLearner" | "addWitness";
 }
 
@@ -65,21 +76,37 @@ export interface AutopilotOptions
   readonly runtime: Runtime;
   readonly logger: Logger;
   readonly clusterName: string;
-  /** What the node can read and apply. */
+  /** The data formats and state machine versions that this binary supports. Sent in handshakes. */
   readonly program: Pick<Hello, "formatMax" | "holdsFormat"> & MachineWord;
-  /** Null for a node that is told its id and how its cluster forms. */
+  /**
+   * The discovery settings. Null if the node's id and cluster formation are configured explicitly.
+   */
   readonly finding: Finding | null;
-  /** Required if there are `backups` and `finding` is null. */
+  /**
+   * The settings of a node with a configured id. Required if `backups` is set and `finding` is
+   * null.
+   */
   readonly named?: NamedStart | undefined;
   readonly backups?: BackupOptions | undefined;
-  /** The command that started the process, without `--restore-after`, for advice. */
+  /**
+   * The command line that started the process, without `--restore-after`. Used to suggest a command
+   * to the operator.
+   */
   readonly startCommand?: string;
-  /** Whether damage that checksums prove is repaired. */
+  /**
+   * True to repair the data directory automatically if a checksum failure shows that it is corrupt.
+   */
   readonly repairs: boolean;
-  /** Ends whatever waits. Whoever aborts it stops the node as well. */
+  /**
+   * Cancels all waits of the autopilot. The caller that aborts this signal must also stop the
+   * running node.
+   */
   readonly signal: AbortSignal;
-  /** Hears why no node runs; null when one is about to. */
+  /** Called with the reason why no node is running, or with null just before a node starts. */
   readonly waits?: (reason: string | null, details?: WaitDetails) => void;
-  /** Runs one node to its end, and tells when it has started; rejects with what has stopped it. */
+  /**
+   * Runs one node until it stops, and calls `started` after the node has started. Rejects with the
+   * error that stopped the node.
+   */
   readonly run: (place: Place, started: (node: PilotedNode) => void) => Promise<void>;
 }

@@ -1,9 +1,9 @@
 /**
- * Discovery: the addresses at which the nodes of a cluster are to be looked for, and this machine's
- * own among them. They come from a name that leads to all nodes, from a list, or from a file.
+ * Discovery finds the addresses of a cluster's nodes, including this node's own address. The source
+ * is a DNS name that resolves to all nodes, a list of addresses, or a file with such a list.
  *
- * A name alone stands for the addresses that it has now. An entry of a list or a file stands for
- * one machine, and stays as it is written: so a certificate can be for it.
+ * A single DNS name is expanded to its current IP addresses. An entry in a list or a file
+ * identifies one host and is not expanded, so that a TLS certificate can be issued for that name.
  *
  * @module
  */
@@ -26,51 +26,57 @@ import type { Routes } from "../../base/runtime/runtime.ts";
 import type { Address } from "../../base/types.ts";
 import { removeComments } from "./list_comments.ts";
 
-/** Where nodes are looked for. */
+/** A source of node addresses. */
 export interface Discovery {
-  /** What is looked up, for people. */
+  /** The DNS name, list or file path, for use in messages. */
   readonly source: string;
-  /** The addresses as they are now, this machine's too; rejects with why there are none. */
+  /**
+   * Returns the current addresses of all nodes, including this node. Rejects if the lookup fails.
+   */
   addresses(): Promise<readonly Address[]>;
   /**
-   * Where the others reach this node; null where that cannot be told yet.
+   * Returns the address at which peers can reach this node, or null if it is not known yet.
    *
-   * @param stored Where its cluster knows it, if it has one.
+   * @param stored This node's address in the cluster configuration, or null if it has none.
    */
   ownAddress(stored: Address | null): Promise<Address | null>;
 }
 
-/** What a discovery is made of. */
 export interface DiscoveryOptions {
   readonly listen: HostAndPort;
-  /** Where the others reach this node, if that was said. */
+  /** This node's advertised address, if the operator has configured one. */
   readonly advertise: Address | undefined;
   readonly routes: Routes;
-  /** What a file holds, as text. */
   readonly readText: (path: string) => Promise<string>;
-  /** Receives the names that are written with a final dot; `routes` must then resolve them so. */
+  /**
+   * Discovery fills this set with the host names that have a trailing dot. `routes` must resolve
+   * these names as absolute DNS names.
+   */
   readonly absoluteNames?: Set<string>;
 }
 
-/** Whether what was typed is the path of a file: no address has a slash. */
+/**
+ * True if the discovery source is a file path. A path contains a slash, and an address never does.
+ */
 export function isFile(source: string): boolean {
   return /[/\\]/.test(source) && !source.includes("://");
 }
 
 /**
- * The entries of a list, with commas, semicolons, blanks or lines between. They may stand in
- * quotes, and the list may be one of JSON or YAML. For comments see list_comments.ts.
+ * Parses a list of addresses separated by commas, semicolons or whitespace. Entries may be quoted,
+ * and the list may be in JSON or YAML syntax. See list_comments.ts for the comment syntax.
  *
- * @param port That of an entry without one.
- * @throws {UsageError} If one is no address, or there is none.
+ * @param port The default port for entries without a port.
+ * @throws {UsageError} If an entry is not a valid address, or the list is empty or too long.
  */
 export function parseEntries(text: string, port: number): Address[] {
   return readEntries(text, port).addresses;
 }
 
-/** Like {@linkcode parseEntries}, but also returns the names that had a final dot. */
+/** Like {@linkcode parseEntries}, but also returns the host names that had a trailing dot. */
 function readEntries(text: string, port: number): Entries {
-  // Brackets around quotes are those of a list; others those of an IPv6 address.
+  // Strip the brackets of a JSON array, whose entries are quoted. Other brackets enclose an IPv6
+  // address.
   const bare = removeComments(text).replace(/^(\s*)\[(\s*(?:["'][^]*)?)\]\s*$/, "$1$2");
   const lines = bare.split("\n");
   const entries = lines.flatMap((line, at) =>
@@ -109,7 +115,8 @@ function parseEntry(
   const hasPort = entry.replace(/^\[.*\]/, "").includes(":");
   let address: Address;
   try {
-    // A name server ends a name with a dot, and neither it nor a certificate minds the case.
+    // Remove the trailing dot that DNS tools print. Convert to lower case, because DNS and
+    // certificates ignore case.
     address = normalAddress(
       (hasPort ? entry : `${entry}:${port}`).replace(/(?<!\.)\.(?=:\d+$)/, "")
         .replace(/^[^%]*/, (name) => name.toLowerCase()),
@@ -123,7 +130,7 @@ function parseEntry(
   return { address, isAbsolute: /\.(?::\d+)?$/.test(entry) && !isNumeric(hostOf(address)) };
 }
 
-/** The discovery by a name, a list or a file. */
+/** Creates a discovery whose source is a DNS name, a list of addresses or a file path. */
 export function discoverBy(source: string, options: DiscoveryOptions): Discovery {
   const { listen, advertise, routes, readText, absoluteNames } = options;
   const entriesOf = (text: string): Address[] => {
@@ -143,7 +150,8 @@ export function discoverBy(source: string, options: DiscoveryOptions): Discovery
         `The value was treated as a DNS name; to use the file, include a slash: ./${source}`,
       );
     });
-    // A machine with an address of each kind is one node, and listens on one kind.
+    // Prefer the IP family of the listen address. Otherwise a host with both an IPv4 and an IPv6
+    // address would count as two nodes.
     const alike = all.filter((one) => one.includes(":") === listen.host.includes(":"));
     return (alike.length > 0 ? alike : all).map((one) => joinAddress({ host: one, port }))
       .sort((a, b) => a < b ? -1 : 1);
@@ -158,14 +166,15 @@ export function discoverBy(source: string, options: DiscoveryOptions): Discovery
     if (isNamed) return stored;
     if (!isWildcard(joinAddress(listen))) return joinAddress(listen);
     if (stored === null) return null;
-    // The name is late, and the machine may have got another address in the same network.
+    // DNS does not list this host yet, and its IP address may have changed. Use the local address
+    // that routes to the stored address.
     const host = await routes.sourceFor(hostOf(stored));
     return host === null ? stored : joinAddress({ host, port: listen.port });
   };
   return { source, addresses, ownAddress };
 }
 
-/** Whether an address leads to where this node listens. */
+/** True if `address` resolves to this node's listen address. */
 async function isOwn(address: Address, { listen, routes }: DiscoveryOptions): Promise<boolean> {
   const { host, port } = splitAtPort(address)!;
   if (port !== listen.port) return false;

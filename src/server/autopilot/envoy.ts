@@ -1,6 +1,7 @@
 /**
- * The envoy: it speaks with other nodes for a data directory, where no node runs on that, or beside
- * one. It greets them, asks how they are, and has their leader change the members.
+ * The client that the autopilot uses to contact other nodes. It probes addresses, requests node
+ * status and sends membership changes to the leader. It works whether or not the local node is
+ * running.
  *
  * @module
  */
@@ -16,46 +17,55 @@ import type { MembershipAnswer, StatusAnswer } from "../../core/wire/messages/cl
 import { type HelloReply, SPARE_PROTOCOL } from "../../core/wire/messages/hello.ts";
 import type { AutopilotOptions } from "./autopilot_options.ts";
 
-/** Who is at an address, or why nobody is. */
+/**
+ * The result of probing one address: the node's handshake reply and status, or the reason for the
+ * failure.
+ */
 export type Sighting =
   | { readonly address: Address; readonly reply: HelloReply; readonly status: StatusAnswer | null }
   | {
     readonly address: Address;
     readonly reply: null;
     readonly reason: string;
-    /** Somebody is there, with whom TLS has failed. */
+    /** True if a process is listening at the address, but the TLS handshake failed. */
     readonly isUntrusted?: boolean;
   };
 
-/** Where a leader is. */
+/** A successful probe of the leader. */
 export type LeaderSighting = Sighting & {
   readonly reply: HelloReply;
   readonly status: StatusAnswer;
 };
 
-/** What came of a change: its answer and whose cluster gave it, or why to try again. */
+/**
+ * The result of a membership change request: the response and the id of the responding cluster, or
+ * the reason for a failure that can be retried.
+ */
 type ChangeAttempt =
   | { readonly answer: MembershipAnswer; readonly clusterId: ClusterId }
   | { readonly answer: null; readonly reason: string };
 
-/** What an envoy needs; it says what the node can read where that is given. */
+/**
+ * If `program` is set, the handshake announces the formats and state machine versions that this
+ * node supports.
+ */
 type EnvoyOptions =
   & Pick<AutopilotOptions, "runtime" | "tls" | "tlsOptional" | "signal" | "clusterName">
   & Partial<Pick<AutopilotOptions, "program">>;
 
-/** For whom an envoy speaks. */
+/** The node on whose behalf the client connects. */
 interface Principal {
-  /** 0 where it has none. */
+  /** 0 if the node has no id. */
   readonly nodeId: NodeId;
-  /** Empty where any cluster of its name will do. */
+  /** Empty to accept any cluster with the configured name. */
   readonly clusterId: ClusterId | "";
 }
 
-/** The member that a change is about is none. */
+/** Thrown if the target of a membership change is not a member. */
 export class NoMemberError extends NotFoundError {}
 
 export class Envoy {
-  /** Where others reach this machine; empty where that is not known. */
+  /** This node's address, announced in handshakes. Empty if it is unknown. */
   address: Address | "" = "";
   readonly #options: EnvoyOptions;
   readonly #clusterId: ClusterId | "";
@@ -64,7 +74,7 @@ export class Envoy {
   readonly #closing = new AbortController();
   readonly #close = (): void => this.close();
 
-  /** Speaks until it is closed, or the autopilot ends. */
+  /** The client closes itself when `options.signal` is aborted. */
   constructor(options: EnvoyOptions, { nodeId, clusterId }: Principal) {
     const { runtime, tls, tlsOptional = false, signal } = options;
     this.#options = options;
@@ -77,24 +87,27 @@ export class Envoy {
     if (signal.aborted) this.close();
   }
 
-  /** Ends when it is closed. */
+  /** Aborted when the client is closed. */
   get signal(): AbortSignal {
     return this.#closing.signal;
   }
 
-  /** Reads its certificate, as each question does; rejects where it cannot. */
+  /** Loads the TLS certificate, and rejects if that fails. Every request also calls this method. */
   async open(): Promise<void> {
     await this.#certificate?.open();
   }
 
-  /** Ends what it is asking. */
+  /** Aborts all requests in progress and releases the certificate. */
   close(): void {
     this.#options.signal.removeEventListener("abort", this.#close);
     this.#closing.abort();
     this.#certificate?.close();
   }
 
-  /** Greets each address, and asks whoever is of its cluster for its status. */
+  /**
+   * Sends a handshake to each address in parallel, and requests the status of each node that
+   * belongs to this cluster.
+   */
   look(addresses: Iterable<Address>): Promise<Sighting[]> {
     return Promise.all([...new Set(addresses)].map(async (address): Promise<Sighting> => {
       try {
@@ -110,7 +123,10 @@ export class Envoy {
     }));
   }
 
-  /** Where a node of its cluster leads, among these or by their word; null where none does. */
+  /**
+   * Returns the leader among the probed nodes. If none is the leader, probes the leader addresses
+   * that they report. Returns null if no leader is found.
+   */
   async findLeader(
     sightings: readonly Sighting[],
   ): Promise<LeaderSighting | null> {
@@ -122,10 +138,11 @@ export class Envoy {
   }
 
   /**
-   * Has the leader at `address` make a change, if it belongs to `clusterId` when that is given.
+   * Sends a membership change to the leader at `address`. If `clusterId` is given, the request is
+   * sent only if the leader belongs to that cluster.
    *
-   * @throws {DeniedError} If it never will.
-   * @throws {NoMemberError} If the member is none.
+   * @throws {DeniedError} If the leader rejects the change as refused or invalid.
+   * @throws {NoMemberError} If the target of the change is not a member.
    */
   async change(
     address: Address,
@@ -169,7 +186,8 @@ export class Envoy {
     return await askNode(this.#runtime, {
       ...question,
       address,
-      // By its address a newcomer learns of those to whom its name does not lead yet.
+      // Include this node's address, so that an uninitialized node learns of peers that its own
+      // discovery does not return yet.
       hello: { ...hello, ...program, address: this.address, dialedAddress: address },
       connectTimeoutMs: ADDRESS_CHECK_TIMEOUT_MS,
       signal: this.signal,

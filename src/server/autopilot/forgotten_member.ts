@@ -1,12 +1,14 @@
 /**
- * The member that a data directory was whose identity is damaged, as far as the others tell: one
- * that does not answer, or none any more. Whichever it is, it has to lose its vote before the files
- * are put aside.
+ * Works out which member a data directory belonged to, after its identity file was damaged. The
+ * directory belonged either to a member that is now unreachable, or to a member that was already
+ * removed. Every such unreachable member must lose its vote before the files are quarantined.
  *
- * Where the cluster replaces that member by itself, the directory becomes a newcomer's: it may have
- * been replaced already, and an id is not given twice. Where the member is left alone, nobody would
- * give a newcomer its part: so the directory takes its id again, if it is at that member's address
- * and every other member answers.
+ * If the cluster replaces that member automatically, the node starts again as an uninitialized node
+ * and gets a new id. The member may have been replaced already, and ids are never reused.
+ *
+ * If the cluster does not replace that member automatically, a new node would not get the member's
+ * role. The node then takes its old id again, provided that it has the member's address and that
+ * all other members respond.
  *
  * @module
  */
@@ -18,26 +20,29 @@ import type { StatusMember } from "../../core/wire/messages/node_status.ts";
 import type { Finding } from "./autopilot_options.ts";
 import type { Sighting } from "./envoy.ts";
 
-/** What such a directory knows. */
+/** The information available to a node that has lost its id. */
 export interface ForgottenFacts extends Pick<Finding, "joinsAs" | "replaceAfterMs"> {
-  /** Where the others reach this machine; null where that is not known. */
+  /** The address at which peers reach this node, or null if it is unknown. */
   readonly address: Address | null;
   readonly leader: StatusAnswer;
-  /** Of the addresses of all members. */
+  /** The results of probing the addresses of all members. */
   readonly sightings: readonly Sighting[];
 }
 
-/** Who the directory may be. */
+/** The members that the damaged directory may have belonged to. */
 export interface Forgotten {
-  /** The members that do not answer: one voter at most. */
+  /** The unreachable members. At most one of them is a voter. */
   readonly silent: readonly StatusMember[];
-  /** The one whose id it takes again; null where it becomes a newcomer's. */
+  /** The member whose id this node takes again. Null if the node must request a new id. */
   readonly own: StatusMember | null;
-  /** Those that answer. */
+  /** The members that responded to the probe. */
   readonly others: readonly Member[];
 }
 
-/** What follows from one look at all members; or what is waited for. */
+/**
+ * Determines from one probe of all members which member this node may have been. If that cannot be
+ * decided yet, returns the reason to wait as a string.
+ */
 export function findForgotten(facts: ForgottenFacts): Forgotten | string {
   const { address, leader, sightings, joinsAs, replaceAfterMs } = facts;
   const { clusterId, members, configurationIndex, witness } = leader;
@@ -66,7 +71,8 @@ export function findForgotten(facts: ForgottenFacts): Forgotten | string {
       (!only.voter && ![...spares, ...promotions].includes(only.id));
     if (isNobodyReplaced || isPlaced) return { silent, own: only, others };
   }
-  // Who is silent at its address is likely to be this one: no voter is to lose its vote for that.
+  // An unreachable member at this node's address is probably this node, so count it even if it has
+  // no vote. An unreachable voter must not lose its vote by mistake in that case.
   const doubtful = silent.filter((one) => isNobodyReplaced || one.voter || one.address === address);
   if (!isNobodyReplaced && doubtful.length <= 1) return { silent, own: null, others };
   const ids = doubtful.map(({ id }) => id);

@@ -1,20 +1,28 @@
 /**
- * Removes the comments from a list of nodes.
+ * Removes the comments from a list of node addresses.
  *
- * `#` always starts a comment. `;` also separates entries, so it starts a comment only at the start
- * of a line, or after a blank if a phrase follows: `a ; b` is two nodes, `a ; old node` is one.
- * In a file, one word after an IP address or a dotted name is a comment too: `10.0.0.1 ; primary`.
+ * `#` always starts a comment. `;` is also a separator, so it starts a comment only in these cases:
+ *
+ * - It is at the start of a line, in a list with several lines.
+ * - It follows whitespace and is followed by several words. `a ; b` is two nodes, but `a ; old
+ *   node` is one node.
+ * - In a list with several lines, it is between an IP address or a dotted name and a single word:
+ *   `10.0.0.1 ; primary`.
  *
  * @module
  */
 
-/** A word of a phrase. Most host names in a list contain a digit, a dot or a hyphen. */
+/**
+ * Matches a word of ordinary text. Most host names do not match, because they contain a digit, a
+ * dot or a hyphen.
+ */
 const PLAIN_WORD = /^\(?\p{L}+[):!?]?$/u;
 
-/** The lines of a list without their comments, joined by `\n`. Line numbers do not change. */
+/** Returns the list without its comments, with `\n` line endings. Line numbers are preserved. */
 export function removeComments(text: string): string {
   const lines = text.replace(/#.*/g, "").split(/\r\n?|\n/);
-  // A script that joins addresses for `--find` may produce a leading separator: ";a;b".
+  // In a single-line list, a leading `;` is not a comment. A script that joins addresses for
+  // `--find` may produce ";a;b".
   const hasCommentLines = lines.length > 1;
   return lines
     .map((line) => hasCommentLines && /^\s*;/.test(line) ? "" : removeTrailingComment(line))

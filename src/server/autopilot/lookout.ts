@@ -1,10 +1,11 @@
 /**
- * The lookout beside a node that has found its cluster by a name. It looks that name up again and
- * again, and greets whoever is there and no member that the node reaches. So
+ * The discovery loop runs alongside a node that uses `--find`. It repeats the discovery lookup
+ * periodically, and probes every address that is not a reachable member. As a result:
  *
- * - the node finds members that have moved, even if all have;
- * - a newcomer hears of the cluster, even if the name does not lead it there yet;
- * - a node that was replaced learns that, even if it knows none of the members any more.
+ * - The node finds members whose addresses have changed, even if all addresses changed at once.
+ * - An uninitialized node learns of the cluster, even if its own lookup does not return any member
+ *   yet.
+ * - A replaced node learns that it was removed, even if it knows none of the current members.
  *
  * @module
  */
@@ -18,43 +19,55 @@ import type { AutopilotOptions, Finding, PilotedNode } from "./autopilot_options
 import type { Discovery } from "./discovery.ts";
 import { Envoy } from "./envoy.ts";
 
-/** After so many milliseconds without a leader, a person should look. */
+/** How long the cluster may be without a leader before a warning is logged, in milliseconds. */
 const PEACE_MS = 15_000;
 
 /**
- * For how many milliseconds a node must have been led to count as one that its cluster hears,
- * unless its leader says so before.
+ * How long the node must follow a leader before the contact counts as stable, in milliseconds. The
+ * leader can confirm the contact earlier.
  */
 const SETTLE_MS = 2_000;
 
-/** How often the node is asked until then, in milliseconds. */
+/**
+ * The interval for polling the node's status until its contact with the leader is stable, in
+ * milliseconds.
+ */
 const QUICK_PULSE_MS = 100;
 
-/** How often the node is asked in the time after which it is replaced: no silence slips by. */
+/**
+ * The minimum number of status polls per replacement timeout. Polling this often detects every
+ * outage that is long enough to get the node replaced.
+ */
 const PULSES_PER_SILENCE = 4;
 
 export class Lookout {
-  /** Where members were met that the node has no connection to. */
+  /**
+   * The addresses of the members that responded to the last round of probes. That round normally
+   * skips the members that the node is connected to.
+   */
   readonly members = new Map<NodeId, Address>();
-  /** Whether a committed configuration is known that the node has left. */
+  /** True if a peer has reported a committed configuration from which this node was removed. */
   isRemoved = false;
   readonly #options: AutopilotOptions;
   readonly #discovery: Discovery;
   readonly #identity: Identity;
   readonly #envoy: Envoy;
-  /** The newest configuration that is known to have this node. */
+  /** The log index of a configuration that is known to include this node, or 0 if none is known. */
   #memberIndex: Index;
   readonly #pulseMs: number;
   #feltMs = -Infinity;
-  /** Since when the node is a member that has a leader; null while it is not. */
+  /**
+   * The time since which the node has been a member in contact with a leader. Null while there is
+   * no contact.
+   */
   #ledSinceMs: number | null = null;
-  /** The last such time of which the leader has said that it hears the node. */
+  /** The value of `#ledSinceMs` for which the leader last confirmed that it can reach this node. */
   #confirmedMs: number | null = null;
   #isAsking = false;
-  /** When it is to say that there is no leader; null while there is one. */
+  /** The time at which to log the warning about a missing leader. Null while there is a leader. */
   #warnAtMs: number | null = null;
 
-  /** Looks at nothing before {@linkcode Lookout.watch}. */
+  /** Probing does not start until {@linkcode Lookout.watch} is called. */
   constructor(
     options: AutopilotOptions,
     { finding: { discovery, replaceAfterMs }, identity, address }: {
@@ -66,24 +79,29 @@ export class Lookout {
     this.#options = options;
     this.#discovery = discovery;
     this.#identity = identity;
-    // A founder is a member from the first configuration on.
+    // An initial member belongs to the first configuration, at index 1.
     this.#memberIndex = identity.joinIndex || (identity.isAgreed ? 1 : 0);
     this.#pulseMs = Math.min(LOOK_AROUND_MS, (replaceAfterMs ?? Infinity) / PULSES_PER_SILENCE);
     this.#envoy = new Envoy(options, identity);
     this.#envoy.address = address;
   }
 
-  /** Whether the node has followed a leader until just now: then it was not replaced as silent. */
+  /**
+   * True if the node was in stable contact with a leader until just now. If such a node is removed,
+   * the removal was not an automatic replacement of an unreachable node.
+   */
   get wasHeard(): boolean {
     return this.#isSettled && this.#options.runtime.clock.nowMs() - this.#feltMs < this.#gapMs;
   }
 
-  /** Looks until it is closed; stops the node where that was removed. */
+  /**
+   * Runs discovery and status polling until the loop is closed. Stops the node if it was removed
+   * from the cluster.
+   */
   async watch(node: PilotedNode): Promise<void> {
     await Promise.all([this.#feelPulse(node), this.#lookAround(node)]);
   }
 
-  /** Looks no more. */
   close(): void {
     this.#envoy.close();
   }
@@ -92,7 +110,8 @@ export class Lookout {
     const { signal } = this.#envoy;
     const { clock } = this.#options.runtime;
     while (!signal.aborted) {
-      // Founders count on a greeting so often, however long an address is silent.
+      // Measure the interval from the start of the round. Nodes that are about to bootstrap rely on
+      // being probed this often, even if other addresses time out.
       const nextMs = clock.nowMs() + LOOK_AROUND_MS;
       await this.#look(node.status());
       if (this.isRemoved && !signal.aborted) return await node.stop({ handOver: false });
@@ -103,7 +122,8 @@ export class Lookout {
   async #look(status: RaftStatus): Promise<void> {
     const { nodeId, clusterId } = this.#identity;
     const reached = status.members.filter(({ reachable }) => reachable);
-    // Without a leader, those that it reaches may have been left behind as well.
+    // Without a leader, probe the reachable members too. They may have been removed together with
+    // this node.
     const skipped = status.leaderId !== 0 ? reached.map(({ address }) => address) : [];
     const found = await this.#discovery.addresses().catch((): Address[] => []);
     const asked = found.filter((one) => one !== this.#envoy.address && !skipped.includes(one));
@@ -120,7 +140,10 @@ export class Lookout {
     }
   }
 
-  /** Notes again and again whether the node is led; a look at the others may take seconds. */
+  /**
+   * Polls the node's status to track its contact with the leader. This is a separate loop because a
+   * round of probes may take seconds.
+   */
   async #feelPulse(node: PilotedNode): Promise<void> {
     const { signal } = this.#envoy;
     const { clock } = this.#options.runtime;
@@ -133,7 +156,10 @@ export class Lookout {
     }
   }
 
-  /** A leader that hears the node, and has begun no change, does not replace it for a silence. */
+  /**
+   * Requests the leader's status to confirm the contact early. If the leader can reach this node
+   * and has no membership change in progress, it is not replacing this node as unreachable.
+   */
   async #confirm({ nodeId, leaderAddress }: RaftStatus): Promise<void> {
     if (this.#isAsking) return;
     const sinceMs = this.#ledSinceMs;
@@ -159,10 +185,12 @@ export class Lookout {
     const isMember = members.some(({ id }) => id === nodeId);
     if (isMember && this.#memberIndex === 0) this.#memberIndex = configurationIndex;
     const nowMs = runtime.clock.nowMs();
-    // A learner keeps its leader however long it hears nothing.
+    // Check the age of the last contact too, because a learner keeps its `leaderId` even if it
+    // receives no messages.
     const isLed = leaderId !== 0 && leaderContactAgeMs < this.#gapMs;
     const isAnswered = members.some(({ id, reachable }) => id === leaderId && reachable);
-    // A process that was paused has been silent.
+    // A long gap between polls means that the process was paused, which also counts as lost
+    // contact.
     if (!isLed || !isAnswered || nowMs - this.#feltMs >= this.#gapMs) this.#ledSinceMs = null;
     else if (isMember && !joint) this.#ledSinceMs ??= nowMs;
     this.#feltMs = nowMs;
@@ -177,7 +205,10 @@ export class Lookout {
     }
   }
 
-  /** So long without a word may be the beginning of a silence for which it is replaced. */
+  /**
+   * The shortest loss of contact that could be the start of an outage that gets the node replaced,
+   * in milliseconds.
+   */
   get #gapMs(): number {
     return 2 * this.#pulseMs;
   }

@@ -1,13 +1,15 @@
 /**
- * The repair of a damaged data directory by its own node: what `raft recover rejoin` does, once the
- * leader has committed that the node has no vote. So there is a quorum without it, and the leader
- * lets one node do so at a time.
+ * Automatic repair of a damaged data directory. The node does the same as `raft recover rejoin`,
+ * but first waits until the leader has committed the removal of its vote. This proves that the
+ * cluster has a quorum without this node. The leader allows only one node at a time to give up its
+ * vote in this way.
  *
- * Only for damage that a checksum proves, and once a day: a disk that damages again is to be looked
- * at. A state that deviates waits for a person, as the majority may be the one that is wrong.
+ * A repair runs only if a checksum failure proves the corruption. It runs at most once a day,
+ * because a disk that corrupts data again needs an operator's attention. A diverged state is never
+ * repaired automatically, because the majority may have the wrong state.
  *
- * A directory that does not know its id any more does the same for each member that it may be
- * (forgotten_member.ts), where the cluster is found by a name.
+ * If the directory has lost its node id and the node uses discovery, the vote is removed from every
+ * member that the directory may have belonged to (forgotten_member.ts).
  *
  * @module
  */
@@ -51,7 +53,7 @@ import { Envoy, type LeaderSighting, NoMemberError, type Sighting } from "./envo
 import { findForgotten } from "./forgotten_member.ts";
 import { Waiting } from "./waiting.ts";
 
-/** What only bytes that have changed explain. */
+/** The kinds of problem that can only be caused by corrupted bytes. */
 const PROVEN: ReadonlySet<ProblemKind> = new Set(
   [
     ...["bad_identity", "bad_hard_state", "bad_segment_header", "bad_unit_header", "cut_unit"],
@@ -59,23 +61,27 @@ const PROVEN: ReadonlySet<ProblemKind> = new Set(
   ] as const satisfies ProblemKind[],
 );
 
-/** What a person has done, or has to look at, whatever else is found. */
+/**
+ * The kinds of problem that an operator has caused or must investigate. Any of them prevents an
+ * automatic repair.
+ */
 const FOR_A_PERSON: ReadonlySet<ProblemKind> = new Set(
   ["newer_format", "unreadable", "foreign_segment", "foreign_snapshot", "foreign_log"] as const,
 );
 
-/** A repair that was made. */
+/** The result of a completed repair. */
 export interface SelfRepair {
-  /** What was damaged. */
+  /** A description of the damage. */
   readonly reason: string;
-  /** Where the old files are. */
+  /** The path of the folder with the quarantined files. */
   readonly aside: string;
 }
 
 /**
- * Repairs the data directory, if `error` has stopped its node for damage. Says why if not.
+ * Repairs the data directory if `error`, which stopped the node, was caused by corrupt data. If the
+ * damage cannot be repaired automatically, logs the reason.
  *
- * @returns Null where nothing was done.
+ * @returns Null if no repair was made.
  */
 export async function repairItself(
   options: AutopilotOptions,
@@ -106,7 +112,10 @@ function isBadData(error: unknown): boolean {
   return error instanceof Error && isBadData(error.cause);
 }
 
-/** Why proven damage is left to a person; null where it is not. */
+/**
+ * Returns the reason why the corruption must be left to an operator, or null if an automatic repair
+ * is allowed.
+ */
 async function objectionTo(
   { runtime, dataPath, finding }: AutopilotOptions,
   { identity, problems }: DirectoryReport,
@@ -123,7 +132,8 @@ async function objectionTo(
     return "the directory may contain the only copy of the data";
   }
   const asides = await findAsides(runtime.files, dataPath);
-  // Any file of that name fails its checksum. A repair that was begun may have moved the other.
+  // Any unrelated file named "identity" fails the checksum, so require more evidence that this is a
+  // data directory: a "hard_state" file, or an unfinished repair that may have moved that file.
   const isOwn = identity !== null || asides.some(({ hasIdentity }) => !hasIdentity) ||
     (await runtime.files.readDirectory(dataPath)).includes("hard_state");
   if (!isOwn) {
@@ -145,7 +155,7 @@ function canRejoin(identity: Identity | null): identity is Identity {
   return identity !== null && (identity.born || identity.replaces.length > 0);
 }
 
-/** Returns the repair, or why there is none. */
+/** Returns the completed repair, or a string with the reason why no repair was made. */
 async function repair(
   options: AutopilotOptions,
   { identity, damage }: { readonly identity: Identity | null; readonly damage: Problem },
@@ -175,16 +185,16 @@ async function repair(
   }
 }
 
-/** A directory has no vote. */
+/** The result after the cluster has committed that this node has no vote. */
 interface WithoutVote {
   readonly clusterId: ClusterId;
-  /** Where it had forgotten its id, and takes that again: who it becomes. */
+  /** The new identity of a node that had lost its id and takes the same id again. */
   readonly successor?: Identity;
 }
 
 /**
- * Waits until the leader has committed that the node has no vote; null where the autopilot ends
- * first.
+ * Requests the removal of this node's vote, and retries until the leader has committed it. Returns
+ * null if the autopilot stops first.
  */
 async function giveUpVote(
   options: AutopilotOptions,
@@ -205,11 +215,12 @@ async function giveUpVote(
     }
     if (identity === null) return await suspendForgotten(options, { envoy, leader });
     const { clusterId } = leader.reply;
-    // The member may have moved since this directory was copied.
+    // Also look for the original node at the member's current address, which may have changed since
+    // this directory was copied.
     const current = leader.status.members.filter(({ id }) => id === identity.nodeId);
     const there = await envoy.look(current.map(({ address }) => address));
     refuseClone(options, { identity, sightings: there });
-    // One that has not come back from its last repair has no vote.
+    // A node that has not yet rejoined after its previous repair has no vote to give up.
     if (!identity.born) return { clusterId };
     const own = { id: identity.nodeId, address: "", instanceId: identity.instanceId };
     return await suspend(envoy, { leader, member: own }) ?? { clusterId };
@@ -227,9 +238,9 @@ async function giveUpVote(
 }
 
 /**
- * A directory that was copied from a running node often looks damaged. Its repair would take the
- * vote and the id away from the original. No node runs on this directory now, so any node that
- * responds with its instance id is another process.
+ * Throws if a probed node has the instance id of this directory. No node is running on this
+ * directory, so the directory must be a copy. A copy taken from a running node often looks damaged,
+ * and repairing it would take the vote and the id away from the original node.
  */
 function refuseClone(
   { dataPath: path }: AutopilotOptions,
@@ -243,7 +254,10 @@ function refuseClone(
   if (original !== undefined) throw new ClonedNodeError({ identity, path }, original.address);
 }
 
-/** The name of its cluster may have been in the identity alone. */
+/**
+ * Returns a reason to wait if the probes found only clusters with a different name, and null
+ * otherwise. The cluster name may have been stored only in the lost identity file.
+ */
 function otherName(
   { clusterName }: AutopilotOptions,
   sightings: readonly Sighting[],
@@ -256,7 +270,10 @@ function otherName(
     `found cluster "${other.clusterName}": ${forgottenNameFix(other.clusterName)}`;
 }
 
-/** Takes the vote of each member that the directory may be; or says what it waits for. */
+/**
+ * Removes the vote of each member that the directory may have belonged to. Returns a string with
+ * the reason if the repair must wait.
+ */
 async function suspendForgotten(
   { runtime, finding }: AutopilotOptions,
   { envoy, leader }: { readonly envoy: Envoy; readonly leader: LeaderSighting },
@@ -293,7 +310,10 @@ async function suspendForgotten(
   return { clusterId, successor };
 }
 
-/** Null once it is committed that the member has no vote; else why not. */
+/**
+ * Requests the removal of the member's vote. Returns null after the change is committed, or the
+ * reason why the request failed.
+ */
 async function suspend(
   envoy: Envoy,
   { leader, member }: { readonly leader: LeaderSighting; readonly member: Member },
@@ -302,13 +322,14 @@ async function suspend(
     const attempt = await envoy.change(leader.address, { action: "suspend", ...member });
     return attempt.answer === null ? attempt.reason : null;
   } catch (error) {
-    // It is refused while another voter is down, which may be back soon.
+    // The leader rejects the change while another voter is down. That voter may return soon, so the
+    // caller retries.
     if (error instanceof DeniedError) return error.message;
     throw error;
   }
 }
 
-/** Returns where the old files are. */
+/** Prepares the directory for a rejoin, and returns the path of the quarantined files. */
 async function rejoin({ runtime, dataPath, segmentBytes }: AutopilotOptions): Promise<string> {
   const segments = segmentBytes === undefined ? {} : { segmentBytes };
   const options = { path: dataPath, isNeeded: true, keepsDrain: true, ...segments };

@@ -1,6 +1,7 @@
 /**
- * The listing of the backup destination while a node is starting. It is refreshed in the
- * background, so a destination that hangs does not keep the node from joining a running cluster.
+ * Lists the backup destination while a node is starting. The listing is refreshed in the
+ * background, so that a destination that hangs does not prevent the node from joining a running
+ * cluster.
  *
  * @module
  */
@@ -11,12 +12,15 @@ import { pause } from "../../base/runtime/pause.ts";
 import type { BackupFacts, BackupListing } from "../startup/startup_facts.ts";
 import type { AutopilotOptions, BackupOptions } from "./autopilot_options.ts";
 
-/** One listing, with the details that the decision does not need. */
+/**
+ * The result of one listing: the input for the startup decision, and the details needed to act on
+ * that decision.
+ */
 export interface Listed {
   readonly facts: BackupFacts;
-  /** The backup that `--restore latest` means. */
+  /** The backup that `--restore latest` would restore, or null if there is none. */
   readonly latest: Backup | null;
-  /** Why the destination is unreadable. */
+  /** The error if the destination could not be read, otherwise null. */
   readonly error: Error | null;
 }
 
@@ -26,7 +30,7 @@ export class StartupListing {
   readonly #cache = new SurveyCache();
   readonly #closing = new AbortController();
   #listed: Listed;
-  /** Infinity while a listing is in progress. */
+  /** The earliest time for the next listing. Infinity while a listing is in progress. */
   #nextMs = -Infinity;
 
   constructor(options: AutopilotOptions, backups: BackupOptions) {
@@ -35,7 +39,10 @@ export class StartupListing {
     this.#listed = this.#listedAs({ kind: "pending" });
   }
 
-  /** Returns a recent listing. Waits only briefly for a new one. */
+  /**
+   * Returns the most recent listing. If a refresh is due, starts it and waits a short time for the
+   * result.
+   */
   async read(): Promise<Listed> {
     const { clock } = this.#options.runtime;
     if (clock.nowMs() < this.#nextMs) return this.#listed;

@@ -1,10 +1,12 @@
 /**
- * The loop that an empty node runs until the startup decision tells it to act. It listens on the
- * node's port and responds as an empty node, gathers the facts, and keeps the state that it shows
- * to other starting nodes.
+ * The loop that a node with an empty data directory runs until it can bootstrap, join or restore a
+ * cluster. Each round probes the other nodes, lists the backup destination and calls
+ * `decideStartup`. Meanwhile the loop listens on the node's port, and responds to handshakes with
+ * its startup state.
  *
- * With discovery that state is durable before another node sees it, so a node that crashes asks for
- * an id under the same instance id, and keeps its commitments.
+ * With discovery, that state is written to disk before other nodes can see it. After a crash, the
+ * node therefore requests a node id with the same instance id, and stays committed to the same
+ * initial members.
  *
  * @module
  */
@@ -42,10 +44,16 @@ import { type Listed, StartupListing } from "./startup_listing.ts";
 import { StartupProbes } from "./startup_probes.ts";
 import { Waiting } from "./waiting.ts";
 
-/** The reason has to fit into a handshake reply, together with the initial members. */
+/**
+ * The maximum length of the wait reason in a handshake reply. The reply must also have space for
+ * the list of initial members.
+ */
 const REASON_LENGTH_MAX = 500;
 
-/** A node that waits for one of these reasons knows of an existing cluster, so it is not ready. */
+/**
+ * The wait reasons that imply that a cluster already exists. A node that waits for one of these
+ * reasons does not report itself as ready.
+ */
 const CLUSTER_EXISTS: ReadonlySet<StartupReason["code"]> = new Set(
   ["two_clusters", "foreign_cluster", "cluster_alive", "cluster_lost"] as const,
 );
@@ -54,7 +62,7 @@ const CLUSTER_EXISTS: ReadonlySet<StartupReason["code"]> = new Set(
 export type StartupOutcome =
   | { readonly action: "restore"; readonly backup: Backup; readonly own: Newcomer }
   | (StartupDecision & { readonly action: "bootstrap"; readonly own: Newcomer })
-  /** A node with an id asks these endpoints to add it. */
+  /** A node with a configured id sends its join request to these endpoints. */
   | { readonly action: "join"; readonly clusterId: ClusterId; readonly endpoints: Address[] }
   /** The cluster has assigned an id to a node that uses discovery. */
   | { readonly action: "enroll"; readonly nodeId: NodeId; readonly first: Partial<Identity> };
@@ -68,30 +76,43 @@ export class StartupLoop {
   readonly #waiting: Waiting;
   #own!: Newcomer;
   #address: Address | null;
-  /** True once the node knows whether it would restore, and can tell other nodes. */
+  /**
+   * True after the node has determined whether it would restore a backup or start empty. Until
+   * then, a node with a configured id does not show its startup state to other nodes.
+   */
   #knowsOrigin = false;
-  /** Since when all initial members have proposed the same list; null while they do not. */
+  /**
+   * The time since which all initial members have proposed the same member list. Null while they
+   * disagree.
+   */
   #agreedSinceMs: number | null = null;
 
-  /** `formingClusterId` is that of {@linkcode DirectoryState}. */
+  /**
+   * `formingClusterId` identifies the cluster that an earlier start began to bootstrap from a list
+   * of peers, or is null. See {@linkcode DirectoryState}.
+   */
   constructor(options: AutopilotOptions, formingClusterId: ClusterId | null) {
     const { runtime, named, backups } = options;
     this.#options = options;
     this.#formingClusterId = formingClusterId;
     this.#address = named?.address ?? null;
-    // The node itself warns about a port without TLS.
+    // `insecure` suppresses the warning about a port without TLS. The node logs that warning when
+    // it starts.
     this.#port = new Port(runtime, { ...options, nodeId: named?.nodeId ?? ANY_ID, insecure: true });
     this.#probes = new StartupProbes(options);
     this.#listing = backups === undefined ? null : new StartupListing(options, backups);
     this.#waiting = new Waiting(options, "Waiting to join or create a cluster");
   }
 
-  /** Resolves with null if the process is stopped first. The caller holds the directory's lock. */
+  /**
+   * Runs the loop until there is an outcome. Resolves with null if the process is stopped first.
+   * The caller must hold the directory lock.
+   */
   async run(): Promise<StartupOutcome | null> {
     const { runtime, dataPath, signal, finding } = this.#options;
     await this.#port.certificate?.open();
     const stored = finding && await readNewcomer(runtime, dataPath);
-    // Files that a killed process left may be visible without being durable.
+    // Fsync first, because files left by a killed process may be visible but not yet durable.
     await syncAncestors(runtime.files, dataPath);
     await this.#store(stored ?? blankState(randomHexId(runtime.random)));
     this.#port.offer({ take: (connection) => this.#take(connection) });
@@ -106,14 +127,20 @@ export class StartupLoop {
     return null;
   }
 
-  /** The caller keeps the loop open during a restore, so that other nodes keep seeing its claim. */
+  /**
+   * Closes the port and stops probing. During a restore the caller delays this call, so that other
+   * nodes can see that this node is restoring.
+   */
   async close(): Promise<void> {
     this.#probes.close();
     this.#listing?.close();
     await this.#port.close();
   }
 
-  /** Gathers the facts once and follows the decision. Returns null if the node must wait. */
+  /**
+   * Runs discovery and the probes once, then acts on the startup decision. Returns null if the node
+   * must wait, or "again" if the next round should start immediately.
+   */
   async #round(): Promise<StartupOutcome | "again" | null> {
     const { clusterName, named, signal } = this.#options;
     const { configured, discoveryFailure } = await this.#discover();
@@ -212,7 +239,10 @@ export class StartupLoop {
     return null;
   }
 
-  /** Keeps a durable commitment, but drops the in-memory claim of a node with an id. */
+  /**
+   * Withdraws the proposed list of initial members, unless the node has already committed to that
+   * list on disk. Only nodes with discovery write the list to disk.
+   */
   #stopProposing(): void {
     this.#agreedSinceMs = null;
     if (this.#own.isWritten && this.#options.finding !== null) return;
@@ -229,7 +259,8 @@ export class StartupLoop {
       const endpoints = new Set([...sightings.map(({ address }) => address), ...seen.configured]);
       return { action: "join", clusterId, endpoints: [...endpoints] };
     }
-    // From now on this directory never creates an empty cluster.
+    // Persist that a cluster exists, so that this directory never bootstraps an empty cluster
+    // afterwards.
     if (this.#own.knownClusterId === "") {
       await this.#store({ ...this.#own, knownClusterId: clusterId });
     }
@@ -237,7 +268,8 @@ export class StartupLoop {
     if (address === null) return this.#say(this.#text({ code: "no_address" }));
     const { envoy } = this.#probes;
     const leader = await envoy.findLeader(sightings);
-    // The leader's address may have passed to another cluster.
+    // Compare the cluster id, because a node of another cluster may have taken over the leader's
+    // address.
     if (leader?.reply.clusterId !== clusterId) {
       return this.#say(`the cluster has no leader; if this persists, ${NO_QUORUM_FIX}`);
     }
@@ -248,7 +280,8 @@ export class StartupLoop {
     const { givenId: nodeId, configurationIndex: joinIndex } = attempt.answer;
     if (nodeId === undefined) return this.#say("the leader has assigned no id");
     logger.info("Node id assigned by the cluster", { code: "id_assigned", nodeId, clusterId });
-    // Discovery may lead to no member, so the node remembers the leader that accepted it.
+    // Store the address of the leader that accepted this node, because discovery may not return any
+    // member.
     const { nodeId: id, instanceId: ofLeader } = leader.reply;
     const members = [{ id, address: leader.address, instanceId: ofLeader }];
     return { action: "enroll", nodeId, first: { instanceId, clusterId, joinIndex, members } };
@@ -293,7 +326,8 @@ export class StartupLoop {
   get #reply(): HelloReply {
     const { clusterName, program, finding, named } = this.#options;
     const own = this.#own;
-    // A learner or witness matters to the other nodes only if it remembers a cluster.
+    // A learner or witness never bootstraps, so other nodes need its state only if it knows of an
+    // existing cluster.
     const showsState = finding === null
       ? this.#knowsOrigin
       : finding.joinsAs === "addSpare" || own.knownClusterId !== "";

@@ -1,6 +1,6 @@
 /**
- * The probes of a node that is starting: which addresses it asks, and for how long each one has
- * given no conclusive result.
+ * Probes other nodes during startup. Chooses the addresses to probe, and tracks how long each
+ * address has given no conclusive result.
  *
  * @module
  */
@@ -15,7 +15,10 @@ import type { AutopilotOptions } from "./autopilot_options.ts";
 import { isNumeric } from "./discovery.ts";
 import { Envoy, type Sighting } from "./envoy.ts";
 
-/** For how long a cluster that dials a member at this address delays a new cluster. */
+/**
+ * How long incoming peer connections from an existing cluster can delay the creation of a new
+ * cluster, in milliseconds. See `noteDial`.
+ */
 const MEMBER_DIAL_MS = 15_000;
 
 /** The result of probing every address once. */
@@ -25,11 +28,12 @@ export interface ProbeRound {
 }
 
 export class StartupProbes {
-  /** Does not announce this node's address. */
+  /** A client that does not announce this node's address in its handshakes. */
   readonly envoy: Envoy;
   /**
-   * Announces this node's address, so that the probed node probes back. It is used only for
-   * configured addresses. Otherwise two nodes would keep each other's addresses alive for ever.
+   * A client that announces this node's address, so that the probed node probes back. It is used
+   * only for configured addresses. Otherwise two nodes would keep probing each other forever after
+   * discovery stopped listing them.
    */
   readonly #announcer: Envoy;
   readonly #clock: Clock;
@@ -39,7 +43,7 @@ export class StartupProbes {
   #inconclusiveSinceMs = new Map<Address, number>();
 
   constructor(options: AutopilotOptions) {
-    // A certificate may be valid for one node id only.
+    // Use the configured node id, because the certificate may be valid only for that id.
     const principal = { nodeId: options.named?.nodeId ?? ANY_ID, clusterId: "" };
     this.envoy = new Envoy(options, principal);
     this.#announcer = new Envoy(options, principal);
@@ -47,10 +51,13 @@ export class StartupProbes {
   }
 
   /**
-   * A node of the same cluster name has dialed. A discovery probe counts for as long as it is
-   * repeated, because the dialer's discovery leads here. A connection for a member counts only at
-   * first: a cluster dials a dead member's address until that member is removed, and the address
-   * may have been reused.
+   * Records an incoming connection from a node with the same cluster name, so that this node probes
+   * the sender.
+   *
+   * Discovery probes are always recorded, because they show that the sender's discovery lists this
+   * node. Peer connections are recorded only for `MEMBER_DIAL_MS` after the first one. A cluster
+   * keeps dialing a dead member until that member is removed, and this node may merely have reused
+   * the address.
    */
   noteDial({ role, address, dialedAddress }: Hello): void {
     if (dialedAddress !== undefined && this.#isForAnotherHost(dialedAddress)) return;
@@ -59,7 +66,10 @@ export class StartupProbes {
     this.#noteInbound(address);
   }
 
-  /** True if this node is known by name, and a stale record of another name has led here. */
+  /**
+   * True if the connection was meant for a different host name, and reached this node through a
+   * stale DNS record.
+   */
   #isForAnotherHost(dialed: Address): boolean {
     const own = this.#announcer.address;
     if (own === "" || splitAddress(dialed) === null) return false;
@@ -78,11 +88,13 @@ export class StartupProbes {
     prober: Prober,
     targets: { readonly configured: readonly Address[]; readonly recorded: readonly Address[] },
   ): Promise<ProbeRound> {
-    // An unusable certificate of this node must not make every address look unreachable.
+    // Load the certificates first, so that a bad local certificate throws. Otherwise every address
+    // would appear to be unreachable.
     await Promise.all([this.envoy.open(), this.#announcer.open()]);
     const isOther = (address: Address): boolean => address !== prober.address;
     const configured = targets.configured.filter(isOther);
-    // The own address is probed if it is recorded: its name may still lead to the old machine.
+    // Probe even this node's own address if the backup destination records it. The host name may
+    // still resolve to the old host.
     const others = [...targets.recorded, ...this.#inbound().filter(isOther)]
       .filter((address) => !configured.includes(address));
     this.#configured = configured;
@@ -128,8 +140,9 @@ export class StartupProbes {
 }
 
 /**
- * The unprobed leaders that members without data name. Such a member may still name a leader that
- * is dead, so only the leader's own response shows that the cluster is alive.
+ * Returns the leader addresses that members without data have reported, and that were not probed
+ * yet. Such a member may report a dead leader, so only a response from the leader proves that the
+ * cluster is alive.
  */
 function leadersBehind(
   sightings: readonly Sighting[],
@@ -146,7 +159,7 @@ function leadersBehind(
 
 function resultOf(sighting: Sighting, prober: Prober): ProbeResult {
   if (sighting.reply !== null) return classifyReply(sighting, prober);
-  // A machine does not always reach itself at its advertised address, for example behind NAT.
+  // A host cannot always reach itself at its advertised address, for example behind NAT.
   if (sighting.address === prober.address) return { kind: "self" };
   return { kind: sighting.isUntrusted ? "untrusted" : "unreachable", detail: sighting.reason };
 }

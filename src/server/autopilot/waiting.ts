@@ -1,26 +1,32 @@
 /**
- * The voice of the autopilot while no node runs: it says what it waits for when that changes, and
- * warns where it lasts.
+ * Reports why the autopilot is waiting while no node is running. Logs the reason whenever it
+ * changes, and logs warnings if the wait lasts long.
  *
  * @module
  */
 import type { AutopilotOptions, WaitDetails } from "./autopilot_options.ts";
 
-/** After so many milliseconds nobody is merely early: a person should look. */
+/**
+ * The time after which a wait is logged as a warning, in milliseconds. By then, different start
+ * times of the nodes no longer explain the wait.
+ */
 const PEACE_MS = 15_000;
 
 /** How often a warning is repeated, in milliseconds. */
 const REMIND_MS = 60_000;
 
 export class Waiting {
-  /** What it waits for. */
+  /** The current reason for waiting. */
   reason = "discovering the other nodes";
   readonly #options: AutopilotOptions;
   readonly #what: string;
   #warnAtMs: number;
   #isNewcomer = false;
 
-  /** Begins to wait; `what` is what the log says of it, as "Waits for its cluster". */
+  /**
+   * Starts the wait. The second argument is the log message, such as "Waiting to join or create a
+   * cluster".
+   */
   constructor(options: AutopilotOptions, what: string) {
     this.#options = options;
     this.#what = what;
