@@ -1,5 +1,5 @@
 /**
- * The messages about a backup destination that name flags or commands.
+ * Advice for problems at a backup destination. These messages mention CLI flags and commands.
  *
  * @module
  */
@@ -8,14 +8,16 @@ import { formatDuration } from "../../core/config/units.ts";
 import type { ClusterId } from "../../base/types.ts";
 import type { Backup } from "./backup_names.ts";
 
-/** The retention rule would keep almost nothing. */
+/** Advice for a retention rule whose longest span is shorter than the backup interval. */
 export function shortRetentionAdvice(spanMs: number, everyMs: number): string {
   return `no backup is deleted, because the longest retention span (${formatDuration(spanMs)}) ` +
     `is shorter than the backup interval (${formatDuration(everyMs)}). ` +
     'In --keep and --backup-keep, "m" means minutes and "mo" means months';
 }
 
-/** A cluster began empty, and the destination has the backups of other clusters. */
+/**
+ * Advice for a cluster that started empty although the destination has backups of other clusters.
+ */
 export function heldAdvice(place: string, otherIds: readonly ClusterId[]): string {
   return `this cluster was not restored from the backups of cluster ${otherIds.join(", ")} at ` +
     `${place}, and may have started empty by accident. --restore latest will not use this ` +
@@ -24,14 +26,14 @@ export function heldAdvice(place: string, otherIds: readonly ClusterId[]): strin
     `run: ${retireCommands(place, otherIds)}`;
 }
 
-/** The backups of a manually restored cluster will not become the latest. */
+/** Advice for a manually restored cluster whose backups `--restore latest` will not use. */
 export function rivalsAdvice(place: string, rivalIds: readonly ClusterId[]): string {
   return `the restored cluster does not replace cluster ${rivalIds.join(", ")} at ${place}, so ` +
     "--restore latest will not use the restored cluster's backups. To make them the latest, " +
     `run: ${retireCommands(place, rivalIds)}`;
 }
 
-/** The destination has a backup of another cluster with the same id. */
+/** Advice for a destination that has a backup from another cluster with the same id. */
 export function foreignBackupAdvice(place: string, { file, clusterId }: Backup): string {
   return `the backup ${place}/${file} was written by another cluster with the same id. This ` +
     "cluster may have started empty by accident, so it writes and deletes no backups there. " +
@@ -45,13 +47,13 @@ export function foreignBackupFix(clusterId: ClusterId): string {
     `*.${clusterId}.* out of the destination`;
 }
 
-/** A running cluster is marked as retired. */
+/** Advice for a running cluster that is marked as retired at the destination. */
 export function retiredAdvice(place: string, file: string): string {
   return `this cluster is retired at ${place} (marked as no longer in use), so --restore latest ` +
     `ignores its backups. Stop its nodes, or delete ${place}/${file} to undo the retirement`;
 }
 
-/** Several histories compete. */
+/** Advice for a destination at which several clusters have competing backups. */
 export function ambiguityAdvice(place: string, clusterIds: readonly ClusterId[]): string {
   return `clusters ${clusterIds.join(" and ")} have written competing backups to ${place}, so ` +
     "--restore latest restores none of them. Retire each cluster that you do not want, so that " +

@@ -1,6 +1,6 @@
 /**
- * A backup at a destination, presented as a local file. The snapshot readers can then read it
- * without a local copy.
+ * Presents a backup at a destination as a local file, so that the snapshot readers can read it
+ * without making a local copy.
  *
  * @module
  */
@@ -10,7 +10,7 @@ import type { SnapshotMeta } from "../../core/storage/snapshots/snapshot_format.
 import type { Backup } from "./backup_names.ts";
 import type { PlaceVisit } from "./backup_place.ts";
 
-/** The methods that the snapshot readers call. */
+/** The file methods that the snapshot readers call. */
 type ReadFile = Pick<File, "path" | "size" | "read" | "close">;
 
 /** Returns a runtime in which `path` opens the backup for reading. */
@@ -21,12 +21,15 @@ export function withBackupFile(
   return withFile(runtime, placedFile(visit, backup, path));
 }
 
-/** True if a snapshot header has the cluster id and the index that the backup's name has. */
+/** True if the cluster id and the index in the snapshot header match the backup's file name. */
 export function matchesName(meta: SnapshotMeta, backup: Backup): boolean {
   return meta.clusterId === backup.clusterId && meta.lastIncludedIndex === backup.index;
 }
 
-/** Reads ahead, because each read may be a request to a remote store. */
+/**
+ * Returns a read-only file for the backup. It reads ahead into a buffer, because each read may be a
+ * request to a remote server.
+ */
 function placedFile(visit: PlaceVisit, backup: Backup, path: string): ReadFile {
   let held = { offset: 0, bytes: new Uint8Array() as Uint8Array };
   const read = async (target: Uint8Array, position: number): Promise<number> => {
@@ -43,7 +46,7 @@ function placedFile(visit: PlaceVisit, backup: Backup, path: string): ReadFile {
   return { path, read, size: () => Promise.resolve(backup.bytes), close: () => Promise.resolve() };
 }
 
-/** The same runtime, with one more file that can be read. */
+/** Wraps a runtime so that its file system also contains `file`, for reading only. */
 function withFile(runtime: Runtime, file: ReadFile): Runtime {
   const { name, version, network, clock, random } = runtime;
   const files = new Proxy(runtime.files, {

@@ -1,10 +1,12 @@
 /**
- * The keeper of a schedule of backups. Time is cut into periods, counted from 1970, and a backup is
- * due where the place has no verified one of this period. Nothing else is remembered: so whoever
- * takes over, or starts anew, neither skips nor doubles one.
+ * Takes backups on a schedule. Time is divided into periods of one backup interval, counted from
+ * the Unix epoch. A backup is due if the destination has no verified backup from the current
+ * period. The schedule has no other persistent state, so a leader change or a restart neither skips
+ * nor duplicates a backup.
  *
- * Each server of a cluster has a keeper, and that of the leader writes. The others only look, so
- * that they raise the alarm where no node leads, or one without these settings.
+ * Every server runs the schedule, but only the leader writes backups. The other servers monitor the
+ * destination, so that they can raise the alarm if there is no leader or if the leader has no
+ * backup settings.
  *
  * @module
  */
@@ -30,41 +32,52 @@ import {
   type TakenBackup,
 } from "./take_backup.ts";
 
-/** What is backed up, where to, and when. */
 export interface KeeperOptions {
   readonly runtime: Pick<Runtime, "clock" | "random">;
   readonly place: BackupPlace;
   readonly everyMs: number;
-  /** Null keeps all. */
+  /** The retention rule. Null keeps all backups. */
   readonly keep: KeepRule | null;
-  /** Takes the events. */
+  /** Receives the log messages and backup events. */
   readonly logger: Logger;
-  /** Whether this keeper is the one that writes; else it only looks. */
+  /**
+   * Returns true if this process should currently write backups, or false if it should only monitor
+   * the destination.
+   */
   readonly writes: () => boolean;
-  /** The cluster, for one attempt. */
+  /** Returns the cluster to back up. Called once per attempt. */
   readonly source: () => Promise<BackupSource>;
   readonly taken?: (backup: TakenBackup) => void;
 }
 
 type Taking = Omit<Parameters<typeof takeBackup>[1], "runtime" | "prune" | "pruneSkipped">;
 
-/** A backup is not late before so many milliseconds: an election may come between. */
+/**
+ * The minimum time before a due backup counts as late, in milliseconds. This leaves time for an
+ * election.
+ */
 const GRACE_MS_MIN = 5_000;
 
-/** Where attempts fail it is late after so many, however long the period is. */
+/**
+ * While attempts are failing, a due backup counts as late after at most this many milliseconds,
+ * even if the backup interval is long.
+ */
 const FAILING_GRACE_MS = 60_000;
 
 const RETENTION_IGNORED = "The retention rule is ignored";
 
 export class BackupKeeper {
   readonly #options: KeeperOptions;
-  /** The last verified backup of the cluster, when the place was last read. */
+  /** The cluster's newest verified backup, as of the last listing or write. */
   #last: Backup | null = null;
-  /** Since when one is known to be due, by the monotonic clock; null while none is. */
+  /**
+   * The time at which the pending backup became due, by the monotonic clock. Null if no backup is
+   * due.
+   */
   #dueSinceMs: number | null = null;
   #nextAttemptMs = 0;
   #attempt: { readonly ending: AbortController; readonly ended: Promise<void> } | null = null;
-  /** Why the last attempt failed, and how many did in a row. */
+  /** The reason why the last attempt failed, or null if it succeeded. */
   #failure: string | null = null;
   #failuresInRow = 0;
   #failedCount = 0;
@@ -75,7 +88,7 @@ export class BackupKeeper {
     this.#options = options;
   }
 
-  /** What is the matter, for people. */
+  /** Warnings for the node's status: one note if a backup is late, otherwise none. */
   get notes(): Note[] {
     if (!this.#isLate) return [];
     return [{ code: "backup_late", message: `a backup is late: ${this.#lateness}` }];
@@ -85,7 +98,10 @@ export class BackupKeeper {
     return { ageMs: this.#ageMs, isLate: this.#isLate, failedCount: this.#failedCount };
   }
 
-  /** Keeps the schedule until the signal ends it, and what was begun is cleared away. */
+  /**
+   * Runs the schedule until `signal` is aborted. Then cancels the attempt in progress and waits for
+   * its cleanup.
+   */
   async run(signal: AbortSignal): Promise<void> {
     const { runtime: { clock }, keep, everyMs, logger } = this.#options;
     if (keep !== null && longestSpanMs(keep) < everyMs) {
@@ -110,7 +126,8 @@ export class BackupKeeper {
     if (this.#last === null) return true;
     const nowMs = runtime.clock.wallMs();
     const { timeMs } = this.#last;
-    // One from the future was dated by a wrong clock, or this one is: nobody waits for that day.
+    // A last backup dated in the future means that the writer's clock or the local clock is wrong.
+    // Take a new backup instead of waiting for that date.
     return Math.floor(nowMs / everyMs) > Math.floor(timeMs / everyMs) || timeMs > nowMs + everyMs;
   }
 
@@ -120,7 +137,7 @@ export class BackupKeeper {
       this.#writes = !this.#writes;
       this.#attempt?.ending.abort();
       this.#failuresInRow = 0;
-      // By then whoever wrote before has noticed it as well.
+      // Wait one tick, so that the previous writer also notices the leader change and stops.
       this.#nextAttemptMs = nowMs + this.#tickMs;
     }
     this.#dueSinceMs = this.#isDue ? this.#dueSinceMs ?? nowMs : null;
@@ -130,13 +147,16 @@ export class BackupKeeper {
     this.#attempt = { ending, ended: this.#try(ending.signal).finally(() => this.#attempt = null) };
   }
 
-  /** There is a new one. The next may be due already, and has its own time. */
+  /**
+   * Resets the due time after a new backup appears. If the next backup is already due, it gets its
+   * own grace period.
+   */
   #arrived(): void {
     this.#dueSinceMs = null;
     this.#judge();
   }
 
-  /** Raises the alarm, or ends it. */
+  /** Raises or clears the alarm for a late backup. */
   #judge(): void {
     const { everyMs, runtime: { clock }, logger, place } = this.#options;
     const patienceMs = Math.min(everyMs / 2, this.#failure === null ? Infinity : FAILING_GRACE_MS);
@@ -166,7 +186,10 @@ export class BackupKeeper {
     return `${last}, and the backup interval is ${formatDuration(everyMs)}; ${why}`;
   }
 
-  /** Reads the place, and writes what is due if that is for this keeper; never rejects. */
+  /**
+   * Lists the destination, and writes a backup if one is due and this process is the writer. Never
+   * rejects.
+   */
   async #try(signal: AbortSignal): Promise<void> {
     const { runtime: { clock }, place, everyMs, logger } = this.#options;
     let pauseMs = Math.min(BACKUP_LOOK_MS, everyMs / 10);
@@ -185,13 +208,14 @@ export class BackupKeeper {
       if (signal.aborted) return;
       const reason = reasonOf(error);
       const message = this.#writes ? "Backup failed" : "Cannot read the backup destination";
-      // The journal is not filled with one reason, whatever file or request it names this time.
+      // Record an event only if the reason has changed. Ignore hex digits in the comparison,
+      // because file names and request ids differ in every attempt.
       const [now, before] = [reason, this.#failure].map((one) => one?.replace(/[\da-f]/gi, ""));
       const event = now === before ? {} : { event: "backup_failed" };
       logger.warn(message, { ...event, place: place.name, reason });
       this.#failure = reason;
       this.#failedCount += 1;
-      // Each attempt of a writer may cost a snapshot.
+      // The writer may back off for longer, because each of its attempts may create a snapshot.
       const longestMs = Math.min(everyMs, this.#writes ? BACKUP_RETRY_MS_MAX : BACKUP_LOOK_MS);
       pauseMs = Math.min(longestMs, pauseMs * 2 ** this.#failuresInRow++);
     }
@@ -251,7 +275,7 @@ export class BackupKeeper {
   }
 }
 
-/** What has gone wrong, and the first way out, in one line. */
+/** Formats an error as one line: its message, followed by the first suggested fix. */
 export function reasonOf(error: unknown): string {
   if (!(error instanceof Error)) return String(error);
   const { message, fix } = saidOf(error);

@@ -1,34 +1,36 @@
 /**
- * The names of the files at a place. They say all that schedule, retention and restoring need, so
- * that one listing tells how things stand, and no file is ever changed.
+ * The file names at a backup destination. The names contain all the information that scheduling,
+ * retention and restores need. One listing therefore shows the state of the backups, and no file is
+ * ever modified.
  *
  * ```
- * NAME.NUMBER.TIME.CLUSTER_ID.INDEX.TOKEN.snapshot   a file as `raft snapshot save` writes it
- * NAME.NUMBER.TIME.CLUSTER_ID.INDEX.TOKEN.verified   its SHA-256, once it was read back and is good
- * NAME.REVISION.restored                             a restored cluster has begun at that revision
+ * NAME.NUMBER.TIME.CLUSTER_ID.INDEX.TOKEN.snapshot   the backup, as `raft snapshot save` writes it
+ * NAME.NUMBER.TIME.CLUSTER_ID.INDEX.TOKEN.verified   its SHA-256, written after verification
+ * NAME.REVISION.restored                             the first revision of a restored cluster
  * ```
  *
- * NUMBER is one more than the highest that the place had for that cluster name: which backup is
- * newer rests on no clock. Two that are begun at once have the same, and differ in their TOKEN.
+ * NUMBER is one more than the highest number at the destination for that cluster name, so the order
+ * of backups does not depend on any clock. Two backups that start concurrently get the same NUMBER,
+ * but differ in their random TOKEN.
  *
  * @module
  */
 import type { ClusterId, Index } from "../../base/types.ts";
 import type { PlacedFile } from "./backup_place.ts";
 
-/** What the name of a backup says. */
+/** The fields encoded in the file name of a backup. */
 export interface BackupName {
   readonly clusterName: string;
   readonly number: number;
-  /** When it was begun, by the clock of its writer, in milliseconds since 1970. */
+  /** The start time of the backup by the writer's clock, in milliseconds since the Unix epoch. */
   readonly timeMs: number;
   readonly clusterId: ClusterId;
-  /** The last entry that it covers. */
+  /** The index of the last log entry that the backup includes. */
   readonly index: Index;
   readonly token: string;
 }
 
-/** A backup at a place. */
+/** A backup that is stored at a destination. */
 export interface Backup extends BackupName {
   readonly file: string;
   readonly bytes: number;
@@ -40,19 +42,25 @@ const BACKUP_FILE = new RegExp(
     "\\.([0-9a-f]{32})\\.(\\d{1,16})\\.([0-9a-f]{8})\\.(?:snapshot|verified)$",
 );
 
-/** How all names of a cluster begin. A sign that a place may not take is `=` and its bytes. */
+/**
+ * Returns the prefix of all file names for a cluster name. Characters that a destination may not
+ * accept are percent-encoded, with `=` instead of `%`.
+ */
 export function prefixOf(clusterName: string): string {
   const escaped = encodeURIComponent(clusterName)
     .replace(/[.!~*'()]/g, (sign) => `%${sign.charCodeAt(0).toString(16).toUpperCase()}`);
   return `${escaped.replaceAll("%", "=")}.`;
 }
 
-/** The cluster name at the start of a file name; the inverse of {@linkcode prefixOf}. */
+/**
+ * Returns the cluster name at the start of a file name. This is the inverse of
+ * {@linkcode prefixOf}.
+ */
 export function clusterNameOf(file: string): string {
   return decodeURIComponent(file.slice(0, file.indexOf(".")).replaceAll("=", "%"));
 }
 
-/** The name of one of the two files of a backup. */
+/** Returns the name of a backup's `.snapshot` or `.verified` file. */
 export function fileOf(name: BackupName, kind: "snapshot" | "verified"): string {
   const { clusterName, number, timeMs, clusterId, index, token } = name;
   const time = new Date(timeMs).toISOString().replaceAll(":", "");
@@ -60,7 +68,10 @@ export function fileOf(name: BackupName, kind: "snapshot" | "verified"): string 
   return prefixOf(clusterName) + parts.join(".");
 }
 
-/** What the name of either file says; null for any name that is not written here. */
+/**
+ * Parses the name of a `.snapshot` or `.verified` file. Returns null for any name that
+ * {@linkcode fileOf} would not produce.
+ */
 export function parseBackupName(file: string): BackupName | null {
   const [, escaped, number, hour, minute, second, clusterId, index, token] =
     BACKUP_FILE.exec(file) ?? [];
@@ -76,17 +87,20 @@ export function parseBackupName(file: string): BackupName | null {
     };
     return [fileOf(name, "snapshot"), fileOf(name, "verified")].includes(file) ? name : null;
   } catch {
-    // No text, or no time.
+    // The cluster name is not validly encoded, or the time is not a valid date.
     return null;
   }
 }
 
-/** The older one first; the same order for all who see both. */
+/**
+ * Sorts backups from oldest to newest. Ties are broken by file name, so every node gets the same
+ * order.
+ */
 function byAge(a: Backup, b: Backup): number {
   return a.number - b.number || a.index - b.index || (a.file < b.file ? -1 : 1);
 }
 
-/** The backups among these files, the oldest first. */
+/** Returns the backups in a listing, oldest first. */
 export function backupsOf(files: readonly PlacedFile[]): Backup[] {
   const names = new Set(files.map(({ name }) => name));
   return files.flatMap(({ name: file, bytes }) => {
@@ -97,8 +111,9 @@ export function backupsOf(files: readonly PlacedFile[]): Backup[] {
 }
 
 /**
- * The backup that `--restore latest` means, among those of one name: of the cluster that has
- * written the last verified one, that which holds the most.
+ * Returns the latest of the given backups, which must share one cluster name. Finds the cluster
+ * that wrote the newest verified backup, and picks that cluster's verified backup with the highest
+ * log index. Returns null if no backup is verified.
  */
 export function latestOf(backups: readonly Backup[]): Backup | null {
   const verified = backups.filter(({ isVerified }) => isVerified).sort(byAge);
@@ -106,12 +121,12 @@ export function latestOf(backups: readonly Backup[]): Backup | null {
   return own.sort((a, b) => a.index - b.index || byAge(a, b)).at(-1) ?? null;
 }
 
-/** The name of the file which says that a restored cluster has begun at a revision. */
+/** Returns the name of the file that records the first revision of a restored cluster. */
 export function restoredFileOf(clusterName: string, revision: Index): string {
   return `${prefixOf(clusterName)}${revision}.restored`;
 }
 
-/** The highest revision that these files tell of. */
+/** Returns the highest revision or log index that appears in the file names. */
 export function highestRevisionOf(files: readonly PlacedFile[]): Index {
   return files.reduce((highest, { name }) => {
     const restored = Number(/^[\w=-]*\.(\d{1,16})\.restored$/.exec(name)?.[1] ?? 0);

@@ -1,57 +1,63 @@
 /**
- * The interface of a place for backups: a flat set of files, each there as a whole or not at all.
- * Every call has a deadline, and none holds up the loop.
+ * The interface of a backup destination: a flat set of files, each of which is written atomically.
+ * Every call has a timeout, and no call blocks the event loop.
  *
  * @module
  */
 import { AbortedError } from "../../base/errors.ts";
 
-/** A file at a place. */
+/** An entry in the listing of a backup destination. */
 export interface PlacedFile {
   readonly name: string;
   readonly bytes: number;
 }
 
-/** A file that somebody has begun, and is writing still or has left behind. */
+/** A partially written file. The write is either still in progress or was abandoned. */
 export interface UnfinishedFile {
-  /** The name that it was to have. */
+  /** The name that the file would have after the write completes. */
   readonly name: string;
   discard(): Promise<void>;
 }
 
-/** What a file is to hold. */
+/** The data to write to a file. */
 export interface FileContent {
   readonly totalBytes: number;
   readonly chunks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>;
 }
 
-/** A stretch of a file. */
+/** A byte range in a file. */
 export interface Stretch {
   readonly offset: number;
   readonly bytes: number;
 }
 
-/** A place while somebody uses it: once its signal is aborted, calls fail, and clear away. */
+/**
+ * The file operations of a backup destination, bound to an abort signal. After the signal is
+ * aborted, calls fail and clean up their partial writes.
+ */
 export interface PlaceVisit {
-  /** The files whose names begin so. */
+  /** Lists the complete files whose names start with `prefix`. */
   list(prefix: string): Promise<PlacedFile[]>;
-  /** The same for those that are not finished. */
+  /** Lists the partially written files whose names start with `prefix`. */
   listUnfinished(prefix: string): Promise<UnfinishedFile[]>;
-  /** Makes a file of a name that no other has; it is durable when this resolves. */
+  /**
+   * Creates a file, which is durable when the promise resolves. The caller must choose a unique
+   * name.
+   */
   write(name: string, content: FileContent): Promise<void>;
-  /** The bytes of a stretch; fewer only where the file ends before. */
+  /** Reads a byte range. Returns fewer bytes only if the file ends before the end of the range. */
   read(name: string, stretch: Stretch): Promise<Uint8Array>;
-  /** Removes a file; no error if there is none. */
+  /** Removes a file. Succeeds if the file does not exist. */
   remove(name: string): Promise<void>;
 }
 
 export interface BackupPlace {
-  /** What people call it; holds no secret. */
+  /** The path or URL to show in messages. It never contains credentials. */
   readonly name: string;
   visit(signal: AbortSignal): PlaceVisit;
 }
 
-/** Throws where the signal was aborted. */
+/** Throws an `AbortedError` if the signal was aborted. */
 export function checkWanted(signal: AbortSignal): void {
   if (signal.aborted) throw new AbortedError(signal, "no");
 }

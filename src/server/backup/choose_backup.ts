@@ -1,5 +1,5 @@
 /**
- * The selection of backups for an operator's command: by file name, or the latest one.
+ * Selects the backups that a CLI command operates on, either by file name or as the latest backup.
  *
  * @module
  */
@@ -11,19 +11,21 @@ import { type Backup, backupsOf, prefixOf } from "./backup_names.ts";
 import type { BackupPlace } from "./backup_place.ts";
 import { surveyDestination } from "./destination_survey.ts";
 
-/** The backups that an operator has named. */
+/** The operator's criteria for selecting backups. */
 export interface BackupSelection {
   readonly signal: AbortSignal;
-  /** Selects the backups of this cluster name; all names if absent. */
+  /** Selects only the backups with this cluster name. Default: all cluster names. */
   readonly clusterName?: string | undefined;
-  /** Selects one backup by its file name, with or without the destination before it. */
+  /**
+   * Selects one backup by its file name. The name may be prefixed with the path of the destination.
+   */
   readonly file?: string | undefined;
 }
 
 /**
- * Returns the selected backups, the oldest first.
+ * Returns the selected backups, oldest first.
  *
- * @throws {NotFoundError} If there is none.
+ * @throws {NotFoundError} If no backup matches.
  */
 export async function selectBackups(
   place: BackupPlace,
@@ -46,10 +48,12 @@ export async function selectBackups(
 }
 
 /**
- * Returns the named backup, or else the one that `--restore latest` would restore.
+ * Returns the backup with the given file name. Without a file name, returns the backup that
+ * `--restore latest` would restore.
  *
- * @throws {NotFoundError} If there is none.
- * @throws {RefusedError} If several cluster names or several histories have a latest backup.
+ * @throws {NotFoundError} If there is no such backup.
+ * @throws {RefusedError} If the latest backup is ambiguous, because the destination has several
+ *   cluster names or competing backup histories.
  */
 export async function chooseBackup(
   place: BackupPlace,

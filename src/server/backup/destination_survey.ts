@@ -1,6 +1,6 @@
 /**
- * A survey of a backup destination: which clusters of one name have written there, and which
- * backup `--restore latest` means.
+ * Reads a backup destination to determine which clusters with a given name have written to it, and
+ * which backup `--restore latest` would restore.
  *
  * @module
  */
@@ -20,35 +20,47 @@ import {
 } from "./membership_record.ts";
 import { isIntact } from "./take_backup.ts";
 
-/** How often a survey starts again because a listed file was removed meanwhile. */
+/**
+ * The maximum number of times to list the destination again because a listed file was deleted
+ * before it could be read.
+ */
 const RELISTINGS_MAX = 3;
 
 /** A cluster that has written to the destination and is not retired. */
 export interface SurveyedCluster {
   readonly clusterId: ClusterId;
   /**
-   * False if a later cluster was restored from it or replaced it with `--new`, or if it began empty
-   * beside the backups of another cluster. Always true for the writer of the latest backup.
+   * False if a later cluster was restored from this cluster or replaced it with `--new`. Also false
+   * if this cluster started empty while the destination had backups of another cluster. Always true
+   * for the cluster that wrote the latest backup.
    */
   readonly isCurrent: boolean;
-  /** From the newest membership record, or from the newest snapshot if that is newer. */
+  /**
+   * The members according to the newest membership record, or the newest snapshot if that is more
+   * recent.
+   */
   readonly members: readonly RecordedMember[];
 }
 
-/** The result of {@linkcode surveyDestination}. */
 export interface DestinationSurvey {
-  /** All backups of the cluster name, the oldest first. */
+  /** All backups with the cluster name, oldest first. */
   readonly backups: readonly Backup[];
   readonly latest: LatestBackup;
   readonly clusters: readonly SurveyedCluster[];
 }
 
-/** What earlier surveys of one destination have read from files that never change. */
+/**
+ * Caches the data that earlier surveys have read from the immutable files of one destination. The
+ * keys are file names.
+ */
 export class SurveyCache {
   readonly members: Map<string, readonly RecordedMember[]> = new Map();
   readonly headers: Map<string, SnapshotMeta> = new Map();
   readonly records: Map<string, MembershipRecord> = new Map();
-  /** The snapshots without a mark that were read. A file that is still being copied grows. */
+  /**
+   * The verification results of snapshots that have no `.verified` file. The size is stored too,
+   * because a file that is still being copied must be verified again after it grows.
+   */
   readonly verdicts: Map<string, { bytes: number; isIntact: boolean }> = new Map();
 
   /** Drops the entries of files that are no longer listed. */
@@ -60,7 +72,6 @@ export class SurveyCache {
   }
 }
 
-/** The options of {@linkcode surveyDestination}. */
 export interface SurveyOptions {
   readonly clusterName: string;
   readonly runtime: Pick<Runtime, "clock">;
@@ -68,10 +79,11 @@ export interface SurveyOptions {
 }
 
 /**
- * Surveys the destination, and rejects if it cannot be read.
+ * Lists the backups and clusters at the destination, and determines the latest backup. Rejects if
+ * the destination cannot be read.
  *
- * A caller that repeats the survey creates one `new SurveyCache()` and passes it as `cache` each
- * time. A repeated survey then costs one listing, plus the reading of new files.
+ * To repeat the survey cheaply, pass the same `SurveyCache` as `cache` each time. A repeated survey
+ * then needs one listing and reads only new files.
  */
 export async function surveyDestination(
   visit: PlaceVisit,
@@ -90,7 +102,10 @@ export async function surveyDestination(
   return { backups, clusters, latest };
 }
 
-/** Lists the destination, and reads the newest record of each cluster of one name. */
+/**
+ * Lists the files for one cluster name, groups them by cluster id, and reads the newest membership
+ * record of each cluster.
+ */
 export async function readHistories(
   visit: PlaceVisit,
   clusterName: string,
@@ -102,13 +117,17 @@ export async function readHistories(
     try {
       return await historiesIn(visit, files, cache);
     } catch (error) {
-      // A leader has replaced its record after the listing.
+      // A file can be missing because a leader replaced its membership record after the listing.
+      // List again in that case.
       if (!isMissing(error) || relistings === RELISTINGS_MAX) throw error;
     }
   }
 }
 
-/** The last known members of a cluster. A leader of an older release writes only snapshots. */
+/**
+ * Returns the last known members of a cluster. Also checks the snapshot headers, because a leader
+ * that runs an older release writes no membership records.
+ */
 export async function membersOf(
   visit: PlaceVisit,
   { record, backups }: History,
@@ -125,8 +144,9 @@ export async function membersOf(
 }
 
 /**
- * Snapshots may have been copied without their `.verified` files. If a cluster that could be the
- * latest has no marked backup, its newest intact snapshot counts as verified.
+ * Handles snapshots that were copied without their `.verified` files. If a cluster could have the
+ * latest backup but has no verified one, this function reads its snapshots and treats the newest
+ * intact snapshot as verified.
  */
 async function verifyUnmarked(
   visit: PlaceVisit,

@@ -1,9 +1,10 @@
 /**
- * One node's watch over its backup destination. Every node lists the destination regularly, and the
- * leader keeps the membership record of its cluster up to date.
+ * Monitors the backup destination. Every node lists the destination periodically, and the leader
+ * keeps its cluster's membership record (membership_record.ts) up to date.
  *
- * A leader responds to a new file of another cluster with a new record. Two clusters that cannot
- * reach each other therefore keep seeing new files for exactly as long as both run.
+ * If a leader sees a new file from another cluster, it writes a new record in response. Two
+ * clusters that cannot reach each other over the network therefore keep seeing each other's new
+ * files for as long as both are running.
  *
  * @module
  */
@@ -41,16 +42,24 @@ import {
   retiredFileOf,
 } from "./membership_record.ts";
 
-/** How often the watch checks its node for a new configuration or leadership, in milliseconds. */
+/**
+ * The interval for checking whether the node's configuration or leadership has changed, in
+ * milliseconds.
+ */
 const TICK_MS = 250;
 
-/** The time between listings after a failure, or while another cluster writes, in milliseconds. */
+/**
+ * The shorter interval between listings that is used after a failure or while another cluster is
+ * writing, in milliseconds.
+ */
 const BUSY_LOOK_MS = 2_000;
 
-/** How long a new file proves that its cluster runs. The other side may list only every 10 s. */
+/**
+ * How long a cluster counts as running after a new file from it appears, in milliseconds. This
+ * allows for the other cluster listing the destination only every 10 s.
+ */
 const EVIDENCE_MS = BACKUP_LOOK_MS + 3 * BUSY_LOOK_MS;
 
-/** The destination, and how the node was started. */
 export interface WatchOptions {
   readonly runtime: Pick<Runtime, "clock" | "random">;
   readonly place: BackupPlace;
@@ -58,24 +67,36 @@ export interface WatchOptions {
   readonly startsNewHistory: boolean;
 }
 
-/** Keeps the record of one cluster, and reports what else is at the destination. */
+/**
+ * Maintains this cluster's membership record, and reports conflicts with other clusters at the
+ * destination.
+ */
 export class DestinationWatch {
   readonly #node: BackedUpNode;
   readonly #options: WatchOptions;
   readonly #visit: PlaceVisit;
   readonly #cache = new SurveyCache();
-  /** The last listing, with the record that this node wrote after it. */
+  /** The result of the last listing, plus any record that this node has written since. */
   #histories: readonly History[] = [];
-  /** The last known lineage. It outlives a change of what is mounted at the destination. */
+  /**
+   * This cluster's last known lineage (its relation to other clusters). It is cached so that it is
+   * not lost if a different file system is mounted at the destination.
+   */
   #lineage: Lineage | null = null;
-  /** When a new file of each other cluster was last seen, by the monotonic clock. */
+  /** The time at which a new file from each other cluster was last seen, by the monotonic clock. */
   readonly #evidenceMs = new Map<ClusterId, number>();
   #others: readonly Omit<ClusterAtDestination, "isWriting">[] = [];
-  /** True at the start and after a new file of another cluster, until a record is written. */
+  /**
+   * True if a new record must be written even if its content is unchanged. Set at startup and
+   * whenever another cluster writes a file.
+   */
   #owesRecord = true;
-  /** True once a listing had no backups of another cluster. */
+  /** True if any listing so far has contained no backups of other clusters. */
   #sawNoBackups = false;
-  /** A backup with the id of this cluster that another cluster has written. */
+  /**
+   * A backup that has this cluster's id but was written by another cluster, or null if there is
+   * none.
+   */
   #foreign: Backup | null = null;
   #alarm: string | null = null;
   #ambiguity: string | null = null;
@@ -88,18 +109,18 @@ export class DestinationWatch {
     this.#visit = options.place.visit(node.stopping);
   }
 
-  /** Status notes; each makes the cluster unhealthy. */
+  /** Alarms for the node's status. Any note marks the cluster as unhealthy. */
   get notes(): Note[] {
     if (this.#alarm === null) return [];
     return [{ code: "backup_conflict", message: `ALARM: ${this.#alarm}` }];
   }
 
-  /** The other clusters of this name that are not retired. */
+  /** The other clusters at the destination that have the same name and are not retired. */
   get otherClusters(): ClusterAtDestination[] {
     return this.#others.map((one) => ({ ...one, isWriting: this.#isWriting(one.clusterId) }));
   }
 
-  /** Watches until the node stops. Never rejects. */
+  /** Monitors the destination until the node stops. Never rejects. */
   async run(): Promise<void> {
     const { runtime: { clock }, everyMs } = this.#options;
     const { stopping: signal, leads, membership } = this.#node;
@@ -116,9 +137,9 @@ export class DestinationWatch {
   }
 
   /**
-   * Writes the record if it is missing. Rejects if that fails beside another cluster, because a
-   * backup without a record could displace the backups of that cluster. Also rejects if the
-   * destination has a foreign backup with the id of this cluster.
+   * Writes this cluster's membership record if it is missing. Rejects if that fails while another
+   * cluster uses the destination, because a backup without a record could supersede that cluster's
+   * backups. Also rejects if another cluster with the same id has written a backup.
    */
   async beforeBackup(): Promise<void> {
     await this.#enqueue().catch((error) => {
@@ -158,7 +179,8 @@ export class DestinationWatch {
     this.#sawNoBackups ||= histories.every((one) => one === this.#own || one.backups.length === 0);
     try {
       await this.#checkBackups();
-      // The record of this cluster id must keep describing the cluster that wrote the backups.
+      // If another cluster with the same id has written backups, leave the record unchanged so that
+      // it still describes that cluster.
       if (this.#foreign === null) await this.#updateRecord();
     } finally {
       this.#report();
@@ -177,7 +199,10 @@ export class DestinationWatch {
     this.#others = others;
   }
 
-  /** Keeps the previous result while this node cannot confirm its membership. */
+  /**
+   * Looks for a backup that another cluster with the same id has written. Keeps the previous result
+   * while this node cannot confirm its membership.
+   */
   async #checkBackups(): Promise<void> {
     const backups = this.#own?.backups ?? [];
     const known = this.#node.confirmedMembership();
@@ -186,12 +211,15 @@ export class DestinationWatch {
     this.#foreign = await findForeignBackup(this.#visit, { backups, known, headers });
   }
 
-  /** Compares a listing with the previous one. */
+  /**
+   * Compares a listing with the previous listing to detect other clusters that are still writing.
+   */
   #noteEvidence(histories: readonly History[]): void {
     const ownBefore = this.#own;
     const own = histories.find(({ clusterId }) => clusterId === ownBefore?.clusterId);
     if (ownBefore === undefined || own === undefined) return;
-    // Files that appear because a share was mounted are not new.
+    // Ignore files that are older than this cluster's own files. They may have appeared only
+    // because a network share was mounted.
     const floor = positionOf(ownBefore);
     if (floor.sequence === 0 || positionOf(own).sequence < floor.sequence) return;
     for (const history of histories.filter((one) => one !== own && !one.isRetired)) {
@@ -210,7 +238,8 @@ export class DestinationWatch {
     const { leads, membership, formerClusterIds } = this.#node;
     const own = this.#own;
     const stored = own?.record ?? null;
-    // Only the node that restored the cluster knows the source, and it may no longer be the leader.
+    // Only the node that ran the restore knows the source cluster. That node therefore writes the
+    // record even if it is not the leader.
     const lacksSource = formerClusterIds.length > 0 && !stored?.lineage.sources.length;
     const lineage = stored === null || lacksSource
       ? this.#firstLineage()
@@ -246,7 +275,8 @@ export class DestinationWatch {
   async #write(record: MembershipRecord): Promise<void> {
     const { clusterName, clusterId } = this.#node.cluster;
     const own = this.#own;
-    // A cluster whose files were deleted by hand may still be named in the record of another one.
+    // Include the sequence numbers that records refer to. A record may refer to a cluster whose
+    // files were deleted by hand.
     const positions = this.#histories.flatMap((one) => [
       positionOf(one),
       ...one.record?.lineage.supersedes ?? [],
@@ -267,7 +297,8 @@ export class DestinationWatch {
       ...this.#histories.filter((one) => one !== own),
       { clusterId, backups, isRetired, record, recordFiles: [{ ...name, file }] },
     ];
-    // Some credentials may not delete. An outdated record does no harm.
+    // Cleanup is best effort, because the credentials may lack delete permission. An outdated
+    // record is harmless.
     try {
       for (const one of outdated) await this.#visit.remove(one.file);
       const unfinished = await this.#visit.listUnfinished(prefixOf(clusterName));
@@ -286,11 +317,12 @@ export class DestinationWatch {
   #holderIds(): readonly ClusterId[] {
     const own = this.#own;
     if (own?.record) return holdersOf(own, this.#histories).map(({ clusterId }) => clusterId);
-    // The share may be read-only, or not yet mounted on the leader.
+    // This cluster has no record, perhaps because the share is read-only or not yet mounted on the
+    // leader. Use the lineage that its first record would have.
     return this.#sawNoBackups ? this.#firstLineage().yieldsTo : [];
   }
 
-  /** Raises or clears the alarm, and logs each change. */
+  /** Raises or clears the backup conflict alarm, and logs each new conflict. */
   #report(): void {
     const { logger, cluster: { clusterName, clusterId } } = this.#node;
     const place = this.#options.place.name;

@@ -1,5 +1,6 @@
 /**
- * The start of a file at a backup destination: a record, or the header of a snapshot.
+ * Reads the start of a file at a backup destination, to get a membership record or a snapshot
+ * header.
  *
  * @module
  */
@@ -10,10 +11,13 @@ import { SnapshotFault, type SnapshotMeta } from "../../core/storage/snapshots/s
 import type { Backup } from "./backup_names.ts";
 import type { PlaceVisit } from "./backup_place.ts";
 
-/** No record and no snapshot header is longer, in bytes. */
+/** The maximum size of a membership record or a snapshot header, in bytes. */
 const HEAD_BYTES_MAX = 1_048_576;
 
-/** The start of a file; empty if this file is unreadable. Rejects if the destination fails. */
+/**
+ * Returns the start of a file, or an empty array if only this file is unreadable. Rejects on any
+ * other error.
+ */
 export async function readHead(
   visit: PlaceVisit,
   { file, bytes }: Pick<Backup, "file" | "bytes">,
@@ -39,7 +43,9 @@ export function isMissing(error: unknown): boolean {
   return error instanceof FileError ? error.code === "ENOENT" : error instanceof NotFoundError;
 }
 
-/** The header of a backup; null if it is damaged, unreadable or no longer there. */
+/**
+ * Returns the snapshot header of a backup, or null if the file is damaged, unreadable or missing.
+ */
 export async function readHeader(visit: PlaceVisit, backup: Backup): Promise<SnapshotMeta | null> {
   const scanner = new SnapshotScanner();
   try {

@@ -1,9 +1,10 @@
 /**
- * A folder as a place for backups. It is never made: one that is missing may be a disk that is not
- * mounted.
+ * A backup destination in a directory. The directory is never created automatically, because a
+ * missing directory may mean that a disk is not mounted.
  *
- * A call to a file system cannot be taken back. Where one outlasts its deadline no other is begun
- * until it returns: a mount that hangs holds one thread, and leaves the others to the log.
+ * A file system call cannot be cancelled. After a call times out, further calls fail immediately
+ * until that call returns. A hung mount therefore blocks only one I/O thread, and the other threads
+ * remain available for the Raft log.
  *
  * @module
  */
@@ -21,13 +22,15 @@ import {
 } from "./backup_place.ts";
 import { SavedFile } from "./saved_file.ts";
 
-/** How saved_file.ts calls a file until it is whole. */
+/** Matches the suffix that saved_file.ts gives to a file while it is being written. */
 const PARTIAL = /\.[0-9a-f]{8}\.partial$/;
 
 export class FolderPlace implements BackupPlace {
   readonly name: string;
   readonly #runtime: Runtime;
-  /** Resolves when the call that was given up returns; null where there is none. */
+  /**
+   * Resolves when the file system call that timed out finally returns. Null if no call is hanging.
+   */
   #hanging: Promise<void> | null = null;
 
   constructor(runtime: Runtime, path: string) {
@@ -74,7 +77,7 @@ export class FolderPlace implements BackupPlace {
   async #list(prefix: string, signal: AbortSignal): Promise<PlacedFile[]> {
     const found: PlacedFile[] = [];
     for (const name of await this.#names(prefix, signal)) {
-      // What is not ours is not looked at.
+      // Skip unrelated files without reading their size.
       if (!/\.(?:snapshot|verified|restored|members|retired)$/.test(name)) continue;
       const bytes = await this.#call(signal, () => this.#runtime.files.size(this.#pathOf(name)));
       if (bytes !== null) found.push({ name, bytes });
@@ -83,7 +86,8 @@ export class FolderPlace implements BackupPlace {
   }
 
   async #write(name: string, { chunks }: FileContent, signal: AbortSignal): Promise<void> {
-    // The service that owns the folder must be able to restore a backup that root has written.
+    // Give the file to the owner of the directory, so that the service user can restore a backup
+    // that root has written.
     const options = { path: this.#pathOf(name), overwrite: true, isForDirectoryOwner: true };
     let file: SavedFile | undefined;
     try {
@@ -91,7 +95,7 @@ export class FolderPlace implements BackupPlace {
       for await (const chunk of chunks) await this.#call(signal, () => file!.write(chunk));
       await this.#call(signal, () => file!.finish());
     } catch (error) {
-      // What cannot be discarded now is, by whoever writes a later backup.
+      // If the partial file cannot be removed now, the cleanup after a later backup removes it.
       const discard = (): Promise<void> =>
         this.#call(null, async () => await file?.discard()).catch(() => {});
       if (this.#hanging === null) await discard();
@@ -103,7 +107,7 @@ export class FolderPlace implements BackupPlace {
   async #read(name: string, { offset, bytes }: Stretch): Promise<Uint8Array> {
     const file = await this.#runtime.files.open(this.#pathOf(name), "read");
     try {
-      // What is verified is to come from the disk, and not from what the system remembers of it.
+      // Evict the range from the page cache, so that verification reads the data from disk.
       file.forget(offset, bytes);
       const target = new Uint8Array(bytes);
       return target.subarray(0, await file.read(target, offset));

@@ -1,13 +1,16 @@
 /**
- * The detection of backups that have the id of a cluster, but were written by another cluster.
+ * Detects foreign backups: backups that have this cluster's id, but were written by another
+ * cluster.
  *
- * A list of peers always gives the same cluster id. If all disks are lost while the destination is
- * not mounted, a new empty cluster can therefore get the id of the lost one. Their members differ,
- * because each data directory has a random instance id, and each snapshot header lists those ids.
+ * The same list of peers always produces the same cluster id. If all disks are lost while the
+ * destination is not mounted, a new empty cluster can therefore get the id of the lost cluster. The
+ * two clusters still have different members, because each data directory has a random instance id.
+ * Each snapshot header lists these ids.
  *
- * A backup without a common member is not always foreign: all members may have been replaced since.
- * It is foreign if it also cannot be older than the current members. The check needs no record at
- * the destination and no wall clock.
+ * A backup that shares no member with the cluster is not always foreign, because all members may
+ * have been replaced since it was taken. It is foreign only if its log index or log time also shows
+ * that it does not predate the current members. The check needs neither a membership record nor a
+ * wall clock.
  *
  * @module
  */
@@ -21,21 +24,24 @@ import type { PlaceVisit } from "./backup_place.ts";
 import { readHeader } from "./file_head.ts";
 
 /**
- * How many of the newest backups are checked. The newest alone is not enough: an older release does
- * not check, and may have added backups of the empty cluster.
+ * The number of most recent backups to check. Checking only the newest is not enough, because older
+ * releases lack this check and may have added backups of the empty cluster.
  */
 const NEWEST_CHECKED = 8;
 
-/** What is known about the members of a running cluster. */
+/** The membership of the running cluster, which backups are compared with. */
 export interface KnownMembers {
   readonly configuration: Configuration;
   /** At least one of these members has been in the cluster since this log index. */
   readonly sinceIndex: Index;
-  /** The log time at or after `sinceIndex`, if known. */
+  /** The log time (the cluster's replicated clock) at or after `sinceIndex`, if known. */
   readonly logTimeMs?: LogTimeMs;
 }
 
-/** A backup was refused, because the destination has a foreign backup with the same cluster id. */
+/**
+ * Thrown instead of writing a backup if another cluster with the same id has a backup at the
+ * destination.
+ */
 export class ForeignBackupError extends DeniedError {
   constructor({ file, clusterId }: Backup) {
     super(`Cannot write a backup, because another cluster with the same id has written ${file}`, {
@@ -46,14 +52,14 @@ export class ForeignBackupError extends DeniedError {
 
 /** The options of {@linkcode findForeignBackup}. */
 interface Search {
-  /** The backups of one cluster id, the oldest first. */
+  /** The backups with this cluster's id, oldest first. */
   readonly backups: readonly Backup[];
   readonly known: KnownMembers;
-  /** The headers that earlier searches have read, by file name. */
+  /** A cache of snapshot headers from earlier calls, keyed by file name. */
   readonly headers?: Map<string, SnapshotMeta>;
 }
 
-/** Returns a backup that the cluster cannot have written, or null if it finds none. */
+/** Returns a backup that the running cluster cannot have written, or null if none is found. */
 export async function findForeignBackup(
   visit: PlaceVisit,
   { backups, known, headers = new Map() }: Search,
@@ -75,7 +81,8 @@ export async function findForeignBackup(
 function isForeign(header: SnapshotMeta, known: KnownMembers): boolean {
   const { configuration, sinceIndex, logTimeMs = Infinity } = known;
   if (header.lastIncludedIndex < sinceIndex && header.logTimeMs <= logTimeMs) return false;
-  // A member that was added and has not started yet has no instance id.
+  // Empty instance ids do not count as a match. A member has no instance id if it was added but has
+  // not started yet.
   const instanceIds = allMembers(configuration).map(({ instanceId }) => instanceId);
   return !allMembers(header.configuration)
     .some(({ instanceId }) => instanceId !== "" && instanceIds.includes(instanceId));

@@ -1,6 +1,7 @@
 /**
- * The revisions that an old cluster may have given out, as far as what is kept of it tells. An
- * import may have raised them far above its indexes, and storage knows only those.
+ * Estimates the highest revision that an old cluster may have issued, from its surviving snapshot
+ * and log. The storage layer knows only log indexes, but an import may have raised the revisions
+ * far above the indexes.
  *
  * @module
  */
@@ -21,8 +22,9 @@ import { decodeKvCommand } from "../../core/wire/messages/kv_request_decoder.ts"
 import { readContents } from "./read_contents.ts";
 
 /**
- * A revision above them: so far that the store takes the revisions in between for undone ones, and
- * the new index for its newest revision.
+ * Returns a revision above all revisions that the old cluster may have issued. The gap is large
+ * enough that the key-value store treats the skipped revisions as rolled back, and uses the new log
+ * index as its current revision.
  */
 export async function givenRevisions(
   runtime: Runtime,
@@ -37,7 +39,10 @@ export async function givenRevisions(
   return Math.max(saved, await highestRaise(log)) + entryCount + INDEX_LEAP / 2;
 }
 
-/** Only the store knows whether a raise took effect; to count one that did not does no harm. */
+/**
+ * Returns the highest revision that any `raiseRevision` command in the log could have set. Only the
+ * key-value store knows which of these commands took effect, but overestimating is harmless.
+ */
 async function highestRaise(log: Log): Promise<Index> {
   const { lastIndex } = log;
   let highest = 0;
@@ -53,14 +58,14 @@ async function highestRaise(log: Log): Promise<Index> {
   return highest;
 }
 
-/** The revision to which a command raises; 0 for any other. */
+/** Returns the revision that a `raiseRevision` command sets, or 0 for any other command. */
 function raiseBy(bytes: Uint8Array): Index {
   try {
     const command = decodeKvCommand(bytes);
     const isRaise = command.type === "raiseRevision" && command.above <= REVISION_ABOVE_MAX;
     return isRaise ? command.above + REVISION_LEAP : 0;
   } catch (error) {
-    // Of a session, or of another state machine.
+    // The entry is a session command, or a command of a custom state machine.
     if (error instanceof ProtocolError) return 0;
     throw error;
   }

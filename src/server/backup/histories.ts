@@ -1,12 +1,15 @@
 /**
- * The histories at a backup destination, as pure functions of its files: which cluster is current,
- * which backup is the latest, and how a cluster that writes its first record relates to the others.
+ * Pure functions over the backup histories at a destination. A history is the set of files of one
+ * cluster id. The functions decide which cluster is current, which backup is the latest, and how a
+ * new cluster relates to the existing ones.
  *
- * 1. A retired cluster does not count.
- * 2. A cluster is held while a cluster that it yields to counts. Its backups are never the latest.
- * 3. A cluster is superseded if another one replaces it, and it has written nothing since.
- * 4. Among clusters without a readable record, the backup numbers decide.
- * 5. The remaining clusters are current. If there are several, an operator must choose.
+ * 1. A retired cluster is ignored.
+ * 2. A cluster is "held" while any cluster in its `yieldsTo` list has files and is not retired. The
+ *    backups of a held cluster are never the latest.
+ * 3. A cluster is superseded if the record of another cluster replaces it, and it has written
+ *    nothing since.
+ * 4. Among clusters without a readable membership record, the highest backup number wins.
+ * 5. The remaining clusters are current. If there are several, an operator must choose one.
  *
  * @module
  */
@@ -14,35 +17,39 @@ import type { ClusterId } from "../../base/types.ts";
 import { type Backup, latestOf } from "./backup_names.ts";
 import type { Lineage, MembershipRecord, RecordName, WritePosition } from "./membership_record.ts";
 
-/** The files of one cluster id. */
+/** The files that belong to one cluster id at a backup destination. */
 export interface History {
   readonly clusterId: ClusterId;
-  /** The oldest first. */
+  /** Sorted oldest first. */
   readonly backups: readonly Backup[];
-  /** The oldest first. */
+  /** The files with membership records, oldest first. */
   readonly recordFiles: readonly (RecordName & { readonly file: string })[];
-  /** The newest record; null if there is none, or it is damaged. */
+  /** The newest membership record, or null if it is missing or damaged. */
   readonly record: MembershipRecord | null;
   readonly isRetired: boolean;
 }
 
-/** What `--restore latest` finds. */
+/** The result of looking for the backup that `--restore latest` should restore. */
 export type LatestBackup =
   | { readonly kind: "none" }
   | { readonly kind: "backup"; readonly backup: Backup }
-  /** There are backup files, but none that can be restored. */
+  /** Backup files exist, but none of them can be restored. */
   | { readonly kind: "unusable"; readonly files: readonly string[] }
-  /** Several histories compete, and an operator has to retire all but one. */
+  /**
+   * Several clusters have competing backups. An operator must retire all but one of these clusters.
+   */
   | { readonly kind: "ambiguous"; readonly clusterIds: readonly ClusterId[] };
 
-/** The result of {@linkcode resolveHistories}. */
 export interface Resolution {
   readonly latest: LatestBackup;
-  /** The clusters that no other replaces, and the cluster that wrote the latest backup. */
+  /**
+   * The ids of the clusters that no other cluster supersedes, and of the cluster that wrote the
+   * latest backup.
+   */
   readonly currentIds: readonly ClusterId[];
 }
 
-/** What a node knows about the beginning of its cluster. */
+/** How and when a cluster was created. See {@linkcode Lineage} for the fields. */
 export interface Beginning {
   readonly clusterId: ClusterId;
   readonly origin: Lineage["origin"];
@@ -50,13 +57,16 @@ export interface Beginning {
   readonly sources: readonly ClusterId[];
 }
 
-/** How far a cluster has written. */
+/** Returns the highest backup number and record sequence number that a cluster has written. */
 export function positionOf({ clusterId, backups, recordFiles }: History): WritePosition {
   const backupNumber = backups.at(-1)?.number ?? 0;
   return { clusterId, backupNumber, sequence: recordFiles.at(-1)?.sequence ?? 0 };
 }
 
-/** The clusters that hold a cluster back (rule 2). */
+/**
+ * Returns the clusters whose backups take precedence over the backups of `history` (rule 2 at the
+ * top of this file).
+ */
 export function holdersOf(history: History, all: readonly History[]): History[] {
   const { record, recordFiles } = history;
   const others = all.filter((one) => one !== history && !one.isRetired);
@@ -66,11 +76,15 @@ export function holdersOf(history: History, all: readonly History[]): History[] 
   return recordFiles.at(-1)?.isHeld ? others.filter(({ backups }) => backups.length > 0) : [];
 }
 
-/** Applies the rules to the histories of one cluster name. */
+/**
+ * Determines the latest backup and the current clusters for one cluster name, using the rules at
+ * the top of this file.
+ */
 export function resolveHistories(all: readonly History[]): Resolution {
   const counted = all.filter(({ isRetired }) => !isRetired);
   const free = counted.filter((one) => holdersOf(one, all).length === 0);
-  // Clusters that yield to each other must not look like an empty destination.
+  // If only held clusters have backups, ignore rule 2. Otherwise two clusters that yield to each
+  // other would make the destination look empty.
   const hasBackups = free.some(({ backups }) => backups.length > 0);
   const candidates = hasBackups ? free : counted;
   const standing = candidates.filter((one) => !isSuperseded(one, candidates));
@@ -84,7 +98,7 @@ export function resolveHistories(all: readonly History[]): Resolution {
       latest: files.length > 0 ? { kind: "unusable", files } : { kind: "none" },
     };
   }
-  // A cluster that began empty and has no backup offers nothing to choose.
+  // A cluster that started empty and has no backups does not compete for the latest backup.
   const rivals = heads.filter((one) => one.backups.length > 0 || sourcesOf(one).length > 0);
   if (rivals.length > 1) {
     const clusterIds = rivals.map(({ clusterId }) => clusterId);
@@ -99,7 +113,10 @@ export function resolveHistories(all: readonly History[]): Resolution {
   };
 }
 
-/** The lineage for the first record of a cluster at a destination. */
+/**
+ * Computes the lineage for a cluster's first membership record: which existing clusters it
+ * supersedes, and which take precedence over it.
+ */
 export function firstLineage(beginning: Beginning, all: readonly History[]): Lineage {
   const { clusterId, origin, sinceMs, sources } = beginning;
   const own = all.find((one) => one.clusterId === clusterId);
@@ -117,7 +134,8 @@ export function firstLineage(beginning: Beginning, all: readonly History[]): Lin
     return lineage(others.filter((one) => !isCurrent(one)), yieldsTo);
   }
   const ownNumber = origin === "existing" && own !== undefined ? lastVerifiedNumber(own) : 0;
-  // A rollback to an older backup also replaces the clusters in between, unless they write again.
+  // Restoring an older backup also supersedes the clusters created since that backup, unless they
+  // write again.
   const isRolledBack = ({ backups }: History): boolean =>
     origin === "restored" && backups.every(({ timeMs }) => timeMs < sinceMs);
   const isRelated = (one: History): boolean =>
@@ -126,14 +144,18 @@ export function firstLineage(beginning: Beginning, all: readonly History[]): Lin
     sources.includes(one.clusterId) || !isCurrent(one) || lastVerifiedNumber(one) <= ownNumber ||
     (isRelated(one) && isRolledBack(one))
   );
-  // Recovering an accidental cluster does not make its data the real data.
+  // Inherit the holds of the source clusters. If a cluster was started empty by accident,
+  // recovering it must not give its backups precedence over the real data.
   const inherited = others.filter((one) => sources.includes(one.clusterId))
     .flatMap((one) => holdersOf(one, all).map((holder) => holder.clusterId));
   const yieldsTo = inherited.filter((id) => !sources.includes(id));
   return lineage(superseded.filter((one) => !yieldsTo.includes(one.clusterId)), yieldsTo);
 }
 
-/** The clusters with backups that a restored cluster will compete with or yield to. */
+/**
+ * Returns the clusters with backups that a restored cluster will not supersede. Their backups will
+ * compete with, or take precedence over, those of the restored cluster.
+ */
 export function rivalsOfRestore(
   beginning: Omit<Beginning, "origin">,
   all: readonly History[],
@@ -146,8 +168,8 @@ export function rivalsOfRestore(
 }
 
 /**
- * The lineage for a later record. A cluster that began empty also yields to backups that were
- * copied to the destination afterwards, if they are older than the cluster.
+ * Returns the lineage for a cluster's next membership record. If the cluster started empty, older
+ * backups that were copied to the destination later also take precedence over its own backups.
  */
 export function nextLineage(own: History, lineage: Lineage, all: readonly History[]): Lineage {
   if (lineage.origin !== "empty") return lineage;
@@ -159,7 +181,10 @@ export function nextLineage(own: History, lineage: Lineage, all: readonly Histor
   return { ...lineage, yieldsTo: [...lineage.yieldsTo, ...found.map((one) => one.clusterId)] };
 }
 
-/** The clusters that count, and whose records do not mention the given cluster. */
+/**
+ * Returns the other clusters that are not retired, and whose records neither supersede nor yield to
+ * the given cluster.
+ */
 function unrelatedTo(clusterId: ClusterId, all: readonly History[]): History[] {
   return all.filter((one) => {
     if (one.clusterId === clusterId || one.isRetired) return false;
@@ -168,7 +193,7 @@ function unrelatedTo(clusterId: ClusterId, all: readonly History[]): History[] {
   });
 }
 
-/** Rules 3 and 4. */
+/** True if another candidate supersedes `history` (rules 3 and 4 at the top of this file). */
 function isSuperseded(history: History, candidates: readonly History[]): boolean {
   const { clusterId, backupNumber, sequence } = positionOf(history);
   return candidates.some((other) => {
@@ -178,8 +203,9 @@ function isSuperseded(history: History, candidates: readonly History[]): boolean
         one.clusterId === clusterId && backupNumber <= one.backupNumber && sequence <= one.sequence
       );
     }
-    // A damaged record may have named any earlier cluster. An older release writes no record, and
-    // its cluster replaces a recorded one only if it began after that one's last backup.
+    // The other cluster has no readable record. If its record is damaged, it may have superseded
+    // any earlier cluster. If it runs an older release, which writes no records, it supersedes a
+    // cluster with a record only if it started after that cluster's last backup.
     const beganLater = backupNumber > 0 && (other.backups[0]?.number ?? 0) > backupNumber;
     const comparesNumbers = history.record === null || beganLater ||
       positionOf(other).sequence > sequence;
@@ -191,7 +217,9 @@ function sourcesOf({ record }: History): readonly ClusterId[] {
   return record?.lineage.sources ?? [];
 }
 
-/** The clusters that a cluster was restored from or has replaced, directly or through others. */
+/**
+ * Returns the clusters that a cluster was restored from or has superseded, directly or indirectly.
+ */
 function predecessorsOf(history: History): ClusterId[] {
   const superseded = history.record?.lineage.supersedes ?? [];
   return [...sourcesOf(history), ...superseded.map(({ clusterId }) => clusterId)];

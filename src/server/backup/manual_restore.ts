@@ -1,8 +1,9 @@
 /**
- * The restore of a backup that an operator has chosen. It may be older than the latest backup.
+ * Restores a backup that an operator has chosen, which may be older than the latest backup.
  *
- * The restore only reads the destination, so a trial restore has no effect on later restores. The
- * restored node records its lineage and its first revision there when it starts with `--backup`.
+ * The restore does not write to the destination, so a trial restore has no effect on later
+ * restores. The restored node records its lineage and its first revision at the destination when it
+ * starts with `--backup`.
  *
  * @module
  */
@@ -19,23 +20,25 @@ import { type History, resolveHistories, rivalsOfRestore } from "./histories.ts"
 import { readContents, type SnapshotContents } from "./read_contents.ts";
 import { type RestoreChoice, restoreFromPlace, type RestoreSite } from "./restore_backup.ts";
 
-/** The options of {@linkcode restoreManually}. */
 interface ManualRestoreOptions extends Pick<RestoreChoice, "above" | "progressed"> {
   readonly backup: Backup;
   readonly nodeId: NodeId;
 }
 
-/** A restored directory, and what the operator must know before its node starts. */
+/** The restored directory, and the facts to show to the operator before the node is started. */
 export interface ManualRestore extends RestoredDirectory {
-  /** True if the backup holds the state of a custom state machine. */
+  /** True if the backup contains the state of a custom state machine. */
   readonly hasCustomMachine: boolean;
-  /** The last known members of the clusters that may still be running. */
+  /** The last known member addresses of the old clusters, which may still be running. */
   readonly oldAddresses: readonly Address[];
-  /** The clusters that keep the restored cluster's backups from becoming the latest. */
+  /** The clusters that prevent the restored cluster's backups from becoming the latest. */
   readonly rivalIds: readonly ClusterId[];
 }
 
-/** Creates the data directory of the only node of a new cluster, under the backup's name. */
+/**
+ * Restores a backup into the data directory of a new single-node cluster. The new cluster keeps the
+ * cluster name from the backup.
+ */
 export async function restoreManually(
   site: RestoreSite,
   options: ManualRestoreOptions,
@@ -71,8 +74,9 @@ export async function restoreManually(
 }
 
 /**
- * The highest revision in the newest readable backup of each cluster. File names show only indexes,
- * and an import after the chosen backup may have raised the revisions far above them.
+ * Returns the highest revision found in the newest readable backup of each cluster. File names are
+ * not enough, because they contain only log indexes. An import after the chosen backup may have
+ * raised the revisions far above the indexes.
  */
 async function highestStoredRevision(
   site: RestoreSite,
@@ -90,7 +94,10 @@ async function highestStoredRevision(
   return highest;
 }
 
-/** Returns null if the backup is damaged, unreadable or deleted. Rejects if the destination fails. */
+/**
+ * Returns a summary of the backup's contents, or null if the backup is damaged, unreadable or
+ * deleted. Rejects on other errors of the destination.
+ */
 async function contentsOf(
   { runtime, place, signal }: RestoreSite,
   backup: Backup,

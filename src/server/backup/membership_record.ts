@@ -1,14 +1,16 @@
 /**
- * The files that describe a cluster at a backup destination. Releases before 0.3.0 ignore them.
+ * The files that describe a cluster at a backup destination: membership records and retirement
+ * markers. Releases before 0.3.0 ignore these files.
  *
  * ```
  * NAME.SEQUENCE.CLUSTER_ID.TOKEN.members        the members and the lineage, as JSON
- * NAME.SEQUENCE.CLUSTER_ID.TOKEN.held.members   the same, if the cluster yields to another one
+ * NAME.SEQUENCE.CLUSTER_ID.TOKEN.held.members   the same, if another cluster takes precedence
  * NAME.CLUSTER_ID.retired                       an operator has retired the cluster
  * ```
  *
- * SEQUENCE is one more than the highest that the destination had for the cluster name. `held` is
- * in the name so that damage to the content cannot make an accidental cluster the latest.
+ * SEQUENCE is one more than the highest sequence number at the destination for the cluster name.
+ * `held` marks a cluster that may have started empty by accident. It is part of the file name, so
+ * that a damaged record cannot make that cluster's backups the latest.
  *
  * @module
  */
@@ -17,43 +19,56 @@ import type { Address, ClusterId, Index, NodeId } from "../../base/types.ts";
 import { prefixOf } from "./backup_names.ts";
 import type { PlaceVisit } from "./backup_place.ts";
 
-/** A member of a cluster, as the destination records it. */
+/** A cluster member as stored in a membership record. */
 export interface RecordedMember {
   readonly id: NodeId;
   readonly address: Address;
   readonly isWitness: boolean;
 }
 
-/** How far a cluster had written. Any later file has a higher number or sequence. */
+/**
+ * The highest backup number and record sequence number that a cluster had written at some point.
+ * Any later file has a higher number.
+ */
 export interface WritePosition {
   readonly clusterId: ClusterId;
   readonly backupNumber: number;
   readonly sequence: number;
 }
 
-/** How a cluster relates to the other clusters of its name at one destination. */
+/** How a cluster relates to the other clusters with the same name at one destination. */
 export interface Lineage {
-  /** `existing`: the cluster had backups at the destination before its first record. */
+  /**
+   * How the cluster started: `empty` without data, `new` without data and with `--new`, or
+   * `restored` by a restore or recovery. `existing` means that it had backups at the destination
+   * before its first record.
+   */
   readonly origin: "empty" | "new" | "restored" | "existing";
-  /** The wall clock time of the first record, in milliseconds since 1970. */
+  /** The wall clock time of the cluster's first record, in milliseconds since the Unix epoch. */
   readonly sinceMs: number;
-  /** The clusters that this one was restored or recovered from. */
+  /** The clusters that this cluster was restored or recovered from. */
   readonly sources: readonly ClusterId[];
-  /** The clusters that this one replaces, as long as they write nothing further. */
+  /**
+   * The clusters that this cluster replaces. An entry no longer applies if the replaced cluster
+   * writes another file.
+   */
   readonly supersedes: readonly WritePosition[];
-  /** The clusters whose backups take precedence until an operator retires them. */
+  /**
+   * The clusters whose backups take precedence over this cluster's backups, until an operator
+   * retires them.
+   */
   readonly yieldsTo: readonly ClusterId[];
 }
 
-/** The content of a record. */
+/** The JSON content of a `.members` file. */
 export interface MembershipRecord {
-  /** The log index of the configuration. */
+  /** The log index of the configuration that `members` was taken from. */
   readonly index: Index;
   readonly members: readonly RecordedMember[];
   readonly lineage: Lineage;
 }
 
-/** The parts of the name of a record. */
+/** The fields encoded in the name of a `.members` file. */
 export interface RecordName {
   readonly sequence: number;
   readonly clusterId: ClusterId;
@@ -64,30 +79,32 @@ export interface RecordName {
 const RECORD_FILE = /^[\w=-]*\.(\d{6,15})\.([0-9a-f]{32})\.([0-9a-f]{8})(\.held)?\.members$/;
 const RETIRED_FILE = /^[\w=-]*\.([0-9a-f]{32})\.retired$/;
 
-/** The file name of a record. */
 export function recordFileOf(clusterName: string, name: RecordName): string {
   const parts = [String(name.sequence).padStart(6, "0"), name.clusterId, name.token];
   return `${prefixOf(clusterName)}${parts.join(".")}${name.isHeld ? ".held" : ""}.members`;
 }
 
-/** Returns null if the file is not a record. */
+/** Parses the name of a `.members` file. Returns null for any other file. */
 export function parseRecordName(file: string): RecordName | null {
   const [, sequence, clusterId, token, held] = RECORD_FILE.exec(file) ?? [];
   if (clusterId === undefined) return null;
   return { sequence: Number(sequence), clusterId, token: token!, isHeld: held !== undefined };
 }
 
-/** The cluster that a file marks as retired; null for any other file. */
+/** Returns the cluster id in the name of a `.retired` file, or null for any other file. */
 export function parseRetiredName(file: string): ClusterId | null {
   return RETIRED_FILE.exec(file)?.[1] ?? null;
 }
 
-/** The name of the file that marks a cluster as retired. */
+/** Returns the name of the file that marks a cluster as retired. */
 export function retiredFileOf(clusterName: string, clusterId: ClusterId): string {
   return `${prefixOf(clusterName)}${clusterId}.retired`;
 }
 
-/** Marks a cluster as retired. Idempotent, and deletes nothing. */
+/**
+ * Marks a cluster as retired, so that `--restore latest` ignores its backups. This is idempotent
+ * and deletes no files.
+ */
 export async function retireCluster(
   visit: PlaceVisit,
   { clusterName, clusterId }: { readonly clusterName: string; readonly clusterId: ClusterId },
@@ -100,7 +117,7 @@ export async function retireCluster(
   await visit.write(file, { totalBytes: bytes.length, chunks: [bytes] });
 }
 
-/** One line of JSON, followed by a line with its SHA-256. */
+/** Serializes a record as one line of JSON, followed by a line with the SHA-256 of that JSON. */
 export function encodeRecord(record: MembershipRecord): Uint8Array {
   const json = JSON.stringify(record);
   return new TextEncoder().encode(`${json}\n${checksumOf(json)}\n`);
@@ -115,7 +132,7 @@ export function decodeRecord(bytes: Uint8Array): MembershipRecord | null {
     const { sources, supersedes, yieldsTo } = record.lineage;
     return [record.members, sources, supersedes, yieldsTo].every(Array.isArray) ? record : null;
   } catch {
-    // The checksum matches, but the line is not a record.
+    // The checksum matches, but the line is not a valid membership record.
     return null;
   }
 }

@@ -1,5 +1,6 @@
 /**
- * The backups that run beside the nodes of one process, one node at a time.
+ * Runs scheduled backups alongside a node. A process may start several nodes in sequence, but only
+ * one runs at a time.
  *
  * @module
  */
@@ -14,31 +15,33 @@ import { DestinationWatch } from "./destination_watch.ts";
 import { retireCluster } from "./membership_record.ts";
 import type { OpenedSnapshot } from "./take_backup.ts";
 
-/** How long a stopped node waits for an upload to be aborted, in milliseconds. */
+/**
+ * How long to wait for an aborted upload to be cleaned up after the node stops, in milliseconds.
+ */
 const CLEARING_MS = 1_000;
 
-/** Where backups go, how often they are taken, and which are kept. */
+/** The backup destination, interval and retention rule. */
 export interface ScheduleOptions {
   readonly runtime: Runtime;
   readonly place: BackupPlace;
   readonly everyMs: number;
-  /** Null keeps all backups. */
+  /** The retention rule. Null keeps all backups. */
   readonly keep: KeepRule | null;
   /** True if the node was started with `--new` and without `--restore`. */
   readonly startsNewHistory: boolean;
 }
 
-/** Runs the backups and the membership records for each node that the process starts. */
+/** Takes backups and maintains the membership record for each node that the process starts. */
 export class BackupSchedule {
   readonly #options: ScheduleOptions;
-  /** Resolves when the work for the last node has ended. */
+  /** Resolves when the backup tasks of the most recently started node have finished. */
   #kept: Promise<unknown> = Promise.resolve();
 
   constructor(options: ScheduleOptions) {
     this.#options = options;
   }
 
-  /** Runs the schedule beside a node until that node stops. */
+  /** Starts the backup tasks for a node. They run until that node stops. */
   keep(node: BackedUpNode): NodeBackups {
     const { place, everyMs } = this.#options;
     const watch = new DestinationWatch(node, this.#options);

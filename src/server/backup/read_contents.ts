@@ -1,5 +1,5 @@
 /**
- * The contents of a snapshot file, as far as its first frames tell.
+ * Summarizes the contents of a snapshot file by reading only its first frames.
  *
  * @module
  */
@@ -16,15 +16,21 @@ import {
 } from "../../core/state_machine/key_value/key_value_snapshot.ts";
 import { readSnapshotState } from "../../core/storage/snapshots/snapshot_file.ts";
 
-/** What a snapshot holds, as far as its first frames tell. */
+/**
+ * A summary of a snapshot: the numbers of sessions and cached results, and the summary of the
+ * key-value store.
+ */
 export interface SnapshotContents {
   readonly sessions: number;
   readonly answers: number;
-  /** Null where the state is that of another state machine. */
+  /** Null if the snapshot belongs to a custom state machine. */
   readonly keyValue: KeyValueSummary | null;
 }
 
-/** Reads the start of the state, up to what tells how much there is; null where it is bad. */
+/**
+ * Reads the summary from the start of a snapshot file. Returns null if that part of the file is
+ * corrupt.
+ */
 export async function readContents(
   runtime: Runtime,
   path: string,

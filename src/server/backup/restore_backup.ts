@@ -1,8 +1,9 @@
 /**
- * The restore of a backup from its destination, at startup or by an operator's command.
+ * Restores a backup from its destination, either at startup or for a CLI command.
  *
- * A restored cluster assigns revisions above all that the destination shows: those of its backups,
- * and those at which earlier restored clusters began, which may have written no backup.
+ * A restored cluster must not reuse revisions, so it starts above every revision that is recorded
+ * at the destination. This includes the first revisions of earlier restored clusters, because those
+ * clusters may not have written any backup.
  *
  * @module
  */
@@ -32,7 +33,7 @@ import {
 import type { BackupPlace, PlaceVisit } from "./backup_place.ts";
 import { givenRevisions } from "./given_revisions.ts";
 
-/** Where the backup is, and where it is restored to. */
+/** The backup destination to read from, and the data directory to restore into. */
 export interface RestoreSite {
   readonly runtime: Runtime;
   readonly place: BackupPlace;
@@ -41,7 +42,7 @@ export interface RestoreSite {
   readonly signal: AbortSignal;
 }
 
-/** Which backup is restored, and how. */
+/** The backup to restore, and the options for the restore. */
 export interface RestoreChoice extends Pick<RestoreOptions, "nodeId" | "above" | "progressed"> {
   readonly backup: Backup;
   readonly isAutomatic: boolean;
@@ -63,7 +64,7 @@ export async function restoreBackup(
   await restoreFromPlace(site, { backup, nodeId, isAutomatic: true, damageFix });
 }
 
-/** Makes the data directory that of the only node of a new cluster with the backup's state. */
+/** Creates the data directory of a new single-node cluster with the state from the backup. */
 export async function restoreFromPlace(
   site: RestoreSite,
   { backup, damageFix, above = 0, ...options }: RestoreChoice,
@@ -90,13 +91,17 @@ export async function restoreFromPlace(
     path: dataPath,
     clusterName,
     segmentBytes,
-    // The cluster that wrote these files went on writing after its last backup.
+    // Leave a large gap, because the old cluster may have accepted more writes after its last
+    // backup.
     above: Math.max(above, highestRevisionOf(files) + INDEX_LEAP / 2),
     aboveOf: (kept) => givenRevisions(runtime, kept),
   }).catch(explained);
 }
 
-/** Records the revision at which a cluster begins, so that a later restore begins above it. */
+/**
+ * Records a restored cluster's first revision at the destination, so that a later restore starts
+ * above that revision.
+ */
 export async function claimRevision(
   visit: PlaceVisit,
   { clusterName, revision }: { readonly clusterName: string; readonly revision: Index },

@@ -1,14 +1,17 @@
 /**
- * The retention of backups, as a function of a listing: it reads no clock.
+ * Decides which backups to delete. The decision depends only on the listing, and never on the
+ * current time.
  *
- * 1. Only verified backups of one cluster id are judged. The last one, and the one that holds the
- *    most, are always kept. So whoever removes one has seen a newer one, and any number of runners
- *    with listings of any age leave the newest.
- * 2. The first term of the rule keeps all within its span, counted back from the last backup, and
- *    the one before that span. A pause counts no more than the pause before it, or than a small
- *    part of the span: a clock that jumps, or a month without backups, does not use the span up.
- * 3. Each further term keeps the last backup of so many earlier days, weeks or the like, in UTC.
- *    Those without a backup do not count.
+ * 1. Only the verified backups of one cluster id are considered. The newest backup and the backup
+ *    with the highest log index are always kept. A process therefore deletes a backup only after it
+ *    has seen a newer one. The newest backup survives even if several processes prune concurrently
+ *    with stale listings.
+ * 2. The first term of the retention rule keeps all backups within its time span, counted back from
+ *    the newest backup, and one backup before that span. A gap between two backups counts as at
+ *    most the previous gap or a small fraction of the span, whichever is larger. A clock jump or a
+ *    month without backups therefore does not expire the whole span.
+ * 3. Each further term keeps the last backup of each of N earlier periods, such as days or weeks,
+ *    in UTC. Periods without a backup are not counted.
  *
  * @module
  */
@@ -16,16 +19,16 @@ import type { KeepRule, KeepTerm } from "../../core/config/keep_rule.ts";
 import type { ClusterId } from "../../base/types.ts";
 import { type Backup, latestOf } from "./backup_names.ts";
 
-/** A pause that is unusual counts as one in so many parts of the span. */
+/** An unusually long gap between two backups counts as only 1/SPAN_PARTS of the retention span. */
 const SPAN_PARTS = 24;
 
-/** 1970 began on a Thursday, and weeks begin on Mondays. */
+/** The offset that aligns weekly periods to Mondays. The Unix epoch was on a Thursday. */
 const MONDAY_MS = 4 * 86_400_000;
 
 /**
- * The backups that are not kept.
+ * Returns the verified backups of one cluster that the retention rule does not keep.
  *
- * @param backups Of any cluster, the oldest first.
+ * @param backups Sorted oldest first. May include backups of other clusters.
  */
 export function expiredBackups(
   backups: readonly Backup[],
@@ -40,12 +43,15 @@ export function expiredBackups(
   return own.filter((backup) => !kept.has(backup));
 }
 
-/** The longest span of a rule, in milliseconds. */
+/** Returns the longest time span in a retention rule, in milliseconds. */
 export function longestSpanMs(keep: KeepRule): number {
   return Math.max(...keep.map(({ count, unitMs }) => count * unitMs));
 }
 
-/** The median time between the verified backups of a cluster, in milliseconds; 0 if unknown. */
+/**
+ * Returns the median interval between the verified backups of a cluster in milliseconds, or 0 if
+ * there are fewer than two.
+ */
 export function usualIntervalMs(backups: readonly Backup[], clusterId: ClusterId): number {
   const own = backups.filter((backup) => backup.isVerified && backup.clusterId === clusterId);
   const gaps = own.slice(1).map(({ timeMs }, at) => timeMs - own[at]!.timeMs);
@@ -53,8 +59,9 @@ export function usualIntervalMs(backups: readonly Backup[], clusterId: ClusterId
 }
 
 /**
- * The snapshots without a `.verified` file that the rule would not keep even if they had one. They
- * may be intact, so each also needs a later verified backup that holds at least as much.
+ * Returns the snapshots without a `.verified` file that would have expired even if they were
+ * verified. Such a snapshot may be intact, so it is returned only if a later verified backup has at
+ * least the same log index.
  */
 export function expiredUnmarked(
   backups: readonly Backup[],
@@ -69,7 +76,10 @@ export function expiredUnmarked(
   );
 }
 
-/** Rule 2. */
+/**
+ * Returns all backups within the time span of a retention term, and one backup before that span
+ * (rule 2 at the top of this file).
+ */
 function allWithin(newestFirst: readonly Backup[], { count, unitMs }: KeepTerm): Backup[] {
   const spanMs = count * unitMs;
   const pauseBefore = (at: number): number => {
@@ -83,7 +93,10 @@ function allWithin(newestFirst: readonly Backup[], { count, unitMs }: KeepTerm):
   return newestFirst.slice(0, at + 1);
 }
 
-/** Rule 3. */
+/**
+ * Returns the last backup of the newest period, and of up to `count` earlier periods (rule 3 at the
+ * top of this file).
+ */
 function oneOfEach(newestFirst: readonly Backup[], { count, unitMs }: KeepTerm): Backup[] {
   const lastOf = new Map<number, Backup>();
   for (const backup of newestFirst) {

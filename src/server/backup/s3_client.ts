@@ -1,6 +1,6 @@
 /**
- * The calls to one bucket of an S3-compatible store: checksums, signatures and retries. The first
- * call loads aws4fetch, which signs the requests.
+ * A client for one bucket on an S3-compatible server. It adds checksums, signs requests and retries
+ * failures. The signing library, aws4fetch, is loaded lazily on the first request.
  *
  * @module
  */
@@ -19,43 +19,48 @@ import type { S3Credentials } from "./s3_credentials.ts";
 import { isThrottled, rejectionError, unreachableError } from "./s3_errors.ts";
 import { exchange, type ExchangeOptions, type S3Response } from "./s3_exchange.ts";
 
-/** Where a bucket is, and who asks. */
+/** The location of a bucket, and the credentials for accessing it. */
 export interface S3Options extends ExchangeOptions {
-  /** The URL of the bucket, without a slash at its end. */
+  /** The URL of the bucket, without a trailing slash. */
   readonly bucketUrl: string;
   readonly region: string;
-  /** Called for each attempt, so that the credentials can be replaced. */
+  /** Called for each attempt, so that credentials can be rotated without a restart. */
   readonly credentials: () => Promise<S3Credentials>;
   readonly random: Random;
-  /** The proxy that the runtime uses for the bucket, for error messages. */
+  /** The HTTP proxy that the runtime uses for the bucket, or null. Used only in error messages. */
   readonly proxy: EnvironmentProxy | null;
 }
 
-/** One call. */
+/** An S3 request before it is signed. */
 export interface S3Call {
   readonly method: "GET" | "PUT" | "POST" | "DELETE";
-  /** Empty for the bucket. */
+  /** The object key. Empty for a request on the bucket itself. */
   readonly key: string;
   readonly query?: Readonly<Record<string, string>>;
   readonly body?: Uint8Array;
   readonly stretch?: Stretch;
-  /** Null for one that clears away: it is made once, also where the work was given up. */
+  /**
+   * Null for a cleanup request, which is sent even after the operation was aborted and is not
+   * retried.
+   */
   readonly signal: AbortSignal | null;
 }
 
-/** A failed attempt. */
 interface Failure {
   readonly error: Error;
-  /** The delay that a throttling store requests: 0 if it names none. Null for other failures. */
+  /**
+   * Null unless the server is throttling requests. Otherwise the Retry-After delay in milliseconds,
+   * or 0 if the server sent none.
+   */
   readonly retryAfterMs: number | null;
 }
 
 type HeaderValues = Readonly<Record<string, string>>;
 
-/** The longest delay before the second attempt, in milliseconds. It doubles for each attempt. */
+/** The maximum backoff before the first retry, in milliseconds. It doubles with each attempt. */
 const RETRY_MS = 250;
 
-/** So much of what a store says is repeated. */
+/** The maximum number of characters of a server's error text to include in an error message. */
 const SAID_LENGTH_MAX = 200;
 
 export class S3Client {
@@ -68,9 +73,9 @@ export class S3Client {
   }
 
   /**
-   * Makes a call.
+   * Sends a request, and retries temporary failures with exponential backoff.
    *
-   * @throws {RaftError} Unless the store has done it.
+   * @throws {RaftError} If the request does not succeed.
    */
   async call(call: S3Call): Promise<S3Response> {
     const { clock, random } = this.#options;
@@ -85,7 +90,7 @@ export class S3Client {
       if (signal === null) throw error;
       checkWanted(signal);
       if (!(error instanceof NetworkError)) throw error;
-      // The jitter keeps the nodes of a cluster from retrying at the same time.
+      // Jitter prevents the nodes of a cluster from retrying at the same time.
       const jitter = 1 - random.uint32() / 2 ** 33;
       let delayMs = Math.ceil(jitter * Math.min(RETRY_MS * 2 ** attempt, S3_BACKOFF_MS_MAX));
       if (retryAfterMs === null) {
@@ -118,7 +123,8 @@ export class S3Client {
       return { error: unreachableError({ code, reason }, failed), retryAfterMs: null };
     }
     const { status } = response;
-    // The completion of an upload can fail after the store has sent the status 200.
+    // Completing a multipart upload can fail after the server has sent status 200. The error is
+    // then in the body.
     const hasFailed = method === "POST" && elementsOf(textOf(response), "Error").length > 0;
     if (status < 300 && !hasFailed) return response;
     const [code = "", words = ""] = ["Code", "Message"]
@@ -135,7 +141,8 @@ export class S3Client {
   async #headersOf({ method, body = new Uint8Array(), stretch }: S3Call): Promise<HeaderValues> {
     const [sum, md5] = await Promise.all([
       crypto.subtle.digest("SHA-256", body as BufferSource),
-      // Object Lock requires this header or x-amz-checksum-*, which fewer stores support.
+      // S3 Object Lock requires Content-MD5 or an x-amz-checksum-* header. More servers support
+      // Content-MD5.
       method === "PUT" ? md5Base64(body, this.#options.clock) : null,
     ]);
     const digits = [...new Uint8Array(sum)].map((byte) => byte.toString(16).padStart(2, "0"));
@@ -169,34 +176,43 @@ export class S3Client {
   }
 }
 
-/** Reads Retry-After, which is a number of seconds or a date. Returns 0 if there is none. */
+/**
+ * Returns the Retry-After delay in milliseconds, or 0 if the header is missing. The header contains
+ * either seconds or a date.
+ */
 function retryAfterMsOf({ headers }: S3Response, wallMs: number): number {
   const value = headers.get("retry-after") ?? "";
   if (/^[\d.]+$/.test(value)) return 1000 * Number(value) || 0;
-  // A date refers to the server's clock.
+  // Compare the date with the server's Date header, because the local clock may differ.
   const nowMs = Date.parse(headers.get("date") ?? "") || wallMs;
   return Math.max(0, Date.parse(value) - nowMs || 0);
 }
 
-/** As the signature wants it. */
+/** Percent-encodes text as AWS Signature Version 4 requires. */
 function escaped(text: string): string {
   return encodeURIComponent(text)
     .replace(/[!'()*]/g, (sign) => `%${sign.charCodeAt(0).toString(16).toUpperCase()}`);
 }
 
-/** What somebody else has said, fit for a log. */
+/**
+ * Makes external error text safe to log: masks credentials, removes control characters and limits
+ * the length.
+ */
 function withoutSecrets(text: string, credentials: S3Credentials): string {
   const secrets = Object.values(credentials).sort((a, b) => b.length - a.length);
   const hidden = secrets.reduce((rest, secret) => rest.replaceAll(secret, "***"), text);
   return hidden.replace(/\p{Cc}+/gu, " ").slice(0, SAID_LENGTH_MAX);
 }
 
-/** The body of an answer that is XML. */
+/** Decodes the response body as UTF-8. */
 export function textOf({ body }: S3Response): string {
   return new TextDecoder().decode(body);
 }
 
-/** What stands in each element of a name. The answers of S3 need no more of XML. */
+/**
+ * Returns the content of every XML element with the given name. S3 responses are simple enough that
+ * no full XML parser is needed.
+ */
 export function elementsOf(xml: string, name: string): string[] {
   return xml.split(new RegExp(`<${name}(?: [^<>]*)?>`)).slice(1)
     .flatMap((rest) => rest.includes(`</${name}>`) ? rest.split(`</${name}>`, 1) : []);
@@ -210,7 +226,10 @@ const ENTITIES: Readonly<Record<string, string>> = {
   apos: "'",
 };
 
-/** The text of the first element of a name; empty where there is none. */
+/**
+ * Returns the unescaped text of the first XML element with the given name, or an empty string if
+ * there is none.
+ */
 export function valueOf(xml: string, name: string): string {
   return (elementsOf(xml, name)[0] ?? "").replace(
     /&(?:#(x[\da-fA-F]{1,4}|\d{1,5})|(amp|lt|gt|quot|apos));/g,

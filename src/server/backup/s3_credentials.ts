@@ -1,6 +1,6 @@
 /**
- * The credentials for an S3-compatible store, from the file or the variables that were named for
- * them, and from nowhere else. No message repeats anything of them.
+ * Reads S3 credentials from the `--s3-credentials` file or the `RAFT_S3_*` environment variables.
+ * No other source is used. Error messages never include any part of a credential.
  *
  * @module
  */
@@ -12,14 +12,18 @@ export interface S3Credentials {
   readonly sessionToken?: string;
 }
 
-/** Values by the names of the variables; `source` is what messages call them. */
+/**
+ * Validates and returns the credentials in a map of `RAFT_S3_*` variables. `source` describes the
+ * origin of the values in error messages.
+ */
 export function credentialsOf(
   values: Readonly<Record<string, string | undefined>>,
   source: string,
 ): S3Credentials {
   const valueOf = (name: string): string => {
     const value = values[`RAFT_S3_${name}`]?.trim() ?? "";
-    // A header with such a sign is refused in words that repeat it.
+    // Reject invalid characters here. The runtime's error for an invalid HTTP header would include
+    // the secret.
     if (/^[!-~]*$/.test(value)) return value;
     throw new UsageError(
       `Invalid ${name} in ${source}: it contains a space or a non-ASCII character`,
@@ -43,31 +47,34 @@ export function credentialsOf(
   });
 }
 
-/** `NAME=VALUE` in a credentials file of the AWS tools, an environment file or a shell script. */
+/**
+ * Matches a `NAME=VALUE` line in an AWS credentials file, an environment file or a shell script.
+ */
 const ASSIGNMENT = /^(export\s+)?(?:aws_|raft_s3_)?(\w+)\s*=(.*)$/i;
 
-/** The header of a profile. The AWS configuration file writes `[profile NAME]`. */
+/** Matches a profile header: `[NAME]`, or `[profile NAME]` as in the AWS configuration file. */
 const SECTION = /^\[([^\]]*)\]/;
 
 const KEY_ID = "RAFT_S3_ACCESS_KEY_ID";
 const SECRET = "RAFT_S3_SECRET_ACCESS_KEY";
 
-/** The name of the profile that holds the lines before the first header. */
+/** The internal profile name for the lines before the first profile header. */
 const NO_SECTION = "";
 
-/** A variable name, as {@linkcode credentialsOf} expects it, and its value. */
+/** A variable name in the `RAFT_S3_*` form, and its value. */
 type Assignment = readonly [name: string, value: string];
 
 /**
- * Reads a file of `NAME=VALUE` lines. If several profiles have an access key id, `[default]` is
- * used. Values of different named profiles are never combined.
+ * Parses a credentials file with `NAME=VALUE` lines. If several profiles have an access key id,
+ * `[default]` is used. Values from different named profiles are never combined.
  */
 export function parseCredentials(text: string, path: string): S3Credentials {
   const profiles = readProfiles(text);
   const keyIdsOf = (name: string): string[] =>
     (profiles.get(name) ?? []).filter(([key]) => key === KEY_ID).map(([, value]) => value);
   const candidates = [...profiles.keys()].filter((name) => keyIdsOf(name).length > 0);
-  // An incomplete [default] is an error. Another profile may belong to another account.
+  // If [default] is incomplete, fail instead of using another profile, which may belong to another
+  // account.
   const hasDefault = profiles.get("default")?.some(([key]) => key === KEY_ID || key === SECRET);
   const chosen = hasDefault ? "default" : candidates[0] ?? NO_SECTION;
   if (chosen !== "default" && candidates.length > 1) {
@@ -80,12 +87,13 @@ export function parseCredentials(text: string, path: string): S3Credentials {
       fix: ["remove the credentials that are not in use, or start their lines with #"],
     });
   }
-  // Lines before the first header apply to every profile, unless they have their own access key.
+  // Lines before the first header apply to every profile, unless those lines include an access key
+  // id.
   const shared = candidates.includes(NO_SECTION) ? [] : profiles.get(NO_SECTION)!;
   return credentialsOf(Object.fromEntries([...shared, ...profiles.get(chosen)!]), `"${path}"`);
 }
 
-/** The assignments of each profile, in the order of the file. Other lines are ignored. */
+/** Returns the assignments of each profile, in file order. Other lines are ignored. */
 function readProfiles(text: string): Map<string, Assignment[]> {
   let current: Assignment[] = [];
   const profiles = new Map([[NO_SECTION, current]]);
@@ -107,10 +115,11 @@ function readProfiles(text: string): Map<string, Assignment[]> {
 }
 
 /**
- * Removes the quotes and the trailing comment of a value. Secrets may contain `#` and `;`, so these
- * start a comment only after a blank or a closing quote.
+ * Removes the quotes and the trailing comment from a value. Secrets may contain `#` and `;`, so
+ * these characters start a comment only after whitespace or a closing quote.
  *
- * @param isShell Whether the line starts with `export`, so that a final `;` ends the statement.
+ * @param isShell True if the line starts with `export`. A trailing `;` then ends the statement and
+ *   is removed.
  */
 function readValue(text: string, isShell: boolean): string {
   const quoted = /^(["'])(\S*)\1$/.exec(text) ?? /^(["'])(.*?)\1\s*(?:[#;].*)?$/.exec(text);

@@ -1,6 +1,6 @@
 /**
- * The errors for failed S3 requests. Each error names the likely cause in its first fix, because a
- * log line shows only that one.
+ * Builds the errors for failed S3 requests. The first suggested fix of each error addresses the
+ * most likely cause, because a log line shows only the first fix.
  *
  * @module
  */
@@ -10,14 +10,14 @@ import { S3_PART_BYTES } from "../../base/limits.ts";
 import type { EnvironmentProxy } from "../../base/runtime/fetch_behavior.ts";
 import { NetworkError } from "../../base/runtime/runtime.ts";
 
-/** The request that failed. */
+/** The details of a failed request that error messages need. */
 export interface FailedRequest {
   readonly host: string;
   readonly proxy: EnvironmentProxy | null;
   readonly bodyBytes: number;
 }
 
-/** An error response. */
+/** An error response from the S3 server. */
 export interface Rejection {
   readonly status: number;
   /** The S3 error code; empty if the body is not an S3 error document. */
@@ -30,21 +30,21 @@ const EXPIRED_CODES = ["ExpiredToken", "ExpiredTokenException", "TokenRefreshReq
 const TOO_LARGE_CODES = ["EntityTooLarge", "MaxMessageLengthExceeded"];
 const DIGEST_CODES = ["BadDigest", "XAmzContentSHA256Mismatch"];
 
-/** The default body limit of nginx, which is the smallest common one. */
+/** The default request body limit of nginx, which is the smallest limit in common use. */
 const COMMON_BODY_LIMIT_BYTES = 1_048_576;
 
 const RENEW_FIX = "renew the credentials in the --s3-credentials file, or set new RAFT_S3_ " +
   "variables and restart";
 
-/** The fix for a response that is not the requested range. */
+/** Advice for a response that does not contain the requested byte range. */
 export const RANGE_FIX = "the S3 server and any proxy in front of it must support Range requests";
 
-/** True if the store is overloaded or limits the request rate. */
+/** True if the server is overloaded or is rate-limiting requests. */
 export function isThrottled({ status, code }: Rejection): boolean {
   return status === 503 || status === 429 || code === "SlowDown";
 }
 
-/** Returns the error for an error response: a NetworkError if a retry may succeed. */
+/** Converts an S3 error response into an error. Returns a `NetworkError` if a retry may succeed. */
 export function rejectionError(rejection: Rejection, request: FailedRequest): RaftError {
   const { status, code, summary } = rejection;
   const message = `The S3 server at ${routeOf(request)} returned ${summary}`;
@@ -73,7 +73,7 @@ export function rejectionError(rejection: Rejection, request: FailedRequest): Ra
     : new RefusedError(message, [], withFallback("check --s3-endpoint and --s3-region"));
 }
 
-/** Returns the error for a request without a complete response. */
+/** Returns the error for a request that did not receive a complete response. */
 export function unreachableError(
   { code, reason }: { readonly code: string; readonly reason: string },
   request: FailedRequest,
@@ -84,7 +84,8 @@ export function unreachableError(
     return new NetworkError(code, message, { fix: [RANGE_FIX] });
   }
   const fix = proxy === null ? [] : [proxyFix(proxy)];
-  // A server that rejects a body may close the connection before the client reads the 413.
+  // A server that rejects a large body may close the connection before the client reads the 413
+  // response.
   if (code !== "ETIMEDOUT" && bodyBytes > COMMON_BODY_LIMIT_BYTES) {
     fix.push(`if only large uploads fail, ${bodyLimitFix(bodyBytes)}`);
   }
@@ -93,7 +94,10 @@ export function unreachableError(
   });
 }
 
-/** Returns the fixes for the specific cause of a rejection; none if the cause is unknown. */
+/**
+ * Returns advice for the specific cause of an error response, or an empty list if the cause is
+ * unknown.
+ */
 function causesOf(rejection: Rejection, { proxy, bodyBytes }: FailedRequest): string[] {
   const { status, code } = rejection;
   if (EXPIRED_CODES.includes(code)) return [`the session token has expired: ${RENEW_FIX}`];
@@ -115,7 +119,7 @@ function causesOf(rejection: Rejection, { proxy, bodyBytes }: FailedRequest): st
     const variable = proxy?.variable ?? "HTTPS_PROXY or HTTP_PROXY";
     return [`the proxy requires a login: set ${variable} to http://USER:PASSWORD@HOST:PORT`];
   }
-  // A response without an S3 error code probably does not come from the store.
+  // A response without an S3 error code probably comes from a proxy, not from the S3 server.
   if (code === "" && proxy !== null) return [proxyFix(proxy)];
   if (code === "" && (status === 502 || status === 504)) {
     return ["a proxy or load balancer got no response from the S3 server: check both"];
@@ -125,7 +129,7 @@ function causesOf(rejection: Rejection, { proxy, bodyBytes }: FailedRequest): st
     : [];
 }
 
-/** Returns the fix for a request that a proxy may have blocked or answered. */
+/** Returns advice for a request that a proxy may have blocked or responded to itself. */
 export function proxyFix({ variable }: EnvironmentProxy): string {
   return `check the proxy in ${variable}, or add the S3 host to NO_PROXY`;
 }

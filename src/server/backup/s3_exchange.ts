@@ -1,6 +1,7 @@
 /**
- * One HTTP request to an S3 store, with an inactivity timeout and a limit on the response size. A
- * request may take any time while it makes progress. Redirects are not followed.
+ * Sends one HTTP request to an S3 server, with an inactivity timeout and a limit on the response
+ * size. There is no overall deadline as long as the request makes progress. Redirects are not
+ * followed.
  *
  * @module
  */
@@ -19,17 +20,18 @@ export interface S3Request {
   readonly signal: AbortSignal | null;
 }
 
-/** A complete response. */
+/** A response whose body has been read completely. */
 export interface S3Response {
   readonly status: number;
   readonly headers: Headers;
   readonly body: Uint8Array;
 }
 
-/** How requests are sent. */
 export interface ExchangeOptions {
   readonly clock: Clock;
-  /** True to stream request bodies. The progress of an upload is only visible with a stream. */
+  /**
+   * True to stream request bodies. Upload progress can be observed only if the body is streamed.
+   */
   readonly streamsUploads: boolean;
 }
 
@@ -50,7 +52,8 @@ export async function exchange(
   let timer: TimerHandle | null = null;
   let timeoutMs = 0;
   let phase: "sending" | "receiving" | "done" = "sending";
-  // Socket buffers and proxies accept megabytes at once, and deliver them without visible progress.
+  // Extend the timeout for bytes that may still be in transit. Socket buffers and proxies accept
+  // megabytes at once, and then deliver them without visible progress.
   const restartTimer = (unconfirmedBytes: number): void => {
     if (timer !== null) clock.clearTimer(timer);
     timeoutMs = S3_TIMEOUT_MS + Math.floor(unconfirmedBytes / S3_BYTES_PER_MS_MIN);
@@ -58,7 +61,8 @@ export async function exchange(
   };
   const isStreamed = streamsUploads && body !== null && body.length > CHUNK_BYTES;
   const onSent = (sentBytes: number): void => {
-    // The upload may continue after an early response.
+    // Ignore upload progress after the response has started. The upload may continue after an early
+    // response.
     if (phase === "sending") restartTimer(sentBytes);
   };
   restartTimer(isStreamed ? 0 : body?.length ?? 0);
@@ -92,7 +96,9 @@ export async function exchange(
   }
 }
 
-/** Returns a stream that reports the total number of bytes that its reader has taken. */
+/**
+ * Returns a stream of `body` that calls `onSent` with the total number of bytes consumed so far.
+ */
 function streamOf(body: Uint8Array, onSent: (bytes: number) => void): ReadableStream<Uint8Array> {
   let sentBytes = 0;
   return new ReadableStream({

@@ -1,6 +1,6 @@
 /**
- * A prefix in a bucket of an S3-compatible store, as a place for backups. A large file goes there
- * in parts, of which one is held at a time.
+ * A backup destination under a key prefix in an S3 bucket. Large files use multipart uploads, with
+ * only one part in memory at a time.
  *
  * @module
  */
@@ -19,27 +19,29 @@ import { elementsOf, type S3Call, S3Client, type S3Options, textOf, valueOf } fr
 import { proxyFix, RANGE_FIX } from "./s3_errors.ts";
 import type { S3Response } from "./s3_exchange.ts";
 
-/** Where the backups are. */
 export interface S3PlaceOptions extends S3Options {
   /** The `s3://` URL. */
   readonly name: string;
-  /** How their keys begin: empty, or with a slash at its end. */
+  /** The prefix of all object keys. It is either empty or ends with a slash. */
   readonly prefix: string;
 }
 
-/** The place; nothing is asked before it is visited. */
+/** Creates an S3 backup destination. Sends no request until the first file operation. */
 export function s3Place(options: S3PlaceOptions): BackupPlace {
   const client = new S3Client(options);
   return { name: options.name, visit: (signal) => new S3Visit(client, options, signal) };
 }
 
-/** A listing that comes in pages. */
+/** Describes a paginated S3 list request. */
 interface Listing {
   readonly query: Readonly<Record<string, string>>;
-  /** The elements around a page, and around an item. */
+  /**
+   * The name of the XML element that encloses a page. `item` names the element that encloses each
+   * entry.
+   */
   readonly root: string;
   readonly item: string;
-  /** The parameters that ask for the next page, each with the element that has its value. */
+  /** Maps each query parameter for the next page to the XML element that contains its value. */
   readonly next: Readonly<Record<string, string>>;
 }
 
@@ -99,14 +101,16 @@ class S3Visit implements PlaceVisit {
       const list = `<CompleteMultipartUpload>${listed.join("")}</CompleteMultipartUpload>`;
       const body = new TextEncoder().encode(list);
       await this.#call(name, { method: "POST", query: { uploadId }, body }).catch(async (error) => {
-        // A retry finds no upload if an earlier attempt succeeded and its response was lost.
+        // If an earlier attempt succeeded but its response was lost, the retry fails with "not
+        // found". Check whether the file exists.
         const files = error instanceof NotFoundError ? await this.list(name) : [];
         if (!files.some((one) => one.name === name && one.bytes === content.totalBytes)) {
           throw error;
         }
       });
     } catch (error) {
-      // Parts cost money, and no listing of files shows them. If this fails, a later run does it.
+      // Abort the upload, because its parts are billed but do not appear in object listings. If
+      // this fails, the cleanup after a later backup removes them.
       const key = this.#options.prefix + name;
       await this.#client.call({ method: "DELETE", key, query: { uploadId }, signal: null })
         .catch(() => {});
@@ -117,7 +121,7 @@ class S3Visit implements PlaceVisit {
   async read(name: string, { offset, bytes }: Stretch): Promise<Uint8Array> {
     const chunks: Uint8Array[] = [];
     const end = offset + bytes;
-    // A store may return less than the requested range.
+    // Read in a loop, because the server may return less than the requested range.
     for (let at = offset; at < end;) {
       const stretch = { offset: at, bytes: end - at };
       const response = await this.#call(name, { method: "GET", stretch });
@@ -163,7 +167,8 @@ class S3Visit implements PlaceVisit {
     for (let page = 0; page < S3_PAGES_MAX; page += 1) {
       const call = { method: "GET", key: "", query: { ...query, ...from } } as const;
       const answer = await this.#client.call({ ...call, signal: this.#signal });
-      // The page of some other server is no empty listing: a new cluster would be founded on it.
+      // Do not treat a response from a non-S3 server as an empty listing. A node would then assume
+      // that there are no backups, and bootstrap an empty cluster.
       const [xml] = elementsOf(textOf(answer), root);
       if (xml === undefined) break;
       items.push(...elementsOf(xml, item));
@@ -189,8 +194,9 @@ class S3Visit implements PlaceVisit {
 }
 
 /**
- * Returns the file offset of the first byte of a response, and the file size if it is known.
- * Content-Range takes precedence over the status, because some stores send a range with 200.
+ * Returns the file offset of the first byte in a response, and the file size if it is known.
+ * Content-Range takes precedence over the status, because some servers send a partial response with
+ * status 200.
  */
 function rangeOf(
   { status, headers, body }: S3Response,
@@ -203,8 +209,9 @@ function rangeOf(
 }
 
 /**
- * The bytes in parts of one size, but for the last, which comes once the content has ended well.
- * Each is good until the next is drawn.
+ * Splits the content into parts of equal size, except for the last part. The last part is yielded
+ * only after the content has ended without an error. The buffer is reused, so each part is valid
+ * only until the next part is requested.
  */
 async function* partsOf({ chunks }: FileContent, bytes: number): AsyncGenerator<Uint8Array, void> {
   const part = new Uint8Array(bytes);

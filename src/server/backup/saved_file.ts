@@ -1,6 +1,6 @@
 /**
- * A file that is saved atomically, as a whole or not at all: written beside, synced, and renamed at
- * the end.
+ * Writes a file atomically: the data goes to a temporary file in the same directory, which is
+ * fsynced and then renamed.
  *
  * @module
  */
@@ -10,15 +10,17 @@ import { parentDirectory } from "../../base/runtime/file_path.ts";
 import { type File, FileError, type Runtime } from "../../base/runtime/runtime.ts";
 import { syncFile } from "../../core/storage/sync_file.ts";
 
-/** Where the file is to be, and whether another may be there. */
+/** The target path, and whether an existing file may be replaced. */
 export interface SavedFileOptions {
   readonly path: string;
   readonly overwrite: boolean;
-  /** True if a file that root writes belongs to the owner of its directory. False by default. */
+  /**
+   * True if a file that root writes should belong to the owner of its directory. Default: false.
+   */
   readonly isForDirectoryOwner?: boolean;
 }
 
-/** A file in the making. */
+/** A file that is being written. It appears under its final name only after `finish()`. */
 export class SavedFile {
   readonly #runtime: Runtime;
   readonly #options: SavedFileOptions;
@@ -41,17 +43,18 @@ export class SavedFile {
   }
 
   /**
-   * Begins a file.
+   * Creates the temporary file.
    *
-   * @throws {RefusedError} If there is one, and it may not be overwritten.
-   * @throws {FileError} If it cannot be written there.
+   * @throws {RefusedError} If the target is a directory, or exists and may not be overwritten.
+   * @throws {FileError} If the temporary file cannot be created.
    */
   static async create(runtime: Runtime, options: SavedFileOptions): Promise<SavedFile> {
     const { path, isForDirectoryOwner = false } = options;
     await checkFree(runtime, options);
     const random = runtime.random.uint32().toString(16).padStart(8, "0");
     const temporary = `${path}.${random}.partial`;
-    // It holds the data of the cluster, which whoever owns that directory may have no right to.
+    // By default the current user owns the file. It contains the cluster's data, which the owner of
+    // the directory may not be allowed to read.
     const file = await runtime.files.open(temporary, "create", {
       staysOwn: !isForDirectoryOwner,
       isForGroup: isForDirectoryOwner,
@@ -59,7 +62,7 @@ export class SavedFile {
     return new SavedFile(runtime, options, temporary, file);
   }
 
-  /** Appends bytes. */
+  /** Appends bytes, and fsyncs periodically to limit the amount of unsynced data. */
   async write(bytes: Uint8Array): Promise<void> {
     if (this.#file.writeAside === undefined) this.#file.write([bytes], this.#bytes);
     else await this.#file.writeAside(bytes, this.#bytes);
@@ -69,7 +72,10 @@ export class SavedFile {
     this.#syncedBytes = this.#bytes;
   }
 
-  /** Gives the file its name; when it resolves it is durable. */
+  /**
+   * Fsyncs the file and renames it to its final name. The file is durable when the promise
+   * resolves.
+   */
   async finish(): Promise<void> {
     const { files } = this.#runtime;
     const { path } = this.#options;
@@ -80,7 +86,7 @@ export class SavedFile {
     await files.syncDirectory(parentDirectory(path));
   }
 
-  /** Leaves nothing behind, where it was not finished. */
+  /** Closes the file, and removes the temporary file if it still exists. */
   async discard(): Promise<void> {
     await this.#close();
     const { files } = this.#runtime;
@@ -95,9 +101,9 @@ export class SavedFile {
 }
 
 /**
- * Looks whether a file may be written there.
+ * Checks that a file may be saved at `path`.
  *
- * @throws {RefusedError} If there is one, and it may not be overwritten.
+ * @throws {RefusedError} If the path is a directory, or exists and may not be overwritten.
  */
 export async function checkFree(
   runtime: Runtime,
@@ -114,7 +120,7 @@ export async function checkFree(
   });
 }
 
-/** Whether there is a directory that can be read. */
+/** True if `path` is a readable directory. */
 export function isDirectory({ files }: Runtime, path: string): Promise<boolean> {
   return files.readDirectory(path).then(() => true, () => false);
 }

@@ -1,6 +1,6 @@
 /**
- * The taking of one backup: it is written, read back and verified, and only then marked as
- * verified. And the removal of those that are not kept.
+ * Takes one backup and deletes expired backups. A backup is written, read back and checked before
+ * it is marked as verified.
  *
  * @module
  */
@@ -26,51 +26,52 @@ import { findForeignBackup, ForeignBackupError } from "./foreign_backups.ts";
 import { expiredBackups, expiredUnmarked, longestSpanMs, usualIntervalMs } from "./retention.ts";
 import { checkComplete, verifySnapshot } from "./verified_state.ts";
 
-/** Whose backups are meant. */
+/** Identifies the cluster that a backup belongs to. */
 export interface BackedUpCluster {
   readonly clusterName: string;
   readonly clusterId: ClusterId;
 }
 
-/** A snapshot that is open. */
+/** A snapshot that is open for reading. */
 export interface OpenedSnapshot {
-  /** Whose it is, for messages. */
+  /** A description of the snapshot's source, such as "this node", for error messages. */
   readonly origin: string;
   readonly index: Index;
   readonly totalBytes: number;
-  /** Its file; drawn once. */
+  /** Returns the bytes of the snapshot file. May be iterated only once. */
   chunks(): AsyncIterable<Uint8Array>;
   close(): void | Promise<void>;
 }
 
-/** A cluster that backups are taken of. */
+/** A cluster that can provide snapshots for backups. */
 export interface BackupSource extends BackedUpCluster {
-  /** Opens a snapshot with all that was acknowledged before. */
+  /** Opens a snapshot that includes every write that was acknowledged before the call. */
   openSnapshot(signal: AbortSignal): Promise<OpenedSnapshot>;
 }
 
-/** A backup that was just taken. */
 export interface TakenBackup extends Backup {
-  /** Its SHA-256. */
+  /** The SHA-256 of the snapshot file, in hexadecimal. */
   readonly checksum: string;
 }
 
-/** What a backup is taken with. */
+/** The options of {@linkcode takeBackup}. */
 interface Taking {
   readonly runtime: Pick<Runtime, "clock" | "random">;
   readonly source: BackupSource;
-  /** The backups of that name which the place has. */
+  /** The backups with this cluster name that the destination already has, oldest first. */
   readonly earlier: readonly Backup[];
   readonly signal: AbortSignal;
-  /** Receives the backup as soon as it is verified, before retention runs. */
+  /** Called as soon as the backup is verified, before old backups are deleted. */
   readonly verified?: (backup: TakenBackup) => void;
-  /** Applies retention. It must not reject. */
+  /** Deletes old backups according to the retention rule. Must not reject. */
   readonly prune: () => Promise<void>;
-  /** Receives the error of the check after the write, if that check prevents retention. */
+  /**
+   * Called instead of `prune` if the check for backups of another cluster fails after the write.
+   */
   readonly pruneSkipped: (error: unknown) => void;
 }
 
-/** The backups of a name, the oldest first. */
+/** Lists the backups with the given cluster name, oldest first. */
 export async function listBackups(place: PlaceVisit, clusterName: string): Promise<Backup[]> {
   return backupsOf(await place.list(prefixOf(clusterName)));
 }
@@ -83,9 +84,9 @@ interface SnapshotStream extends Pick<OpenedSnapshot, "index" | "totalBytes"> {
 }
 
 /**
- * Writes and verifies a backup, and then applies retention. Retention also runs after a failed
- * write, because it may free space. It never runs without a check for foreign backups, which needs
- * the header of the new snapshot.
+ * Writes and verifies a backup, and then deletes expired backups. Expired backups are deleted even
+ * if the write fails, because that may free space. They are never deleted without a check for
+ * backups of another cluster (foreign_backups.ts), which needs the header of the new snapshot.
  */
 export async function takeBackup(place: PlaceVisit, taking: Taking): Promise<TakenBackup> {
   const { runtime, source, signal, prune } = taking;
@@ -107,7 +108,7 @@ export async function takeBackup(place: PlaceVisit, taking: Taking): Promise<Tak
     taking.verified?.(backup);
     return backup;
   } finally {
-    // A share may have been mounted during the write.
+    // Check again before pruning, because a network share may have been mounted during the write.
     await check().then(prune, (error) => {
       if (!signal.aborted) taking.pruneSkipped(error);
     });
@@ -131,7 +132,9 @@ async function readToHeader(snapshot: OpenedSnapshot): Promise<SnapshotStream> {
   }
 }
 
-/** Rejects unless the destination has the backup, and shows that it is verified. */
+/**
+ * Writes the snapshot, reads it back, and writes its `.verified` file. Rejects if any step fails.
+ */
 async function writeBackup(
   place: PlaceVisit,
   stream: SnapshotStream,
@@ -156,14 +159,14 @@ async function writeBackup(
     await close();
   }
   const backup = { ...name, file, bytes: totalBytes, isVerified: true, checksum: sum.digest() };
-  // As sha256sum writes it, and checks it.
+  // Use the output format of sha256sum, so that `sha256sum -c` can check the backup.
   const mark = new TextEncoder().encode(`${backup.checksum}  ${file}\n`);
   const markFile = fileOf(name, "verified");
   try {
     await readBack(place, backup, clock);
     await place.write(markFile, { totalBytes: mark.length, chunks: [mark] });
   } catch (error) {
-    // A failed attempt takes back its own files. Otherwise every retry would leave a snapshot.
+    // Remove the files of the failed attempt. Otherwise every retry would leave another snapshot.
     await place.remove(markFile).then(() => place.remove(file)).catch(() => {});
     throw error;
   }
@@ -171,8 +174,8 @@ async function writeBackup(
 }
 
 /**
- * Returns a check that rejects if another cluster with the id of the new snapshot has written a
- * backup. Each call lists the destination again.
+ * Returns a function that rejects if the destination has a backup from another cluster with the
+ * same id as the new snapshot. Each call lists the destination again.
  */
 function foreignBackupCheck(
   place: PlaceVisit,
@@ -191,7 +194,9 @@ function foreignBackupCheck(
   };
 }
 
-/** Reads a whole snapshot. False if it is damaged, or is not the backup that its name says. */
+/**
+ * Reads a whole backup. Returns false if it is damaged or its header does not match its file name.
+ */
 export async function isIntact(place: PlaceVisit, backup: Backup, clock: Clock): Promise<boolean> {
   try {
     const { meta } = await readBack(place, backup, clock);
@@ -202,7 +207,10 @@ export async function isIntact(place: PlaceVisit, backup: Backup, clock: Clock):
   }
 }
 
-/** Verifies every byte as `raft snapshot verify` does, and the checksum if it is known. */
+/**
+ * Reads a backup from the destination and verifies every byte, as `raft snapshot verify` does. Also
+ * compares the SHA-256 if `backup.checksum` is set.
+ */
 export async function readBack(
   place: PlaceVisit,
   backup: Backup & { readonly checksum?: string },
@@ -213,7 +221,7 @@ export async function readBack(
   const sum = new Sha256();
   try {
     for (let offset = 0; offset < totalBytes; offset += BACKUP_READ_BYTES) {
-      // The last one asks for a byte more, which must not be there.
+      // The last read requests one extra byte, to detect a file that is longer than expected.
       const leftBytes = totalBytes - offset;
       const bytes = leftBytes > BACKUP_READ_BYTES ? BACKUP_READ_BYTES : leftBytes + 1;
       const piece = await place.read(file, { offset, bytes });
@@ -241,23 +249,23 @@ export async function readBack(
   }
 }
 
-/** What is removed. */
+/** The options of {@linkcode pruneBackups}. */
 interface Pruning extends BackedUpCluster {
-  /** Null keeps all that are verified. */
+  /** The retention rule. Null keeps all verified backups. */
   readonly keep: KeepRule | null;
-  /** The backup interval in milliseconds; null if only the listing shows it. */
+  /** The backup interval in milliseconds, or null to estimate it from the existing backups. */
   readonly everyMs: number | null;
-  /** Receives the reason why the retention rule is not applied. */
+  /** Called with the reason if the retention rule is ignored. */
   readonly refused: (reason: string) => void;
   readonly nowMs: number;
-  /** Hears of each file that is gone. */
+  /** Called for each deleted file. */
   readonly removed: (file: string, reason: string) => void;
 }
 
-/** So many later backups show that nobody writes an unfinished one any more, or has to. */
+/** An incomplete backup counts as abandoned after the backup number has advanced by this much. */
 const OVERTAKEN_BY = 2;
 
-/** Removes the backups of a cluster that are not kept, and what its attempts have left behind. */
+/** Deletes a cluster's expired backups, and the files left by its failed backup attempts. */
 export async function pruneBackups(place: PlaceVisit, pruning: Pruning): Promise<void> {
   const { clusterName, clusterId, keep, nowMs, removed } = pruning;
   const files = await place.list(prefixOf(clusterName));
@@ -268,15 +276,17 @@ export async function pruneBackups(place: PlaceVisit, pruning: Pruning): Promise
   const rule = keep === null || isTooShort ? null : { clusterId, keep };
   const expired = rule && [...expiredBackups(backups, rule), ...expiredUnmarked(backups, rule)];
   for (const backup of expired ?? []) {
-    // The mark first: nothing is said to be verified that is not there.
+    // Delete the `.verified` file first, so that a missing snapshot is never marked as verified.
     await place.remove(fileOf(backup, "verified"));
     await place.remove(backup.file);
     removed(backup.file, "expired under the retention rule");
   }
-  // A snapshot without a mark may be intact. Only empty files and stray marks are leftovers.
+  // A snapshot without a `.verified` file may be intact. Only empty snapshots and orphaned
+  // `.verified` files count as leftovers.
   const kept = backups.filter((one) => one.isVerified || one.bytes > 0 || expired?.includes(one));
   const whole = new Set(kept.flatMap((one) => [one.file, fileOf(one, "verified")]));
-  // Also those without a mark count: a place may take every snapshot, and refuse every mark.
+  // Count unverified backups too, because a destination may accept every snapshot but reject every
+  // `.verified` file.
   const lastNumber = backups.findLast((one) => one.clusterId === clusterId)?.number ?? 0;
   const isOwn = (file: string): boolean => parseBackupName(file)?.clusterId === clusterId;
   const isOvertaken = (file: string): boolean =>
@@ -286,10 +296,11 @@ export async function pruneBackups(place: PlaceVisit, pruning: Pruning): Promise
     await place.remove(name);
     removed(name, "left over from an incomplete backup, and newer backups exist");
   }
-  // Not all credentials may ask for these.
+  // Ignore errors, because the credentials may not allow listing unfinished uploads.
   const unfinished = await place.listUnfinished(prefixOf(clusterName)).catch(() => []);
   for (const { name, discard } of unfinished.filter(({ name }) => isOwn(name))) {
-    // They hold no backup, and may be what fills the place: so their age is reason enough.
+    // Unfinished files are useless as backups and may be filling the destination. Delete them after
+    // a timeout, even if there is no newer backup.
     if (!isOvertaken(name) && nowMs - parseBackupName(name)!.timeMs < BACKUP_LEFTOVER_MS) continue;
     await discard();
     removed(name, "left over from an interrupted write");

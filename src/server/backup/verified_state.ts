@@ -1,5 +1,5 @@
 /**
- * The state in a snapshot, verified while its bytes stream by.
+ * Verifies a snapshot while it is streamed, and extracts the state that it contains.
  *
  * @module
  */
@@ -10,17 +10,17 @@ import { SnapshotFault, type SnapshotMeta } from "../../core/storage/snapshots/s
 interface VerifiedPiece {
   readonly bytes: Uint8Array;
   readonly state: readonly Uint8Array[];
-  /** What the snapshot covers, once its header has come. */
+  /** The snapshot header, or null until the whole header has been received. */
   readonly meta: SnapshotMeta | null;
 }
 
 /**
- * Verifies the bytes of a snapshot and hands them on, with the chunks of the state that they
- * complete.
+ * Verifies a stream of snapshot bytes. Yields each input chunk together with the state data that
+ * the chunk completes.
  *
- * @param bytes The file, cut at any place.
- * @param origin Where it comes from, for messages.
- * @throws {BadDataError} If it is not a whole snapshot.
+ * @param bytes The snapshot file, in chunks of any size.
+ * @param origin A description of the snapshot's source, for error messages.
+ * @throws {BadDataError} If the snapshot is corrupt or truncated.
  */
 export async function* verifySnapshot(
   bytes: AsyncIterable<Uint8Array>,

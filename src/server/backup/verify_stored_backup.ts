@@ -1,5 +1,5 @@
 /**
- * The verification of stored backups. It reads every byte, and changes nothing.
+ * Verifies backups at their destination. Verification reads every byte and modifies nothing.
  *
  * @module
  */
@@ -14,20 +14,21 @@ import type { PlaceVisit } from "./backup_place.ts";
 import { isMissing, isUnreadable } from "./file_head.ts";
 import { readBack } from "./take_backup.ts";
 
-/** The length of a SHA-256 in hexadecimal, with which a `.verified` file begins. */
+/** The length of the hexadecimal SHA-256 at the start of a `.verified` file. */
 const CHECKSUM_BYTES = 64;
 
-/** The reason why a backup has failed its verification. */
+/** The reason why a backup failed verification. */
 export interface BackupProblem {
   readonly kind: "bad_snapshot" | "bad_checksum" | "newer_format" | "unreadable";
   readonly message: string;
 }
 
 /**
- * Checks a backup against its own checksums, its name and its `.verified` file, if it has one.
- * Rejects if the destination fails.
+ * Checks a backup against its internal checksums, its file name, and its `.verified` file if it has
+ * one. Rejects if the destination itself fails.
  *
- * @returns "removed" if the backup was deleted after the listing, as retention may do at any time.
+ * @returns "removed" if the backup was deleted after it was listed. Retention may delete backups at
+ *   any time.
  */
 export async function verifyStoredBackup(
   visit: PlaceVisit,
