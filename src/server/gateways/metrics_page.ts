@@ -1,5 +1,5 @@
 /**
- * The page `/metrics`, which two ports have: that of `--http`, and etcd's.
+ * The `/metrics` page. Both the `--http` port and the etcd port serve it.
  *
  * @module
  */
@@ -13,27 +13,25 @@ import {
 import type { ProcessUsage } from "../../base/runtime/process.ts";
 import type { HttpAnswer } from "./http/calls.ts";
 
-/** What the page is made of. */
 export interface MetricsPageOptions {
-  /** Null where nobody can tell. */
+  /** Returns the resource usage of the process, or null if it is not available. */
   readonly usage: () => ProcessUsage | null;
-  /** Told beside the metrics that every node has; none unless given. */
+  /** Metrics to export in addition to the standard node metrics. Default: none. */
   readonly moreMetrics?: readonly Metric[];
 }
 
 export class MetricsPage {
   readonly #options: MetricsPageOptions;
-  /** Loaded with the first request for it. */
+  /** Loaded lazily on the first request. */
   #metrics: Promise<PrometheusMetrics> | null = null;
-  /** What the text under way is made of. */
+  /** The node readings for the response that is being rendered. */
   #readings: NodeReadings | null = null;
 
-  /** Loads nothing before it is asked. */
   constructor(options: MetricsPageOptions) {
     this.#options = options;
   }
 
-  /** The page of a node that has counted this. */
+  /** Renders the readings in the Prometheus text format. */
   async answer(readings: NodeReadings): Promise<HttpAnswer> {
     this.#metrics ??= loadPrometheusMetrics(() => ({
       ...this.#readings!,

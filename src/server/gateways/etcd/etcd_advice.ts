@@ -1,6 +1,6 @@
 /** Advice for etcd clients whose calls the gateway rejects. */
 
-/** What there is here in place of calls of etcd's that are left out. */
+/** The alternatives to suggest for each unsupported etcd feature. */
 export const ETCD_LEFT_OUT = {
   downgrade: "to run an older release, follow docs/guides/upgrades-and-restarts.md",
   members: "change the membership with raft member or raft start --join",
@@ -9,8 +9,10 @@ export const ETCD_LEFT_OUT = {
     "clients are identified by their certificates; see raft help tls client and raft help access",
 };
 
-/** What is left out. */
 export type EtcdLeftOut = keyof typeof ETCD_LEFT_OUT;
 
-/** For clients without a certificate, which have none of the flags of `raft`. */
+/**
+ * Advice for etcd clients that connect without a certificate. It mentions no `raft` flags, because
+ * these clients do not have them.
+ */
 export const ETCD_WAY_IN = "etcd clients need https:// and a certificate, see raft help tls client";

@@ -1,6 +1,6 @@
 /**
- * The calls of etcd's API: what one is made of here. Each service declares its own in a table; who
- * reads gRPC and who reads JSON both find them among those that a node serves, and count them.
+ * The types for defining etcd API methods. Each service declares its methods in a table. The gRPC
+ * and JSON front ends both look up methods in `ServedCalls`, which also collects their metrics.
  *
  * @module
  */
@@ -11,19 +11,26 @@ import type { Tally } from "../http/calls.ts";
 import type { EtcdClient } from "./cluster/etcd_client.ts";
 import type { Stopping } from "./stopping.ts";
 
-/** A call with one request and one answer. */
+/** An RPC with one request and one response. */
 export interface UnaryCall<Request = unknown, Response = unknown> {
   readonly request: MessageType<Request>;
   readonly response: MessageType<Response>;
-  /** Where the JSON gateway has it, behind `/v3/`; nowhere unless given. */
+  /**
+   * The method's paths in the JSON gateway, relative to `/v3/`. If absent, the method is available
+   * only over gRPC.
+   */
   readonly json?: readonly string[];
-  /** Whether it waits for other clients, which may take for ever. */
+  /** True if the call waits for other clients, as a lock does, and so may block indefinitely. */
   readonly isEndless?: boolean;
-  /** Reads the usual request faster than its table does, to the same value; null for any other. */
+  /**
+   * A fast path for decoding the most common form of the request. It must produce the same value as
+   * the generic decoder, and returns null for any other form.
+   */
   readonly readUsual?: (bytes: Uint8Array) => Request | null;
   /**
-   * Answers every request, however it has come; throws or rejects with an {@linkcode EtcdError} or
-   * a `RaftError`. Returns null where it tells `reply` itself: a promise adds a tenth to a get.
+   * Handles a request from either gRPC or JSON. Throws or rejects with an {@linkcode EtcdError} or
+   * a `RaftError`. May return null and respond through `reply` instead, because a promise makes a
+   * get about 10% slower.
    */
   answer(
     client: EtcdClient,
@@ -32,14 +39,14 @@ export interface UnaryCall<Request = unknown, Response = unknown> {
   ): Promise<Sendable<Response>> | null;
 }
 
-/** Where the one answer to a call goes. No method throws. */
+/** Receives the response to a unary call. Its methods do not throw. */
 export interface Reply<Response> extends Wait {
-  /** Takes the response, or its binary form. */
+  /** Sends the response, given either as an object or as encoded protobuf bytes. */
   send(response: Sendable<Response> | Uint8Array): void;
   fail(error: Error): void;
 }
 
-/** Tells a reply what comes of a promise. */
+/** Passes the promise's result or error to `reply`. */
 export function sendWhenThere<Response>(
   answer: Promise<Sendable<Response>>,
   reply: Reply<Response>,
@@ -47,55 +54,68 @@ export function sendWhenThere<Response>(
   answer.then((response) => reply.send(response), (error: Error) => reply.fail(error));
 }
 
-/** A client's wait for its answer. */
+/**
+ * Tracks whether a client is still waiting for a response. It is a cheaper alternative to an
+ * `AbortController`.
+ */
 export class Wait {
-  /** Whether the client waits no more. */
+  /** True if the client has stopped waiting. */
   aborted = false;
   #controller: AbortController | null = null;
 
-  /** The same, for who has to be told. It is made on demand: most calls are too short for it. */
+  /**
+   * A signal that is aborted when the client stops waiting. It is created lazily, because most
+   * calls never need it.
+   */
   get signal(): AbortSignal {
     this.#controller ??= new AbortController();
     if (this.aborted) this.#controller.abort();
     return this.#controller.signal;
   }
 
-  /** The client waits no more. */
   abort(): void {
     this.aborted = true;
     this.#controller?.abort();
   }
 }
 
-/** A call in which both sides send any number of messages. */
+/** A bidirectional streaming RPC. */
 export interface StreamCall<Request = unknown, Response = unknown> {
   readonly request: MessageType<Request>;
   readonly response: MessageType<Response>;
   readonly json?: readonly string[];
-  /** Begins it; what comes goes to what it returns. */
+  /** Starts the call, and returns the handler for its incoming messages. */
   open(client: EtcdClient, stream: ResponseStream<Response>): RequestStream<Request>;
 }
 
-/** Fields that many messages have in common, in both forms: who sends one makes no other. */
+/**
+ * Fields that many responses share, both as an object and in encoded form. This avoids encoding the
+ * same fields for every recipient.
+ */
 export interface SharedFields<Response> {
   readonly value: Sendable<Response>;
-  /** In binary form, in order. Nobody writes to these bytes. */
+  /**
+   * The protobuf encoding of the fields, as a sequence of chunks. The bytes must not be modified.
+   */
   readonly pieces: readonly Uint8Array[];
 }
 
-/** Takes what is sent in a call. */
+/** The sending side of a streaming call. */
 export interface ResponseStream<Response> {
-  /** Whether the client reads; see {@linkcode GrpcCall}. */
+  /** False while the client is not reading fast enough (backpressure). See {@linkcode GrpcCall}. */
   readonly takesMore: boolean;
-  /** The most bytes of a message that the client is known to take. */
+  /** The largest message that the client is known to accept, in bytes. */
   readonly messageBytesMax: number;
-  /** Sends a message; `shared` has more of its fields, behind all others by their numbers. */
+  /**
+   * Sends a message. The fields in `shared` are appended, so their field numbers must be higher
+   * than those in `response`.
+   */
   send(response: Sendable<Response>, shared?: SharedFields<Response>): void;
-  /** Ends the call, once; null where all went well. */
+  /** Ends the call. Pass null for success. Only the first call has an effect. */
   finish(error: Error | null): void;
 }
 
-/** Takes what comes in a call. No method throws. */
+/** Receives the incoming messages and events of a streaming call. Its methods must not throw. */
 export interface RequestStream<Request> {
   message(request: Request): void;
   ended(): void;
@@ -103,7 +123,10 @@ export interface RequestStream<Request> {
   drained(): void;
 }
 
-/** The calls of some services by their path without the first slash: `etcdserverpb.KV/Range`. */
+/**
+ * A table of etcd API methods, keyed by gRPC path without the leading slash, such as
+ * `etcdserverpb.KV/Range`.
+ */
 export interface EtcdCalls {
   // deno-lint-ignore no-explicit-any -- Each call has types of its own.
   readonly unary?: Readonly<Record<string, UnaryCall<any, any>>>;
@@ -111,24 +134,27 @@ export interface EtcdCalls {
   readonly streams?: Readonly<Record<string, StreamCall<any, any>>>;
 }
 
-/** How many statuses gRPC has. */
+/** The number of gRPC status codes. */
 const STATUSES = 17;
 
-/** The calls of one method at a node: how they end, their bytes, and how long they take. */
+/** The metrics of one method on this node: status codes, bytes transferred and durations. */
 class CallTally implements Tally {
   readonly traffic: Tally["traffic"] = { sentBytes: 0, receivedBytes: 0 };
   readonly #clock: Clock | null;
   readonly #durations = new DurationHistogram();
   #begun = 0;
-  /** How many have ended, by the number of their status. */
+  /** The number of finished calls, indexed by gRPC status code. */
   readonly #ended: number[] = Array.from({ length: STATUSES }, () => 0);
 
-  /** Without a clock they are not timed. */
+  /** If `clock` is null, durations are not measured. */
   constructor(clock: Clock | null) {
     this.#clock = clock;
   }
 
-  /** Counts one that begins; its end is to be told to what this returns. */
+  /**
+   * Counts the start of a call. The caller must call `end()` on the returned object when the call
+   * finishes.
+   */
   begin(): Tally {
     this.#begun += 1;
     const clock = this.#clock;
@@ -141,31 +167,34 @@ class CallTally implements Tally {
     return { traffic: this.traffic, end };
   }
 
-  /** One has ended. */
+  /** Counts a finished call under its gRPC status code. */
   end(status: number): void {
     this.#ended[status]! += 1;
   }
 
-  /** What was counted so far. */
+  /** Returns the current values of the counters. */
   read(): Omit<CallReadings, "service" | "method" | "isStream"> {
     const durations = this.#clock === null ? null : this.#durations.read();
     return { ...this.traffic, begun: this.#begun, ended: [...this.#ended], durations };
   }
 }
 
-/** A call as one node serves it. */
+/** A method's handler, together with its metrics on this node. */
 export type ServedCall =
   | { readonly unary: UnaryCall; readonly stream: null; readonly tally: CallTally }
   | { readonly unary: null; readonly stream: StreamCall; readonly tally: CallTally };
 
-/** The calls that a node serves. */
+/** The lookup tables for the etcd API methods that a node serves. */
 export class ServedCalls {
-  /** By their paths in gRPC: `/etcdserverpb.KV/Range`. */
+  /** The methods by gRPC path, such as `/etcdserverpb.KV/Range`. */
   readonly grpc: ReadonlyMap<string, ServedCall>;
-  /** By those in JSON, behind `/v3/`. */
+  /** The methods by JSON gateway path, relative to `/v3/`. */
   readonly json: ReadonlyMap<string, ServedCall>;
 
-  /** Serves these, none of which was counted yet; a clock times those that end by themselves. */
+  /**
+   * If `clock` is given, durations are measured for unary calls, except for calls that may block
+   * indefinitely.
+   */
   constructor({ unary: unaries = {}, streams = {} }: EtcdCalls, clock: Clock | null = null) {
     const grpc = new Map<string, ServedCall>();
     for (const [path, unary] of Object.entries(unaries)) {
@@ -183,7 +212,7 @@ export class ServedCalls {
     this.json = json;
   }
 
-  /** What was counted so far, for each method that was called. */
+  /** Returns the metrics of each method that has been called at least once. */
   read(): readonly CallReadings[] {
     return [...this.grpc].flatMap(([path, { stream, tally }]) => {
       const counted = tally.read();
@@ -194,25 +223,30 @@ export class ServedCalls {
   }
 }
 
-/** What the calls of one connection are answered with. */
+/** The context that all calls on one connection share. */
 export interface Answering {
   readonly client: EtcdClient;
   readonly calls: ServedCalls;
   /**
-   * Begins when the node stops: streams are cancelled then, and end with an error that has clients
-   * go on elsewhere. Calls with one answer still get it.
+   * Signals that the node is shutting down. Streams then end with an error that makes clients
+   * switch to another node. Unary calls still get their responses.
    */
   readonly stopping: Stopping;
 }
 
-/** Declares a call, so that the compiler knows the types of its request and its response. */
+/**
+ * Returns `call` unchanged. It exists so that the compiler infers the request and response types.
+ */
 export function unary<Request, Response>(
   call: UnaryCall<Request, Response>,
 ): UnaryCall<Request, Response> {
   return call;
 }
 
-/** The same for a stream. */
+/**
+ * Returns the streaming `call` unchanged, so that the compiler infers the request and response
+ * types.
+ */
 export function stream<Request, Response>(
   call: StreamCall<Request, Response>,
 ): StreamCall<Request, Response> {

@@ -1,7 +1,9 @@
 /**
- * One connection of a client of etcd's. Who is there is judged once, by the certificate, and asks
- * for everything as a client of the cluster. Who may not come in for want of a certificate is told
- * so once, in place of the first answer: over HTTP/2 clients read nothing else.
+ * One connection from an etcd client. The client is authenticated once, by its certificate, and all
+ * of its requests run with the permissions of that certificate.
+ *
+ * If a required certificate is missing, the error is sent as the response to the first request, and
+ * the connection is then closed. HTTP/2 clients would not show an error sent in any other way.
  *
  * @module
  */
@@ -25,10 +27,10 @@ import type { EtcdGateway } from "./etcd_gateway.ts";
 import { answerGrpc } from "./protocols/grpc_calls.ts";
 import { answerHttp } from "./protocols/json_gateway.ts";
 
-/** What a connection has of its port. */
+/** The callbacks and limits that the etcd port passes to each connection. */
 export interface EtcdConnectionOptions
   extends Required<Pick<HttpOptions, "closed" | "gone" | "takesCalls">> {
-  /** What all connections together may hold. */
+  /** The memory limit that all connections share. */
   readonly memory: Pick<MemoryLimit, "begin" | "isReached">;
 }
 
@@ -37,13 +39,15 @@ export class EtcdConnection implements HttpHandler, Holder, WatchLine {
   readonly #gateway: EtcdGateway;
   readonly #http: HttpConnection;
   readonly #takesCalls: () => boolean;
-  /** Null before the first call: who is there is not known earlier. */
+  /**
+   * Created on the first call, because the client's identity is not known earlier. Null until then.
+   */
   #answering: Answering | null = null;
   #release: () => void = () => {};
-  /** Ends a connection of somebody who may not come in, and asks for nothing. */
+  /** Closes the connection of a rejected client that does not send a request. */
   #refusedTimer: TimerHandle | null = null;
 
-  /** Takes it over. */
+  /** Takes ownership of `stream` and starts serving HTTP on it. */
   constructor(
     stream: ByteStream,
     gateway: EtcdGateway,
@@ -69,7 +73,10 @@ export class EtcdConnection implements HttpHandler, Holder, WatchLine {
     });
   }
 
-  /** See {@linkcode Holder}, as for the next one and `cut`. */
+  /**
+   * The common name in the client's certificate, or the client's IP address if there is no such
+   * name.
+   */
   get clientName(): string {
     return this.#stream.certificate?.commonName || hostOf(this.#stream.remoteAddress);
   }
@@ -78,7 +85,7 @@ export class EtcdConnection implements HttpHandler, Holder, WatchLine {
     return this.#http.heldBytes;
   }
 
-  /** See {@linkcode WatchLine}. */
+  /** The number of bytes queued for the client that it has not read yet. */
   get unreadBytes(): number {
     return this.#http.unreadBytes;
   }
@@ -87,7 +94,7 @@ export class EtcdConnection implements HttpHandler, Holder, WatchLine {
     this.#http.cut();
   }
 
-  /** Answers a call of gRPC. */
+  /** Handles a gRPC call. */
   grpc(call: GrpcCall): void {
     if (this.#refusal !== null) {
       call.finish(GRPC_STATUS.unauthenticated, `etcdserver: ${this.#refusal}; ${ETCD_WAY_IN}`);
@@ -96,29 +103,36 @@ export class EtcdConnection implements HttpHandler, Holder, WatchLine {
     answerGrpc(call, this.#answeringOf(call.client));
   }
 
-  /** Answers a request of the JSON gateway, or for a page. */
+  /** Handles a request for the JSON gateway, or for a page such as `/health`. */
   http(exchange: HttpExchange): void {
     if (this.#refusal !== null) {
       exchange.answer(400, "text/plain; charset=utf-8", `${this.#refusal}; ${ETCD_WAY_IN}\n`);
       return this.stop();
     }
-    // Clients that are cut off ask another node; what they are told here would be the last word.
+    // If this node cannot serve calls, drop the connection so that the client tries another node.
+    // The client would treat an error response as final.
     if (exchange.method === "POST" && !this.#takesCalls()) return this.cut();
     const metrics = () => this.#gateway.metrics();
     answerHttp(exchange, { ...this.#answeringOf(exchange.client), metrics });
   }
 
-  /** The node stops: what waits is answered, and the client told to go elsewhere. */
+  /**
+   * Stops accepting calls, finishes the pending unary calls, and closes the connection. Streams end
+   * with the status UNAVAILABLE, so that the client tries another node.
+   */
   stop(): void {
     void this.#http.stop();
   }
 
-  /** The node is about to stop. Resolves once the client has been sent all its answers. */
+  /**
+   * Drains the connection before the node stops. Resolves after all pending responses have been
+   * sent.
+   */
   leave(): Promise<void> {
     return this.#http.leave(etcdError("stopped").message);
   }
 
-  /** Why the client may do nothing; null where it may. */
+  /** The reason why the client is denied access, or null if it is allowed. */
   get #refusal(): string | null {
     return this.#stream.refusal ?? null;
   }

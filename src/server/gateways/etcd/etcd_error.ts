@@ -1,5 +1,6 @@
 /**
- * The errors of etcd's API. Clients match the texts word for word, so they are etcd's own.
+ * The errors of the etcd API. The messages are identical to etcd's, because clients compare them as
+ * strings.
  *
  * @module
  */
@@ -8,16 +9,16 @@ import { GRPC_STATUS, type GrpcStatus } from "../http/grpc_status.ts";
 
 export { GRPC_STATUS, type GrpcStatus };
 
-/** A call that fails, with its status. */
+/** An error that is sent to an etcd client, with a gRPC status code. */
 export class EtcdError extends Error {
   /** The class name, stable under minification. */
   override readonly name = "EtcdError";
-  /** What programs look at first. */
+  /** The gRPC status code. */
   readonly status: GrpcStatus;
-  /** Which of etcd's standard errors this is; absent for any other error. */
+  /** The name of the standard etcd error, or undefined for any other error. */
   readonly kind: keyof typeof TEXTS | undefined;
 
-  /** Creates the error; `message` is what clients see. */
+  /** `message` is sent to the client unchanged. */
   constructor(status: GrpcStatus, message: string, kind?: keyof typeof TEXTS) {
     super(message);
     this.kind = kind;
@@ -52,7 +53,7 @@ const TEXTS = {
   corrupt: ["dataLoss", "corrupt cluster"],
 } as const satisfies Record<string, readonly [keyof typeof GRPC_STATUS, string]>;
 
-/** One of the failures that clients know. */
+/** Creates one of etcd's standard errors. */
 export function etcdError(what: keyof typeof TEXTS): EtcdError {
   const [status, text] = TEXTS[what];
   return new EtcdError(GRPC_STATUS[status], `etcdserver: ${text}`, what);

@@ -1,5 +1,6 @@
 /**
- * The part of etcd's port that all its connections share: the node, its calls, ways to the leader.
+ * The state that all connections on the etcd port share: the local node, the table of API methods,
+ * and the connections that forward commands to the leader.
  *
  * @module
  */
@@ -26,16 +27,14 @@ import { Stopping } from "./stopping.ts";
 
 export class EtcdGateway {
   readonly #answering: AnsweringNode;
-  /** The node as the calls see it. */
   readonly #node: EtcdNode;
-  /** The ways to the leader. */
+  /** The connections that forward commands to the leader. */
   readonly #forwarders: Forwarders;
   readonly #metrics: MetricsPage;
-  /** Begins when the node stops. */
+  /** Signals to long-lived streams that the node is shutting down. */
   readonly stopping: Stopping = new Stopping();
   readonly calls: ServedCalls;
 
-  /** Answers by this node. */
   constructor(answering: AnsweringNode) {
     this.#answering = answering;
     this.calls = new ServedCalls(etcdCalls, answering.node.clock);
@@ -48,13 +47,16 @@ export class EtcdGateway {
     });
   }
 
-  /** What takes the connections of HTTP needs. */
+  /** The shared dependencies of HTTP connections. */
   get world(): Pick<HttpOptions, "clock" | "limitReports"> {
     const { clock, port } = this.#answering.node;
     return { clock, limitReports: port.limitReports };
   }
 
-  /** Judges who is there, once; `release` is to be called when the client is gone. */
+  /**
+   * Determines a client's permissions from its certificate, and creates its cluster client. Called
+   * once per connection. The caller must call `release` after the client disconnects.
+   */
   admit(
     { certificate, remoteAddress }: HttpClient,
     line: WatchLine,
@@ -80,19 +82,22 @@ export class EtcdGateway {
     return { client, release };
   }
 
-  /** The page that `--http` has, for tools that expect it here, with etcd's names as well. */
+  /**
+   * Returns the same metrics as the `--http` port, plus metrics under etcd's names. Monitoring
+   * tools for etcd expect them on this port.
+   */
   metrics(): Promise<HttpAnswer> {
     return this.#metrics.answer(this.#answering.requests.readings());
   }
 
-  /** Ends what goes on for long. */
+  /** Ends all long-lived streams and closes the forwarding connections. */
   stop(): void {
     this.stopping.begin();
     this.#forwarders.close();
   }
 }
 
-/** See {@linkcode EtcdNode}. */
+/** Adapts the local node to the {@linkcode EtcdNode} interface. */
 class SeenNode implements EtcdNode {
   readonly clock: Clock;
   readonly nodeId: EtcdNode["nodeId"];
@@ -116,7 +121,7 @@ class SeenNode implements EtcdNode {
     this.#store = store;
   }
 
-  /** The first half of the cluster's own, which is random: nothing before the node knows it. */
+  /** The first 64 bits of the Raft cluster id. Returns 0 until the node knows its cluster id. */
   get clusterId(): bigint {
     if (this.#clusterId !== 0n) return this.#clusterId;
     return this.#clusterId = BigInt(`0x0${this.#node.identity.clusterId.slice(0, 16)}`);

@@ -1,15 +1,17 @@
 /**
- * The port of `raft start --etcd`: etcd's v3 API for programs that speak it. Without the option
- * nothing of this is loaded, and nobody listens.
+ * The port that serves the etcd v3 API (`raft start --etcd`). Without that flag, this code is not
+ * loaded and no port is opened.
  *
- * It listens before the node opens its data, so that a port that is taken is told before anything
- * is done. Who connects before the node is there is sent away, and finds another node at once; etcd
- * has its clients wait. So is who uses a node that follows and has no room for more of the log: it
- * answers no read, and a watch there would be silent for as long as that takes. An etcd ends then;
- * here the pages stay, which say how the node is.
+ * The port is opened before the node opens its data directory, so that an "address in use" error is
+ * reported before any work is done. Until the node has started, clients are rejected so that they
+ * try another node immediately. (etcd makes its clients wait instead.)
  *
- * Clients are those of the node's own port: their certificates, roles, rules and limits are the
- * same, and their connections count with the others.
+ * Clients are also rejected while the node is a follower that cannot store more log entries. Such a
+ * node cannot serve reads, and its watches would receive no events. etcd exits in this situation.
+ * This port keeps serving the health and metrics pages.
+ *
+ * etcd clients have the same certificates, roles, access rules and limits as clients of the node's
+ * main port. Connections on both ports count towards the same limits.
  *
  * @module
  */
@@ -27,26 +29,27 @@ import { GRPC_STATUS } from "../http/grpc_status.ts";
 import { EtcdConnection } from "./etcd_connection.ts";
 import { EtcdGateway } from "./etcd_gateway.ts";
 
-/** What the versions of HTTP are called where TLS begins. */
+/** The ALPN protocol names to offer in the TLS handshake, in order of preference. */
 const PROTOCOLS = ["h2", "http/1.1"];
 /**
- * While there are pages alone, and who speaks HTTP/2 is cut off: programs that read metrics speak
- * it where they may. It is still offered, or TLS would tell clients of gRPC that the port is wrong.
+ * The ALPN order while the port serves only health and metrics pages, and drops HTTP/2 connections.
+ * HTTP/1.1 comes first, because metrics scrapers would otherwise choose HTTP/2. HTTP/2 is still
+ * offered, because gRPC clients would otherwise get a TLS error that suggests a wrong port.
  */
 const PROTOCOLS_OF_PAGES = ["http/1.1", "h2"];
 
-/** How often is looked whether the node can still follow, in milliseconds. */
+/** The interval for checking whether the node can still store log entries, in milliseconds. */
 const LOOK_MS = 1_000;
 
 export class EtcdPort implements Gateway {
   readonly #port: Port;
   readonly #connections = new Map<EtcdConnection, ByteStream>();
-  /** Those that began before the node was there. */
+  /** The connections that were accepted before the node had started. */
   readonly #early = new Set<HttpConnection>();
   #listener: NamedListener<Listener> | null = null;
-  /** Null before the node is there. */
+  /** Null until the node has started. */
   #gateway: EtcdGateway | null = null;
-  /** Calls are sent away, as the node cannot follow. */
+  /** True while calls are rejected because the node is a follower that cannot store new entries. */
   #isStuck = false;
   #timer: TimerHandle | null = null;
 
@@ -55,9 +58,9 @@ export class EtcdPort implements Gateway {
   }
 
   /**
-   * Listens.
+   * Opens the port and starts listening.
    *
-   * @throws {NetworkError} If the address cannot be listened on.
+   * @throws {NetworkError} If listening on the address fails.
    */
   static async open(
     port: Port,
@@ -72,50 +75,58 @@ export class EtcdPort implements Gateway {
     return opened;
   }
 
-  /** Where it listens. */
+  /** The address that the port listens on. */
   get address(): Address {
     assert(this.#listener !== null, "a port that was opened listens");
     return this.#listener.address;
   }
 
-  /** Clients that are connected. */
   get connectionCount(): number {
     return this.#connections.size;
   }
 
-  /** The calls of all clients so far. */
+  /** The metrics of each API method, summed over all clients. */
   get calls(): readonly CallReadings[] {
     return this.#gateway?.calls.read() ?? [];
   }
 
-  /** Has this node answer from now on. */
+  /** Starts serving etcd requests with the given node. */
   serve(node: AnsweringNode): void {
     this.#listener?.onExposed((address) => this.#port.warnOfStrangers(address));
     this.#gateway = new EtcdGateway(node);
     this.#look(node.node);
   }
 
-  /** Listens where the node's own port does, if it has the same name. */
+  /**
+   * If this port has the same host name as the node's main port, also listens on the interfaces
+   * that face the other nodes, as the main port does.
+   */
   async follow(neighbours: Neighbours): Promise<void> {
     await this.#listener?.follow(neighbours);
   }
 
-  /** Wants no connection of the node's own port. */
+  /**
+   * Always returns false, because the etcd gateway does not handle connections on the node's main
+   * port.
+   */
   take(): boolean {
     return false;
   }
 
-  /** See {@linkcode Gateway}. */
+  /**
+   * Stops listening and drains all connections while the node is still running. Resolves after the
+   * clients have received their pending responses.
+   */
   async leave(): Promise<void> {
     void this.#listener?.close();
     const leaving = [...this.#connections.keys()].map((connection) => connection.leave());
-    // Only now, so that a client which begins a stream anew does it elsewhere.
+    // End the streams only after draining has started, so that clients reopen them on another node.
     this.#gateway?.stopping.begin();
     await Promise.all(leaving);
     await this.#port.linger([...this.#connections.values()]);
   }
 
-  /** Listens no more; who is connected gets the answers that there are. */
+  /** Stops listening and closes the connections. Responses that are ready are still sent. */
   stop(): void {
     void this.#listener?.close();
     this.#gateway?.stop();
@@ -140,7 +151,10 @@ export class EtcdPort implements Gateway {
     this.#timer = this.#port.runtime.clock.setTimer(() => this.#look(node), LOOK_MS);
   }
 
-  /** The node is not there yet. Clients of HTTP/1.1 are told: a reset leaves a write in doubt. */
+  /**
+   * Rejects a connection while the node is starting. HTTP/1.1 clients get a 503 response, because
+   * after a connection reset they would not know whether their write was applied.
+   */
   #sendAway(stream: ByteStream): void {
     const { connections, limitReports, runtime: { clock } } = this.#port;
     const message = "etcdserver: the node is starting: use another node, or retry shortly";
@@ -181,7 +195,8 @@ export class EtcdPort implements Gateway {
       },
       memory,
       takesCalls: () => !this.#isStuck,
-      // It counts as long as it takes a file, and may have memory.
+      // The connection counts towards the limits until its socket is closed, because it uses a file
+      // descriptor and possibly memory until then.
       gone: () => {
         this.#connections.delete(connection);
         memory.delete(connection);

@@ -1,6 +1,6 @@
 /**
- * The stop of the node, as what goes on for long hears of it. An `AbortSignal` would do, but looks
- * at all of its listeners for each that comes or goes, and clients have ten thousands of streams.
+ * Shutdown signal for long-lived streams. An `AbortSignal` is too slow for this purpose: it scans
+ * all listeners whenever one is added or removed, and clients open tens of thousands of streams.
  *
  * @module
  */
@@ -9,18 +9,18 @@ export class Stopping {
   readonly #listeners = new Set<() => void>();
   #hasBegun = false;
 
-  /** Whether the node stops, or has. */
+  /** True if the node is shutting down or has stopped. */
   get hasBegun(): boolean {
     return this.#hasBegun;
   }
 
-  /** Has `listener` called when the node stops; returns what takes that back. */
+  /** Registers a shutdown listener. Returns a function that removes it. */
   listen(listener: () => void): () => void {
     this.#listeners.add(listener);
     return () => void this.#listeners.delete(listener);
   }
 
-  /** The node stops. */
+  /** Signals the shutdown to all listeners. */
   begin(): void {
     this.#hasBegun = true;
     for (const listener of [...this.#listeners]) listener();

@@ -1,6 +1,7 @@
 /**
- * The calls and requests that an HTTP connection hands on, whichever version it speaks: calls of
- * gRPC, which only HTTP/2 carries, and requests for a page or a JSON answer.
+ * The interfaces between an HTTP connection and its request handlers, for both HTTP versions. There
+ * are two kinds of request: gRPC calls, which need HTTP/2, and plain HTTP requests for a page or
+ * for JSON.
  *
  * @module
  */
@@ -8,156 +9,182 @@ import type { BytesOrText } from "../../../base/types.ts";
 import type { LimitReports } from "../../../core/observability/limit_reports.ts";
 import type { ByteStreamHandler, Clock, PeerCertificate } from "../../../base/runtime/runtime.ts";
 
-/** Who is at the other end of a connection. */
+/** The remote peer of a connection. */
 export interface HttpClient {
   /** `HOST:PORT`. */
   readonly remoteAddress: string;
-  /** Null where the connection is not encrypted. */
+  /** The client's certificate. Null if the connection is not encrypted. */
   readonly certificate: PeerCertificate | null;
 }
 
-/** What both kinds have in common. No method throws or blocks. */
+/** The members shared by gRPC calls and plain HTTP requests. No method throws or blocks. */
 interface Incoming {
   readonly client: HttpClient;
-  /** Without what stands behind a question mark. */
+  /** The request path, without the query string. */
   readonly path: string;
-  /** A header by its name in lower case; null where there is none. */
+  /** Returns the value of a header, or null if it is absent. `name` must be in lower case. */
   header(name: string): string | null;
   /**
-   * Whether the client reads what it is sent. One that does not is held in memory: who sends of its
-   * own accord stops, and goes on when `drained` is called.
+   * Backpressure: false if the client is not reading fast enough. Unread data is buffered in
+   * memory, so a streaming handler must stop sending until `drained` is called.
    */
   readonly takesMore: boolean;
-  /** Set by whoever answers, where that may go on for ever: `dismiss` does not wait for it. */
+  /**
+   * The handler sets this to true if the response may never end, as with a watch. `dismiss` does
+   * not wait for such a request.
+   */
   isEndless?: boolean;
 }
 
-/** A call of gRPC. */
 export interface GrpcCall extends Incoming {
-  /** Says who hears what comes; called once, before the handler returns. */
+  /** Sets the listener for incoming messages. Call it once, before the handler returns. */
   listen(listener: GrpcListener): void;
   /**
-   * Sends a message, whose `rest` may go to others as well: it is not copied where it has to wait.
-   * The bytes must not be changed afterwards.
+   * Sends one message, which consists of `message` followed by `rest`. The `rest` chunks are queued
+   * without copying, so several calls can share them. The caller must not modify the bytes
+   * afterwards.
    */
   send(message: Uint8Array, rest?: readonly Uint8Array[]): void;
-  /** Ends the call, once, with a status of gRPC; 0 where all went well. */
+  /** Ends the call with a gRPC status, which is 0 for success. Call it once. */
   finish(status: number, message?: string): void;
-  /** Who counts it; null for nobody. */
+  /** The metrics recorder for this call, or null if the call is not measured. */
   tally: Tally | null;
 }
 
-/** Counts one call. */
+/** Records the metrics of one gRPC call. */
 export interface Tally {
-  /** Has the bytes of its messages added. */
+  /** Counters to which the call adds the sizes of its messages. */
   readonly traffic: { sentBytes: number; receivedBytes: number };
-  /** It ends with this status, once. */
+  /** Records the call's final gRPC status. Called once. */
   end(status: number): void;
 }
 
-/** Who hears what comes in a call. No method throws. */
+/** Receives the incoming messages and events of a gRPC call. Its methods must not throw. */
 export interface GrpcListener {
-  /** A message has arrived. Nobody writes to its bytes afterwards. */
+  /**
+   * Called for each message. The bytes are never modified afterwards, so the listener may keep
+   * them.
+   */
   message(bytes: Uint8Array): void;
-  /** The client has sent all that it will. */
+  /** Called when the client has finished sending. */
   ended(): void;
-  /** The client wants no answer any more, or is gone. Nothing follows, and nothing can be sent. */
+  /**
+   * Called if the client cancels the call or disconnects. No further events follow, and nothing
+   * more can be sent.
+   */
   cancelled(): void;
-  /** `takesMore` is true again. */
+  /** Called when `takesMore` becomes true again. */
   drained(): void;
 }
 
-/** Who hears that the client is gone before an answer has ended, or reads again. */
+/**
+ * Is notified if the client disconnects before the response ends, or resumes reading after
+ * backpressure.
+ */
 export type ExchangeListener = Pick<GrpcListener, "cancelled" | "drained">;
 
-/** A text, bytes, or bytes in pieces: one long piece would have to be put together first. */
+/**
+ * A response body: a string, bytes, or a list of chunks. The list avoids concatenating a large
+ * body.
+ */
 export type AnswerBody = BytesOrText | readonly Uint8Array[];
 
-/** A request of HTTP that is no call of gRPC. */
+/** A plain (non-gRPC) HTTP request and its response. */
 export interface HttpExchange extends Incoming {
-  /** In capitals. */
+  /** The HTTP method, in upper case. */
   readonly method: string;
-  /** What stands behind the question mark; empty where there is none. */
+  /** The query string without the `?`, or an empty string. */
   readonly query: string;
-  /** All that was sent with it; rejects where that is too much, or the client is gone. */
+  /** Reads the whole request body. Rejects if the body is too large or the client disconnects. */
   body(): Promise<Uint8Array>;
-  /** Answers as a whole. */
+  /** Sends a complete response. */
   answer(status: number, contentType: string, body: AnswerBody): void;
-  /** Begins an answer that goes on until `end`. */
+  /** Starts a streaming response, which continues until `end` is called. */
   begin(status: number, contentType: string): void;
-  /** Sends a piece of it. */
+  /** Sends one chunk of a streaming response. */
   write(piece: string | Uint8Array): void;
   end(): void;
-  /** Says who hears of its client. */
+  /** Sets the listener for cancellation and drain events. */
   listen(listener: ExchangeListener): void;
 }
 
-/** A whole answer to such a request. */
+/** A complete response to a plain HTTP request. */
 export interface HttpAnswer {
   readonly status: number;
-  /** With its character set, as the next two have it. */
+  /** The content type including the charset, such as `TEXT_TYPE` or `JSON_TYPE`. */
   readonly contentType: string;
   readonly body: string;
 }
 
-/** The type of an answer for people. */
 export const TEXT_TYPE = "text/plain; charset=utf-8";
 
-/** The type of an answer for programs. */
 export const JSON_TYPE = "application/json; charset=utf-8";
 
-/** Who takes them. No method throws. */
+/** Handles the requests of a connection. Its methods must not throw. */
 export interface HttpHandler {
   grpc(call: GrpcCall): void;
   http(exchange: HttpExchange): void;
 }
 
-/** What a connection is made of, besides its stream. */
+/** The dependencies and callbacks of an HTTP connection. */
 export interface HttpOptions {
   readonly handler: HttpHandler;
   readonly clock: Clock;
-  /** Takes what the client is refused as it meets a limit. */
+  /** Receives a report whenever the client is rejected for exceeding a limit. */
   readonly limitReports: LimitReports;
   /**
-   * The connection is over, once. `complaint` says what the client did wrong; null for nothing, or
-   * where `limitReports` has heard it.
+   * Called once when the connection has ended. `complaint` describes the client's error. It is null
+   * if there was no error, or if the error was already reported to `limitReports`.
    */
   readonly closed: (complaint: string | null) => void;
-  /** Something has come. */
+  /** Called whenever data arrives from the client. */
   readonly received?: () => void;
-  /** Whether all connections together hold as much as they may; never unless given. */
+  /**
+   * Returns true if all connections together have reached their memory limit. Default: always
+   * false.
+   */
   readonly isCrowded?: () => boolean;
   /**
-   * Whether calls are taken; always unless given. Where they are not, who speaks HTTP/2 is cut off
-   * before it is greeted: clients of gRPC take another node then, and repeat what they asked for.
+   * Returns true if the node accepts gRPC calls. If it returns false, new HTTP/2 connections are
+   * dropped before the handshake, so that gRPC clients retry on another node. Default: always true.
    */
   readonly takesCalls?: () => boolean;
-  /** The stream has ended, which may take a while longer. */
+  /** Called when the underlying socket has closed, which can be some time after `closed`. */
   readonly gone?: () => void;
 }
 
-/** A connection that speaks one version of HTTP. It has called `closed` when it is over. */
+/**
+ * The server side of an HTTP/1.1 or HTTP/2 connection. It calls the `closed` callback of its
+ * options when the connection ends.
+ */
 export interface HttpProtocol extends ByteStreamHandler {
-  /** About what it takes in memory, besides what the socket holds. */
+  /** Approximate memory use in bytes, excluding the socket's write buffer. */
   readonly heldBytes: number;
-  /** Of that, what was sent in answers that go on, and waits for the client. */
+  /**
+   * The part of `heldBytes` that belongs to streaming responses and that the client has not read
+   * yet.
+   */
   readonly unreadBytes: number;
   /**
-   * Takes no new calls, finishes those that wait for an answer, and closes. Calls in which both
-   * sides go on end with status 14.
+   * Stops accepting requests, completes the pending responses, and closes the connection.
+   * Bidirectional streams end with status 14 (UNAVAILABLE).
    */
   stop(): void;
   /**
-   * The same while the node still works, so that no request is lost: the client is told to go
-   * elsewhere, and what it sends before it has heard that, within STOP_GRACE_MS, is answered too.
-   * What is endless ends then, for this reason.
+   * Drains the connection without losing requests, while the node is still running. The client is
+   * notified to connect elsewhere. Requests that it sends before it receives the notice are still
+   * served, for up to STOP_GRACE_MS. After that, endless calls such as watches end with `reason`.
    */
   leave(reason: string): void;
   /**
-   * The same for a client that may not stay: what has no whole request yet is refused, what is
-   * endless ends, and all others get their answers, however long that takes.
+   * Closes the connection of a client that is no longer allowed, such as one with an expired
+   * certificate. Incomplete requests are rejected, and endless calls such as watches end. All other
+   * requests get their responses, however long that takes.
    */
   dismiss(reason: string): void;
-  /** That is about to happen: where a client cannot be told then, it is with its next answer. */
+  /**
+   * Announces that `dismiss` will be called soon. HTTP/1.1 can notify a client only in a response,
+   * so it closes the connection with the next response.
+   */
   dismissSoon?(): void;
 }

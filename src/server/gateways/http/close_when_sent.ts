@@ -1,16 +1,19 @@
 /**
- * The end of a connection whose last answer must arrive. `close` alone gives what is unsent two
- * seconds, which is too little for a large answer on a slow line.
+ * Closes a connection after its last response has been written. A plain `close` allows only two
+ * seconds for unsent data, which is too short for a large response on a slow link.
  *
  * @module
  */
 import { EXPIRED_PATIENCE_MS } from "../../../base/limits.ts";
 import type { ByteStream, Clock } from "../../../base/runtime/runtime.ts";
 
-/** A stream does not say when it drained: so often it is looked at, in milliseconds. */
+/** Polling interval for the write buffer, in milliseconds. A `ByteStream` has no drain event. */
 const CHECK_MS = 50;
 
-/** Closes once the system has taken all that was written, or after EXPIRED_PATIENCE_MS. */
+/**
+ * Closes the stream when the operating system has accepted all written data, or after
+ * `EXPIRED_PATIENCE_MS` at the latest.
+ */
 export function closeWhenSent(stream: ByteStream, clock: Clock): void {
   const endMs = clock.nowMs() + EXPIRED_PATIENCE_MS;
   const look = (): void => {

@@ -1,6 +1,6 @@
 /**
- * A connection of HTTP: the first bytes say which version its client speaks. It ends with the
- * certificate of that client, once the answers that are under way are sent.
+ * Accepts an HTTP connection and detects the HTTP version from the first bytes. When the client's
+ * certificate expires, the connection sends its pending responses and closes.
  *
  * @module
  */
@@ -19,57 +19,63 @@ import { Http1Connection } from "./http1/http1_connection.ts";
 import { PREFACE } from "./http2/frames.ts";
 import { Http2Connection } from "./http2/http2_connection.ts";
 
-/** So many bytes tell HTTP/2 from every method of HTTP/1.1: `PRI`. */
+/** Number of bytes needed to distinguish the HTTP/2 preface (`PRI`) from every HTTP/1.1 method. */
 const TELLING_BYTES = 3;
 
 /**
- * So long before its certificate expires, in milliseconds, a client of HTTP/1.1 is told with an
- * answer to connect anew: a request that crosses the end of a connection has no known outcome.
+ * Within this many milliseconds before the client's certificate expires, an HTTP/1.1 response
+ * closes the connection, so that the client reconnects. Otherwise a request could race with the
+ * close at expiry, and its outcome would be unknown.
  */
 const FOREWARN_MS = 2_000;
 
-/** A connection that was taken. */
+/** An accepted HTTP connection of either version. */
 export interface HttpConnection {
-  /** About what it takes in memory: requests without an answer, and answers that are not read. */
+  /** Approximate memory use in bytes: pending requests and unread responses. */
   readonly heldBytes: number;
-  /** What waits for the client to read it, but for the rest of answers that are complete. */
+  /**
+   * Bytes that the client has not read yet, excluding the queued remainder of completed responses.
+   */
   readonly unreadBytes: number;
-  /** Ends it at once. */
+  /** Destroys the connection immediately. */
   cut(): void;
   /**
-   * Takes no new calls, finishes those that wait for an answer, and closes. Calls in which both
-   * sides go on end with status 14.
+   * Stops accepting requests, completes the pending responses, and closes the connection.
+   * Bidirectional streams end with status 14 (UNAVAILABLE).
    *
-   * @returns A promise that settles when the connection is over.
+   * @returns A promise that resolves when the connection has ended.
    */
   stop(): Promise<void>;
-  /** The same without losing a request that is on its way here; see {@linkcode HttpProtocol}. */
+  /**
+   * Like `stop`, but also serves requests that the client has already sent and that have not
+   * arrived yet. See {@linkcode HttpProtocol}.
+   */
   leave(reason: string): Promise<void>;
 }
 
-/** Takes over a connection that has begun. */
+/** Starts serving HTTP on a newly accepted stream. */
 export function acceptHttp(stream: ByteStream, options: HttpOptions): HttpConnection {
   return new Acceptor(stream, options);
 }
 
 class Acceptor implements ByteStreamHandler, HttpConnection {
   readonly #stream: ByteStream;
-  /** Those of the protocol, which tells this when it is over. */
+  /** The options for the protocol handler, with `closed` redirected to this object. */
   readonly #options: HttpOptions;
   readonly #tellClosed: HttpOptions["closed"];
   readonly #over: Promise<void>;
   #tellOver: () => void = () => {};
   #isOver = false;
-  /** Ends the connection of a client that says nothing. */
+  /** Closes the connection if the client does not send its first bytes in time. */
   #timer: TimerHandle;
-  /** Null until the client has said enough. */
+  /** Null until enough bytes have arrived to detect the HTTP version. */
   #protocol: HttpProtocol | null = null;
   #first = new Uint8Array(0);
-  /** Take back what is to happen when the certificate expires. */
+  /** Functions that cancel the certificate expiry timers. */
   readonly #forget: (() => void)[] = [];
-  /** Why the client was dismissed; null where it was not. */
+  /** The reason for disconnecting a client whose certificate expired. Null otherwise. */
   #dismissal: string | null = null;
-  /** Why the client is to leave; null where it is not. */
+  /** The reason that was passed to `leave`. Null if the connection is not being drained. */
   #farewell: string | null = null;
 
   constructor(stream: ByteStream, options: HttpOptions) {
@@ -106,7 +112,8 @@ class Acceptor implements ByteStreamHandler, HttpConnection {
   closed(error: Error | null): void {
     this.#options.gone?.();
     if (this.#protocol !== null) return this.#protocol.closed(error);
-    // Whoever TLS keeps out has not come so far as to say anything.
+    // A client that fails the TLS handshake never sends any HTTP data, so report the TLS error
+    // here.
     const isKeptOut = error instanceof NetworkError && error.code.startsWith("ETLS");
     this.#end(isKeptOut ? error.message : null);
   }

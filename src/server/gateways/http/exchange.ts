@@ -1,6 +1,5 @@
 /**
- * The parts of a request that is no call of gRPC, and of its answer, which are the same in both
- * versions of HTTP.
+ * Helpers for plain (non-gRPC) requests and responses, shared by HTTP/1.1 and HTTP/2.
  *
  * @module
  */
@@ -9,7 +8,7 @@ import { FRAME_BYTES_MAX } from "../../../base/limits.ts";
 import { ByteBuilder } from "../../../core/wire/format/byte_builder.ts";
 import type { AnswerBody, GrpcListener } from "./calls.ts";
 
-/** Who hears of a request before somebody listens. */
+/** The default listener of a request, used until the handler sets its own. */
 export const NOBODY: GrpcListener = {
   message: () => {},
   ended: () => {},
@@ -17,21 +16,27 @@ export const NOBODY: GrpcListener = {
   drained: () => {},
 };
 
-/** What is sent with a request, put together as it comes. */
+/** Collects a request body as its chunks arrive. */
 export class RequestBody {
-  /** A copy: a piece of a few bytes may be a part of many more, which would stay with it. */
+  /**
+   * The chunks are copied, because a small chunk can be a view that would keep a much larger buffer
+   * alive.
+   */
   readonly #builder = new ByteBuilder();
-  /** What became of it, when that is known. */
+  /** The complete body or the error. Null while the body is still arriving. */
   #outcome: Uint8Array | Error | null = null;
   #settle: (() => void) | null = null;
 
-  /** About what it takes in memory: one that goes on has twice the room that it needs. */
+  /**
+   * Approximate memory use in bytes. An incomplete body counts twice, because its buffer grows by
+   * doubling.
+   */
   get heldBytes(): number {
     const whole = this.#outcome instanceof Uint8Array ? this.#outcome.length : 0;
     return whole + 2 * this.#builder.length;
   }
 
-  /** All of it; rejects where that is too much, or the client is gone. */
+  /** Resolves with the whole body. Rejects if the body is too large or the client disconnects. */
   read(): Promise<Uint8Array> {
     return new Promise((resolve, reject) => {
       this.#settle = (): void => {
@@ -42,7 +47,7 @@ export class RequestBody {
     });
   }
 
-  /** A piece has come. */
+  /** Appends a chunk. Fails the body if it exceeds `FRAME_BYTES_MAX`. */
   push(bytes: Uint8Array): void {
     if (this.#outcome !== null) return;
     this.#builder.append(bytes);
@@ -50,35 +55,34 @@ export class RequestBody {
     this.fail(`The request has more than ${FRAME_BYTES_MAX} bytes`);
   }
 
-  /** Nothing follows. */
+  /** Marks the body as complete. */
   end(): void {
     this.#conclude(this.#builder.take());
   }
 
-  /** The rest will not come, or is not wanted. */
+  /** Discards the buffered data and makes `read` reject, unless the body is already complete. */
   fail(reason: string): void {
     this.#builder.take();
     this.#conclude(new Error(reason));
   }
 
-  /** The first word counts. */
+  /** Records the outcome. Only the first outcome counts. */
   #conclude(outcome: Uint8Array | Error): void {
     this.#outcome ??= outcome;
     this.#settle?.();
   }
 }
 
-/** The bytes of an answer, in order. */
+/** Converts a response body to a list of byte chunks. */
 export function bodyPieces(body: AnswerBody): readonly Uint8Array[] {
   return typeof body === "string" || body instanceof Uint8Array ? [toBytes(body)] : body;
 }
 
-/** How many bytes there are in all. */
 export function lengthOf(pieces: readonly Uint8Array[]): number {
   return pieces.reduce((sum, { length }) => sum + length, 0);
 }
 
-/** The path of a request, and what stands behind the question mark. */
+/** Splits a request target into the path and the query string. */
 export function splitTarget(target: string): [path: string, query: string] {
   const question = target.indexOf("?");
   return question < 0 ? [target, ""] : [target.slice(0, question), target.slice(question + 1)];

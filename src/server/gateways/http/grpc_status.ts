@@ -1,10 +1,10 @@
 /**
- * The numbers that calls of gRPC end with.
+ * gRPC status codes.
  *
  * @module
  */
 
-/** Those that are used here. */
+/** The subset of gRPC status codes that this server uses. */
 export const GRPC_STATUS = {
   ok: 0,
   cancelled: 1,
@@ -23,5 +23,5 @@ export const GRPC_STATUS = {
   unauthenticated: 16,
 } as const;
 
-/** One of them. */
+/** A numeric gRPC status code. */
 export type GrpcStatus = typeof GRPC_STATUS[keyof typeof GRPC_STATUS];

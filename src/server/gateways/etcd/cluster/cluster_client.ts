@@ -1,10 +1,10 @@
 /**
- * The cluster as one client of etcd's API may use it: by its certificate, through the node that it
- * has reached.
+ * Sends the requests of one etcd client to the cluster, through the local node and with the
+ * permissions of the client's certificate.
  *
- * Clients of etcd never look for a leader, and take an error for the last word. So a request is
- * tried again here, for as long as an etcd would take: a command under the same id each time, which
- * has it applied once over any change of leader.
+ * etcd clients do not look for the leader, and they treat an error as final. This module therefore
+ * retries each request for as long as etcd would wait before timing out. A command keeps its id
+ * across retries, so it is applied only once even if the leader changes.
  *
  * @module
  */
@@ -53,22 +53,30 @@ import type { EtcdNode } from "./etcd_node.ts";
 import type { NodeAdministration } from "./node_administration.ts";
 import { invalidError, type Refusal, refusalOf } from "./refusal.ts";
 
-/** How often requests that have waited for too long are looked for, in milliseconds. */
+/** The interval for checking whether requests have timed out, in milliseconds. */
 const TICK_MS = 500;
-/** For how many of these a request is tried: as long as an etcd takes at most. */
+/** The request timeout, in ticks of `TICK_MS`. It matches the request timeout of etcd. */
 const PATIENCE_TICKS = 14;
-/** How soon it is tried again; while nothing comes of that, twice as late each time. */
+/**
+ * The initial retry delay, in milliseconds. The delay doubles after each retry until a request
+ * succeeds.
+ */
 const RETRY_MS = 20;
-/** And at the latest. */
+/** The maximum retry delay, in milliseconds. */
 const RETRY_MS_MAX = 320;
 
 const LINEARIZABLE: QueryFreshness = { consistency: "linearizable", maxAgeMs: 0 };
 const STALE: QueryFreshness = { consistency: "stale", maxAgeMs: 0 };
 
-/** What watches were told, by its bytes: thousands may be told the same. */
+/**
+ * A cache of decoded watch notifications, keyed by their byte array. Thousands of watches may
+ * receive the same notification.
+ */
 const read = new WeakMap<Uint8Array, KvResult>();
 
-/** Reads what watches are told, once for all that are told the same. */
+/**
+ * Decodes a watch notification. Watches that receive the same byte array share one decoded object.
+ */
 export function readNews(bytes: Uint8Array): KvResult {
   const known = read.get(bytes);
   if (known !== undefined) return known;
@@ -77,69 +85,79 @@ export function readNews(bytes: Uint8Array): KvResult {
   return news;
 }
 
-/** What a {@linkcode ClusterClient} is made of. */
 export interface ClusterClientOptions {
   readonly node: EtcdNode;
-  /** See {@linkcode EtcdClient}. */
   readonly administration?: NodeAdministration | undefined;
   readonly requests: Requests;
-  /** Sends commands to the leader. Without it, commands go to `requests`. */
+  /** Forwards commands to the leader. Default: `requests`. */
   readonly forwarder?: Pick<Requests, "proposeTo">;
   readonly random: Random;
-  /** Says what the client may not do; null for one who may do everything. */
+  /** Checks the client's permissions. Null if the client is allowed to do everything. */
   readonly judge: RequestJudge | null;
-  /** Whose share its requests count for, by name or address. */
+  /** The client's certificate name or address, used to apply per-client limits. */
   readonly clientName?: string | undefined;
-  /** See {@linkcode WatchSink}. */
+  /**
+   * The client's connection, whose unread bytes count towards the backpressure on watches. See
+   * {@linkcode WatchSink}.
+   */
   readonly line?: WatchLine;
 }
 
-/** What is asked for, over all tries. */
+/** A pending request, with the state that is kept across its retries. */
 interface Asked {
-  /** A command, or a query. */
+  /** The encoded command or query. */
   readonly bytes: Uint8Array;
-  /** The id of a command; null for a query. */
+  /** The command id for deduplication, or null for a query. */
   commandId: Uint8Array | null;
-  /** Of a query. */
+  /** The read consistency. Used only for queries. */
   readonly freshness: QueryFreshness;
-  /** When it was asked for. */
+  /** The value of the tick counter when the request started. */
   readonly tick: number;
   readonly taker: ResultTaker;
-  /** A try may have been applied. */
+  /** True if an earlier attempt may have been applied. */
   isInDoubt: boolean;
-  /** What the last try has met; null while one is under way. */
+  /** The error from the last attempt, or null while an attempt is in progress. */
   refusal: EtcdError | null;
 }
 
 export class ClusterClient implements EtcdClient, ProposalSink, QuerySink {
-  /** The node that the client has reached. */
+  /** The node that the client is connected to. */
   readonly node: EtcdNode;
-  /** See {@linkcode EtcdClient}. */
   readonly administration: NodeAdministration | undefined;
-  /** Asked where its requests are carried out. */
+  /**
+   * Checks the client's permissions when a request is executed. Null if the client is allowed to do
+   * everything.
+   */
   readonly judge: RequestJudge | null;
-  /** See {@linkcode ClusterClientOptions}. */
   readonly clientName: string | undefined;
   readonly #requests: Requests;
   readonly #proposer: Pick<Requests, "proposeTo">;
   readonly #commandIds: RequestIds;
   readonly #commandBytesMax: number;
   readonly #line: WatchLine | undefined;
-  /** What has no outcome, in the order in which it was asked for. */
+  /** The pending requests, in the order in which they started. */
   readonly #asked = new RequestWindow<Asked>();
-  /** What is to be tried again. */
+  /** The ids of the requests that are waiting for the retry timer. */
   #held: number[] = [];
   #retryMs = RETRY_MS;
   #retryTimer: TimerHandle | null = null;
-  /** Counts the time while anybody waits: to look at the clock each time would cost more. */
+  /**
+   * A coarse clock that advances while requests are pending. It is cheaper than reading the real
+   * clock for every request.
+   */
   #tick = 0;
   #tickTimer: TimerHandle | null = null;
-  /** The log time as a leader has told it: a node that was alone does not know. */
+  /**
+   * The highest log time (the cluster's replicated clock) that a leader has reported. New command
+   * ids need it, because the local log time is stale if this node was partitioned.
+   */
   #heardLogTimeMs: LogTimeMs = 0;
-  /** See {@linkcode EtcdClient}: the leader says so before this node. */
+  /**
+   * The index of the client's last applied command. The leader may report it before this node has
+   * applied that entry.
+   */
   knownIndex: Index = 0;
 
-  /** Creates it for a client that has connected. */
   constructor(options: ClusterClientOptions) {
     const { node, administration, requests, random, judge, clientName, line } = options;
     this.#line = line;
@@ -153,7 +171,6 @@ export class ClusterClient implements EtcdClient, ProposalSink, QuerySink {
     this.#commandBytesMax = node.maxRequestBytes;
   }
 
-  /** See {@linkcode EtcdClient}, as for the next five. */
   command(command: KvCommand, wait?: Abortable): Promise<Carried> {
     const bytes = encodeKvCommand(command);
     return new Promise((resolve, reject) => {
@@ -166,8 +183,9 @@ export class ClusterClient implements EtcdClient, ProposalSink, QuerySink {
     { isSerializable = false }: { readonly isSerializable?: boolean } = {},
   ): Promise<Carried> {
     const bytes = encodeKvQuery(query);
-    // As of a revision that this node has, every node answers the same for ever. The next page of a
-    // long answer must not wait for others: the revision may be forgotten meanwhile.
+    // A read at a fixed revision has the same result on every node that has that revision, so serve
+    // it locally. If the next page of a large range waited for other nodes, the revision could be
+    // compacted in the meantime.
     const isSettled = query.type === "range" && query.revision > 0 &&
       query.revision <= this.node.lastChange;
     const isHere = isSerializable && (isSettled || !this.#isBehind);
@@ -201,8 +219,9 @@ export class ClusterClient implements EtcdClient, ProposalSink, QuerySink {
       },
       watchFailed: (_, error) => listener.failed(refusalOf(error).error),
     };
-    // Every node tells the same from a revision on; what comes after now begins where the cluster
-    // is. Without a leader nobody knows that, and clients are not to wait for one: as at an etcd.
+    // A watch with a start revision gets the same events on every node, so it can start locally. A
+    // watch that starts "now" needs a linearizable read to find the current revision. If there is
+    // no leader, it starts locally instead of waiting, as in etcd.
     const isKnown = watch.from > 0 || (this.node.leader === null && !this.#isBehind);
     this.#requests.watchTo(encodeKvWatch(watch), isKnown ? STALE : LINEARIZABLE, sink, 0);
     return {
@@ -213,11 +232,11 @@ export class ClusterClient implements EtcdClient, ProposalSink, QuerySink {
 
   header(revision: number = this.node.lastChange): ResponseHeader {
     const { clusterId, nodeId, term } = this.node;
-    // Clients know no smaller one than 1, which an empty etcd has.
+    // etcd clients expect a revision of at least 1, which is the revision of an empty etcd.
     return { clusterId, memberId: BigInt(nodeId), revision: Math.max(1, revision), raftTerm: term };
   }
 
-  /** The client is gone: nothing is tried again. */
+  /** Fails all pending requests and stops retrying. Called after the client disconnects. */
   close(): void {
     for (const requestId of this.#asked.requestIds()) this.#fail(requestId, etcdError("stopped"));
     const { clock } = this.node;
@@ -225,36 +244,36 @@ export class ClusterClient implements EtcdClient, ProposalSink, QuerySink {
     if (this.#tickTimer !== null) clock.clearTimer(this.#tickTimer);
   }
 
-  /** A command was applied. */
   proposalApplied(requestId: number, { index, result }: ProposalOutcome): void {
     this.knownIndex = Math.max(this.knownIndex, index);
     this.#answer(requestId, result);
   }
 
-  /** A command was refused, or nobody knows. */
+  /** Called if a command was rejected, or if its outcome is unknown. */
   proposalFailed(requestId: number, error: RaftError): void {
     this.#onFailure(requestId, error);
   }
 
-  /** A query was answered. */
   queryAnswered(requestId: number, { result }: QueryOutcome<Uint8Array>): void {
     this.#answer(requestId, result);
   }
 
-  /** A query was not answered. */
   queryFailed(requestId: number, error: RaftError): void {
     this.#onFailure(requestId, error);
   }
 
   /**
-   * Whether this node has yet to apply what the client has written. An etcd answers a write when it
-   * has applied it, so clients find it wherever they read then.
+   * True if this node has not yet applied the client's last write. etcd responds to a write only
+   * after applying it, so clients expect even serializable reads to see their own writes.
    */
   get #isBehind(): boolean {
     return this.node.appliedIndex < this.knownIndex;
   }
 
-  /** Four parameters, as an object more would cost each request as much as the call. */
+  /**
+   * Starts a request. Takes four positional parameters to avoid allocating an options object for
+   * every request.
+   */
   #begin(
     bytes: Uint8Array,
     commandId: Uint8Array | null,
@@ -284,7 +303,9 @@ export class ClusterClient implements EtcdClient, ProposalSink, QuerySink {
     else this.#proposer.proposeTo(commandId, bytes, this, requestId);
   }
 
-  /** A late answer finds nobody who waits for it. */
+  /**
+   * Delivers a result. Ignores a late result for a request that has already completed or timed out.
+   */
   #answer(requestId: number, bytes: Uint8Array): void {
     const asked = this.#asked.take(requestId);
     if (asked === null) return;
@@ -294,7 +315,7 @@ export class ClusterClient implements EtcdClient, ProposalSink, QuerySink {
 
   #fail(requestId: number, error: EtcdError): void {
     const asked = this.#asked.take(requestId);
-    // What may have been applied is not known to have failed.
+    // If an attempt may have been applied, report a timeout and not a definite failure.
     asked?.taker.failed(asked.isInDoubt ? etcdError("timedOut") : error);
   }
 
@@ -315,7 +336,8 @@ export class ClusterClient implements EtcdClient, ProposalSink, QuerySink {
 
   #mayTryAgain(asked: Asked, { next, isInDoubt }: Refusal): boolean {
     if (next === "renew") {
-      // The id is too old. Nothing was applied under it, unless an earlier try is in doubt.
+      // The command id has expired. Retrying with a new id is safe only if no earlier attempt may
+      // have been applied.
       if (asked.isInDoubt) return false;
       asked.commandId = this.#newCommandId();
     }
@@ -349,7 +371,7 @@ export class ClusterClient implements EtcdClient, ProposalSink, QuerySink {
   }
 }
 
-/** Takes a result for a promise. */
+/** Decodes the result of a request and settles a promise with it. */
 class PromisedResult implements ResultTaker {
   readonly #resolve: (result: Carried) => void;
   readonly #reject: (error: EtcdError) => void;

@@ -1,5 +1,5 @@
 /**
- * The cluster as one client may use it: what the calls of etcd's API are given.
+ * The interface through which the etcd API handlers access the cluster on behalf of one client.
  *
  * @module
  */
@@ -16,74 +16,108 @@ import type { EtcdError } from "../etcd_error.ts";
 import type { EtcdNode } from "./etcd_node.ts";
 import type { NodeAdministration } from "./node_administration.ts";
 
-/** The results of a command or a query that could be carried out. */
+/** The result of a command or query that the key-value store accepted as valid. */
 export type Carried = Exclude<KvResult, { readonly type: "invalid" }>;
 
-/** What says whether somebody waits no more: the wait in a call, or a signal. */
+/**
+ * Indicates whether the caller has stopped waiting. Either an `AbortSignal` or a `Wait` from
+ * etcd_calls.ts.
+ */
 export type Abortable = Pick<AbortSignal, "aborted">;
 
-/** Hears what a watch is told. No method throws. */
+/** Receives the events of a watch. Its methods must not throw. */
 export interface WatchListener {
-  /** Whether it takes more now: what it does not take it is told later. */
+  /**
+   * True if the listener can accept more events now. While it is false, events are held back and
+   * delivered later.
+   */
   readonly takesMore: boolean;
   /**
-   * In order. A watch that cannot go on is told `compacted`, and nothing behind it. All that are
-   * told the same get the same object, which may be kept: nobody writes to it.
+   * Receives the next notification, in revision order. If the watch cannot continue, the last
+   * notification is `compacted`. Listeners may keep the object but must not modify it, because
+   * other watches share it.
    */
   told(result: Carried): void;
-  /** The watch has ended. It may go on from the revision that was told last. */
+  /**
+   * Called if the watch ends with an error. A new watch can resume from the last delivered
+   * revision.
+   */
   failed(error: Error): void;
 }
 
-/** A watch that is open. */
+/** A handle to an active watch. */
 export interface OpenWatch {
-  /** Ends it without a word. */
+  /** Cancels the watch without notifying its listener. */
   close(): void;
   /**
-   * Has it be told how far it has heard everything, before this returns where it is up to date. Not
-   * to be called from within a {@linkcode WatchListener}.
+   * Requests a progress notification with the revision up to which all events were delivered. If
+   * the watch is up to date, the listener is called before this method returns. Must not be called
+   * from within a {@linkcode WatchListener}.
    */
   askProgress(): void;
 }
 
-/** Takes the one outcome of a request, at once or later. No method throws. */
+/**
+ * Receives the outcome of a request exactly once, either synchronously or later. Its methods must
+ * not throw.
+ */
 export interface ResultTaker {
-  /** Whether nobody waits for it any more: it is not tried again then. */
+  /** True if the caller has stopped waiting. The request is then not retried. */
   readonly isGone?: boolean;
-  /** What the state machine has answered. The bytes may be reused afterwards. */
+  /**
+   * Receives the encoded result from the state machine. The buffer may be reused after this call
+   * returns.
+   */
   answered(result: Uint8Array): void;
   failed(error: EtcdError): void;
 }
 
-/** One client of the cluster, judged by its certificate. */
+/** Access to the cluster for one etcd client, with the permissions of that client's certificate. */
 export interface EtcdClient {
   readonly node: EtcdNode;
-  /** What it may ask about the node itself; left out where there is none behind the calls. */
+  /**
+   * The status and maintenance operations of the local node. Absent if the client is not backed by
+   * a real node.
+   */
   readonly administration?: NodeAdministration | undefined;
-  /** The last command that the client knows to be applied; this node may have yet to apply it. */
+  /**
+   * The index of the last command that the client knows to be applied. The local node may not have
+   * applied it yet.
+   */
   readonly knownIndex: Index;
-  /** Has the leader carry out a command, exactly once, over changes of leader. */
+  /**
+   * Proposes a command to the leader. Retries across leader changes, without applying the command
+   * twice.
+   */
   command(command: KvCommand, wait?: Abortable): Promise<Carried>;
-  /** Reads: what was acknowledged before, unless `isSerializable`. */
+  /** Runs a read-only query. The read is linearizable unless `isSerializable` is true. */
   query(query: KvQuery, options?: { readonly isSerializable?: boolean }): Promise<Carried>;
-  /** Does as `command` with one in bytes, for whoever wants no promise. */
+  /**
+   * Like `command`, but takes an encoded command and a callback object, which avoids creating a
+   * promise.
+   */
   propose(command: Uint8Array, taker: ResultTaker): void;
-  /** The same for `query`. */
+  /**
+   * Like `query`, but takes an encoded query and a callback object, which avoids creating a
+   * promise.
+   */
   ask(query: Uint8Array, isSerializable: boolean, taker: ResultTaker): void;
-  /** Watches at this node. */
+  /** Starts a watch on the local node. */
   watch(watch: KvWatch, listener: WatchListener): OpenWatch;
-  /** What stands in every answer; `revision` is that of the last change unless given. */
+  /**
+   * Returns the header for an etcd response. `revision` defaults to the revision of the last
+   * applied change.
+   */
   header(revision?: number): ResponseHeader;
 }
 
-/** Reads nothing, so nobody is denied it, whatever the access rules say. */
+/** An empty transaction. It reads no keys, so the access rules never deny it. */
 const NOTHING: KvTransaction = { type: "transaction", compares: [], then: [], else: [] };
 
 /**
- * Waits until the node that a client has reached knows what the cluster had agreed on when it was
- * asked.
+ * Waits until the local node has applied every entry that was committed before this call.
  *
- * @throws {EtcdError} If the node cannot know, for want of a leader.
+ * @throws {EtcdError} If there is no leader to confirm the commit index.
  */
 export async function catchUp(client: EtcdClient): Promise<void> {
   await client.query(NOTHING);

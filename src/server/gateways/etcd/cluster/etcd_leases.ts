@@ -1,5 +1,6 @@
 /**
- * The leases of clients of etcd's API: how one is granted, and its own id where a client names it.
+ * Grants leases for etcd clients, and translates their lease ids into the lease ids of the
+ * key-value store.
  *
  * @module
  */
@@ -14,10 +15,14 @@ import { EtcdError, etcdError, GRPC_STATUS } from "../etcd_error.ts";
 import { type Abortable, catchUp, type EtcdClient } from "./etcd_client.ts";
 import { expectResult } from "./refusal.ts";
 
-/** No lease has it, so the store answers that there is none. */
+/** An id that no lease has. Using it makes the key-value store report "lease not found". */
 const NO_SUCH_LEASE: Index = INTEGER_MAX;
 
-/** @throws {EtcdError} If the id that it is to have names another lease. */
+/**
+ * Grants a lease.
+ *
+ * @throws {EtcdError} If another lease already has the requested id.
+ */
 export async function grantLease(
   client: EtcdClient,
   command: KvLeaseGrant | KvLeaseGrantAs,
@@ -28,19 +33,24 @@ export async function grantLease(
     const result = await client.command(command, wait);
     if (result.type !== "leaseIdTaken") return expectResult(result, "lease").lease;
     if (result.etcdId === wantedId) break;
-    // The index of the command names another one: that of the next will hardly.
+    // The generated id, which is the command's log index, is already used by another lease. Retry,
+    // because the next index is very likely free.
   }
   throw etcdError("leaseExists");
 }
 
-/** @throws {EtcdError} If there is no such lease. */
+/**
+ * Translates an etcd lease id into the key-value store's lease id.
+ *
+ * @throws {EtcdError} If there is no such lease.
+ */
 export async function ownLeaseId(client: EtcdClient, etcdId: bigint): Promise<Index> {
   const { leaseIds } = client.node;
   const known = leaseIds.ours(etcdId);
-  // An index names one lease for ever.
+  // An id that equals the lease's log index is never reused, so the local mapping cannot be stale.
   if (known !== null && BigInt(known) === etcdId) return known;
-  // It may have been granted a moment ago by way of another node, and a number that a client has
-  // chosen may have named another one before: any read waits for that.
+  // Catch up with the leader first. The lease may have just been granted through another node, or a
+  // client-chosen id may have been reused for a new lease.
   await catchUp(client);
   const found = leaseIds.ours(etcdId);
   if (found === null) throw etcdError("leaseNotFound");
@@ -48,8 +58,9 @@ export async function ownLeaseId(client: EtcdClient, etcdId: bigint): Promise<In
 }
 
 /**
- * The same for a step of a transaction: that there is no such lease matters only where the step is
- * taken, and the store says so then.
+ * Like {@linkcode ownLeaseId}, but returns `NO_SUCH_LEASE` if the lease does not exist. In a
+ * transaction, a missing lease is an error only if its operation is executed, and the key-value
+ * store then reports that error.
  */
 export async function ownLeaseIdInStep(client: EtcdClient, etcdId: bigint): Promise<Index> {
   try {

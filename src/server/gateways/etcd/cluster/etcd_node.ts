@@ -1,5 +1,5 @@
 /**
- * A node as the calls of etcd's API see it, beside the keys.
+ * The state and settings of the local node that the etcd API handlers need.
  *
  * @module
  */
@@ -10,26 +10,31 @@ import type { Index, Term } from "../../../../base/types.ts";
 
 export interface EtcdNode extends Pick<Requests, "nodeId" | "leader" | "status"> {
   readonly clock: Clock;
-  /** What clients know the cluster by: 64 bits. */
+  /** The 64-bit cluster id that is reported to etcd clients. */
   readonly clusterId: bigint;
-  /** The newest term that this node knows. */
+  /** The node's current Raft term. */
   readonly term: Term;
-  /** The last entry that this node has applied. */
+  /** The index of the last entry that this node has applied. */
   readonly appliedIndex: Index;
-  /** The revision of the last change among those. */
+  /** The revision of the last change that this node has applied. */
   readonly lastChange: Index;
-  /** The first revision that it keeps: clients take older ones for compacted. */
+  /** The oldest revision in the history. Older revisions are reported to clients as compacted. */
   readonly keptFrom: Index;
-  /** The lease that a key belongs to, by its own id; 0 for none. */
+  /**
+   * Returns the key-value store's id of the lease that a key is attached to, or 0 if there is none.
+   */
   leaseOf(key: Uint8Array): Index;
-  /** How often silent watches are told how far they are, in milliseconds. */
+  /** The interval between progress notifications for idle watches, in milliseconds. */
   readonly watchProgressMs: number;
-  /** Replaces `WATCHES_MISSED_BYTES_MAX` if given. */
+  /**
+   * The memory limit for buffering the events that watches have missed, in bytes. Default:
+   * `WATCHES_MISSED_BYTES_MAX`.
+   */
   readonly missedBytesMax?: number | undefined;
-  /** What all clients together have it hold. */
+  /** The memory that the node currently uses for all client connections, in bytes. */
   readonly heldBytes: number;
-  /** The most bytes of a command. */
+  /** The maximum size of a command, in bytes. */
   readonly maxRequestBytes: number;
-  /** Between the ids of leases that clients of etcd know, and those of the key-value store. */
+  /** Maps between the lease ids that etcd clients see and the lease ids of the key-value store. */
   readonly leaseIds: LeaseIds;
 }

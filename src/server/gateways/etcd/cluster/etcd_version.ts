@@ -1,15 +1,21 @@
 /**
- * The version of etcd that clients take a node for: kubeadm refuses one that is too old.
+ * The etcd version that a node reports to its clients. kubeadm rejects versions that are too old.
  *
- * Each is a promise. From 3.5.13 on clients believe what a watch says of how far it is: the API
- * server of Kubernetes answers lists by it. From 3.5.22 on a watch hears of nothing below its
- * start, and from 3.5.24 on none starts below 0.
+ * Clients rely on the behavior of the reported version, so the gateway must match it:
+ *
+ * - From 3.5.13, watch progress notifications are reliable. The Kubernetes API server uses them to
+ *   serve list requests.
+ * - From 3.5.22, a watch receives nothing below its start revision.
+ * - From 3.5.24, a watch cannot start at a negative revision.
  *
  * @module
  */
 
-/** What a server says of itself. */
+/** The reported server version. */
 export const ETCD_VERSION = "3.5.30";
 
-/** What all members of its cluster can do: Patroni chooses its calls by that. */
+/**
+ * The reported cluster version, which all members support. Patroni uses it to choose which API
+ * calls to make.
+ */
 export const ETCD_CLUSTER_VERSION = "3.5.0";

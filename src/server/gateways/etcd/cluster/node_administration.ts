@@ -1,5 +1,5 @@
 /**
- * The cluster and the node that a client of etcd's has reached, as it may ask for them beside keys.
+ * The status and maintenance operations that an etcd client can request from the local node.
  *
  * @module
  */
@@ -12,45 +12,51 @@ import type { AdministeredNode } from "../../../node/gateway.ts";
 import type { ThisNode } from "../../../node/this_node.ts";
 import { etcdError } from "../etcd_error.ts";
 
-/** It is for one client. */
+/** Each client connection has its own instance, which checks that client's permissions. */
 export class NodeAdministration {
   readonly #node: ThisNode;
   readonly #asked: AdministeredNode;
   readonly #judge: ClientJudge | null;
 
-  /** Asks this node; null judges nobody. */
+  /** If `judge` is null, all operations are allowed. */
   constructor(node: ThisNode, asked: AdministeredNode, judge: ClientJudge | null) {
     this.#node = node;
     this.#asked = asked;
     this.#judge = judge;
   }
 
-  /** What the node says of itself and of the cluster. */
+  /** Returns the node's current status and metrics, including its view of the cluster. */
   readings(): NodeReadings {
     return this.#asked.readings();
   }
 
-  /** Whose disks are full: a leader knows that of all, who follows of itself. */
+  /**
+   * The ids of the nodes whose disks are full. A leader knows this for all members, and a follower
+   * only for itself.
+   */
   get withoutRoom(): readonly NodeId[] {
     return this.#node.running?.consensus.status().withoutRoom ?? [];
   }
 
-  /** How nodes are dialed, as the beginning of a URL. */
+  /** The URL scheme for node addresses: "https://" with TLS, otherwise "http://". */
   get scheme(): string {
     return this.#node.port.certificate === null ? "http://" : "https://";
   }
 
-  /** Where a member serves this API; null for nowhere, or where this node has not heard of it. */
+  /**
+   * Returns the URL at which a member serves the etcd API. Returns null if the member does not
+   * serve it, or has not yet reported the URL to this node.
+   */
   etcdUrlOf(member: NodeId): string | null {
     if (member === this.#node.options.nodeId) return this.#node.etcdUrl;
     return this.#node.transport.peerReply(member)?.etcdUrl ?? null;
   }
 
   /**
-   * Has another node lead.
+   * Transfers leadership to `target`.
    *
-   * @throws {EtcdError} If this node does not lead, or the other one cannot.
-   * @throws {DeniedError} If the client may not ask for it.
+   * @throws {EtcdError} If this node is not the leader, or the target cannot become the leader.
+   * @throws {DeniedError} If the client does not have permission.
    */
   async transferLeadership(target: NodeId): Promise<void> {
     const denied = this.#judge?.operatorError("leadership") ?? null;
@@ -64,7 +70,7 @@ export class NodeAdministration {
   }
 }
 
-/** That of a client of a node. */
+/** Returns the client's `administration`, and asserts that it is present. */
 export function administrationOf(
   { administration }: { readonly administration?: NodeAdministration | undefined },
 ): NodeAdministration {

@@ -1,6 +1,6 @@
 /**
- * The fate of a request of etcd's API that the cluster has refused, or did not answer: the error
- * that its client knows, and whether to try again before it is told.
+ * Maps the cluster's errors to the errors that etcd clients expect, and decides whether the gateway
+ * should retry the request first.
  *
  * @module
  */
@@ -12,15 +12,18 @@ import { EtcdError, etcdError, GRPC_STATUS } from "../etcd_error.ts";
 import type { Carried } from "./etcd_client.ts";
 
 export interface Refusal {
-  /** What the client is told where it is not tried again, or in vain. */
+  /** The error to send to the client if the request is not retried, or if the retries time out. */
   readonly error: EtcdError;
-  /** To `renew` is to try a command again under another id. */
+  /**
+   * The next action. `again` retries the same request, and `renew` retries a command with a new
+   * command id.
+   */
   readonly next: "fail" | "again" | "renew";
-  /** Whether a command may have been applied. */
+  /** True if the command may have been applied. */
   readonly isInDoubt: boolean;
 }
 
-/** Says what an error of a node means. */
+/** Maps a node's error to an etcd error and a retry decision. */
 export function refusalOf(error: RaftError): Refusal {
   const isInDoubt = error.applied !== "no";
   const answer = error instanceof ForwardedError ? error.answer : null;
@@ -36,7 +39,8 @@ export function refusalOf(error: RaftError): Refusal {
     case "overloaded":
       return again(etcdError("tooManyRequests"));
     case "shutdown":
-      // A leader that stops has another one take over; this node is left by its clients.
+      // If the local node is stopping, fail so that the client switches to another node. If a
+      // remote leader is stopping, retry, because another leader will take over.
       return error instanceof ShutdownError
         ? fail(etcdError("stopped"))
         : again(etcdError("noLeader"));
@@ -54,7 +58,8 @@ export function refusalOf(error: RaftError): Refusal {
     case "tooLarge":
       return fail(etcdError("requestTooLarge"));
     case "invalidRequest":
-      // While nodes are upgraded an older one may lead: that passes, and clients try again.
+      // During a rolling upgrade, the leader may be too old to know this command. Report
+      // "unavailable", so that clients retry.
       return isNewerCommand(error)
         ? fail(new EtcdError(GRPC_STATUS.unavailable, "etcdserver: the leader runs an older raft"))
         : fail(invalidError(error.message));
@@ -65,24 +70,29 @@ export function refusalOf(error: RaftError): Refusal {
   }
 }
 
-/** The error that a client is told for one that a call has failed with. */
+/** Converts any error from a call into the error to send to the client. */
 export function etcdErrorOf(error: Error): EtcdError {
   if (error instanceof EtcdError) return error;
   if (error instanceof RaftError) return refusalOf(error).error;
-  // A defect: the client is told, and it must not go unnoticed here.
+  // Any other error is a bug. Raise an unhandled rejection so that it is noticed, and still respond
+  // to the client.
   void Promise.reject(error);
   return new EtcdError(GRPC_STATUS.internal, `etcdserver: ${error}`);
 }
 
-/** The error for what the state machine cannot carry out, in its words. */
+/**
+ * Returns the etcd error for a request that the state machine rejected as invalid, with the state
+ * machine's message.
+ */
 export function invalidError(message: string): EtcdError {
   return new EtcdError(GRPC_STATUS.invalidArgument, `etcdserver: ${message}`);
 }
 
 /**
- * The result that a request is answered with where it was carried out.
+ * Returns `result` if it has the expected type.
  *
- * @throws {EtcdError} If it says why that was not possible.
+ * @throws {EtcdError} If the result reports a failure, such as a compacted revision, or has an
+ *   unexpected type.
  */
 export function expectResult<Type extends Carried["type"]>(
   result: Carried,

@@ -1,6 +1,6 @@
 /**
- * Requests of etcd's service KV as commands and queries of the key-value store, and what those
- * found as its responses.
+ * Converts requests of etcd's KV service into commands and queries of the key-value store, and
+ * converts the results into etcd responses.
  *
  * @module
  */
@@ -42,7 +42,7 @@ import type { EncodedItems } from "../../../../core/wire/protobuf/encoded_items.
 import type { Sendable } from "../../../../core/wire/protobuf/message_type.ts";
 import { unreachable } from "../../../../base/assert.ts";
 
-/** The own ids of the leases that a request names. */
+/** Maps the etcd lease ids in a request to the lease ids of the key-value store. */
 export type NamedLeases = ReadonlyMap<bigint, Index>;
 
 const RELATIONS = { EQUAL: "=", GREATER: ">", LESS: "<", NOT_EQUAL: "!=" } as const;
@@ -57,10 +57,14 @@ const ORDERS = {
 const ONE_KEY = new Uint8Array(0);
 const WITHOUT_END = new Uint8Array(1);
 
-/** A range. Clients are told how many keys there are, whatever the limit leaves out. */
+/**
+ * Converts an etcd range request into a range query. The query always counts all matching keys,
+ * because etcd reports the total count regardless of the limit.
+ */
 export function rangeOf(request: RangeRequest): KvRange {
   const { key, rangeEnd, sortOrder, sortTarget, maxModRevision, maxCreateRevision } = request;
-  // No revision is as small as a negative one, nor as large as the largest.
+  // A negative maximum revision matches no key. Express that as a minimum revision of
+  // `INTEGER_MAX`, which also matches no key.
   const isNoneWanted = maxModRevision < 0 || maxCreateRevision < 0;
   return {
     type: "range",
@@ -78,13 +82,17 @@ export function rangeOf(request: RangeRequest): KvRange {
   };
 }
 
-/** One that was sent without a byte means all from the key on, as libraries for Node say it. */
+/**
+ * Converts `rangeEnd`. If the field is absent, the range is a single key. If it is present but
+ * empty, the range covers all keys from the start key on, which is how Node.js client libraries
+ * request that.
+ */
 function endOf(rangeEnd: Uint8Array | undefined): Uint8Array {
   if (rangeEnd === undefined) return ONE_KEY;
   return rangeEnd.length === 0 ? WITHOUT_END : rangeEnd;
 }
 
-/** A put as a step of a transaction. */
+/** Converts an etcd put request into a transaction operation. */
 export function putOf(request: PutRequest, leases: NamedLeases): KvPutOperation {
   const { key, value, lease, prevKv, ignoreValue, ignoreLease } = request;
   const lifetime: KvLifetime | null = lease === 0n
@@ -101,12 +109,11 @@ export function putOf(request: PutRequest, leases: NamedLeases): KvPutOperation 
   };
 }
 
-/** A delete as a step of a transaction. */
+/** Converts an etcd delete request into a transaction operation. */
 export function deleteOf({ key, rangeEnd, prevKv }: DeleteRangeRequest): KvDeleteOperation {
   return { type: "delete", keys: { key, end: rangeEnd }, returnPrevious: prevKv };
 }
 
-/** A transaction. */
 export function transactionOf(request: TxnRequest, leases: NamedLeases): KvTransaction {
   const stepOf = (step: RequestOp): KvOperation => {
     const { requestRange, requestPut, requestDeleteRange, requestTxn } = step;
@@ -129,12 +136,16 @@ function compareOf(compare: Compare, leases: NamedLeases): KvCompare {
   if (operand.target === "value" || operand.operand >= 0) {
     return { keys: { key, end }, relation: RELATIONS[result], ...operand };
   }
-  // Every number is above a negative one, and below the largest, which none is.
+  // The operand is negative, so every stored value is greater and the result is constant. Get the
+  // same result by comparing with `INTEGER_MAX`, which no stored value equals.
   const relation = result === "GREATER" || result === "NOT_EQUAL" ? "!=" : "=";
   return { keys: { key, end }, relation, ...operand, operand: INTEGER_MAX };
 }
 
-/** What was not sent counts as zero. */
+/**
+ * Returns the target and operand of a comparison. A missing operand defaults to zero or to an empty
+ * value.
+ */
 function operandOf(compare: Compare, leases: NamedLeases): KvCompareOperand {
   const { target, version = 0, createRevision = 0, modRevision = 0, lease = 0n } = compare;
   switch (target) {
@@ -153,7 +164,9 @@ function operandOf(compare: Compare, leases: NamedLeases): KvCompareOperand {
   }
 }
 
-/** The ids of all leases that a transaction names. */
+/**
+ * Returns all etcd lease ids that a transaction refers to, including those in nested transactions.
+ */
 export function leasesIn({ compare, success, failure }: TxnRequest): bigint[] {
   const steps = [...success, ...failure];
   const named = [
@@ -167,20 +180,22 @@ export function leasesIn({ compare, success, failure }: TxnRequest): bigint[] {
 
 type Header = Partial<ResponseHeader>;
 
-/** A key with all that is known of it. */
+/** Converts an entry of the key-value store into etcd's `KeyValue` message. */
 export function etcdKeyValue(entry: KvEntry, leaseIds: LeaseIds): KeyValue {
   const { key, value, revision, createRevision, version, leaseId } = entry;
   const lease = leaseId === 0 ? 0n : leaseIds.theirs(leaseId);
   return { key, value, modRevision: revision, createRevision, version, lease };
 }
 
-/** What a range found, whose keys are in binary form where they are more than a page. */
+/**
+ * The result of a range query. If the result spans several pages, its keys are already
+ * protobuf-encoded.
+ */
 export interface FoundRange extends KvRangeResult {
-  /** All keys; there are no `entries` then. */
+  /** All keys of the range, in encoded form. If this field is set, `entries` is empty. */
   readonly encoded?: EncodedItems<KeyValue>;
 }
 
-/** What a range found. */
 export function rangeResponse(
   { entries, encoded, more, count }: FoundRange,
   header: Header,
@@ -190,7 +205,6 @@ export function rangeResponse(
   return { header, kvs, more, count };
 }
 
-/** What a put found. */
 export function putResponse(
   { previous }: Pick<KvPutOperationResult, "previous">,
   header: Header,
@@ -199,7 +213,6 @@ export function putResponse(
   return { header, prevKv: previous === null ? undefined : etcdKeyValue(previous, leaseIds) };
 }
 
-/** What a delete found. */
 export function deleteResponse(
   { count, previous }: KvDeleteOperationResult,
   header: Header,
@@ -210,8 +223,8 @@ export function deleteResponse(
 }
 
 /**
- * What a transaction found. The headers of its steps have nothing but a revision, and those of
- * transactions within it not even that.
+ * Converts a transaction result into an etcd response. The header of each operation contains only a
+ * revision, and the header of a nested transaction is empty.
  */
 export function transactionResponse(
   { succeeded, results }: KvTransactionResult,

@@ -1,11 +1,13 @@
 /**
- * Large ranges that many clients read at once. Each is in memory as a whole, and so is its answer
- * until the client has read that. So:
+ * Limits the memory used by concurrent reads of large ranges. Each range is held in memory as a
+ * whole, and its response stays in memory until the client has read it. Therefore:
  *
- * - Who asks for what is being read, or was just now, gets the same object, whose answer has its
- *   bytes once.
- * - Others have their turn, a few at a time and in order: side by side all would be late.
- * - None is answered while clients have much to read, unless they do not.
+ * - Clients that request a range that is being read, or was just read, share one result and its
+ *   encoded bytes.
+ * - Different ranges are read a few at a time, in arrival order. Reading all of them concurrently
+ *   would delay every response.
+ * - New responses wait while clients have too much unread data, unless those clients have stopped
+ *   reading.
  *
  * @module
  */
@@ -16,18 +18,19 @@ import type { KvRange } from "../../../../core/wire/messages/kv_messages.ts";
 import type { EtcdNode } from "../cluster/etcd_node.ts";
 import type { FoundRange } from "./key_value_requests.ts";
 
-/** How often is looked whether clients have read, in milliseconds. */
+/** The interval for checking whether clients have read their pending responses, in milliseconds. */
 const CHECK_MS = 10;
 /**
- * They have to read so much between so many looks: those who do not must not keep others from it.
- * A node that is busy looks less often, and they have more time.
+ * Clients count as stalled if they read fewer than `READ_BYTES` within `IDLE_LOOKS_MAX` checks.
+ * Stalled clients must not block other clients. The limit counts checks and not time, so clients
+ * get more time if the node is busy.
  */
 const READ_BYTES = 64 * 1024;
 const IDLE_LOOKS_MAX = 50;
-/** How long a range is kept for others who want the same, in milliseconds. */
+/** How long a result is cached for other clients that request the same range, in milliseconds. */
 const KEPT_MS = 1_000;
 
-/** Lets so many pass at a time, in the order in which they came. */
+/** A semaphore that admits waiting callers in FIFO order. */
 class Gate {
   #free: number;
   readonly #waiting: (() => void)[] = [];
@@ -54,13 +57,21 @@ const NOTHING = (): void => {};
 export class RangeTurns {
   static readonly #ofNodes = new WeakMap<EtcdNode, RangeTurns>();
   readonly #node: EtcdNode;
-  /** What is being read, and what was read last, by what was asked for. */
+  /**
+   * The reads in progress and the most recently completed read, keyed by the serialized request.
+   */
   readonly #readings = new Map<string, Promise<FoundRange>>();
-  /** Keeps what was read last no more: each is large, and one client may read many. */
+  /**
+   * Evicts the most recently completed read. Only one result is cached, because results are large
+   * and one client may read many ranges.
+   */
   #forgetLast = NOTHING;
   readonly #toRead = new Gate(RANGES_TOGETHER_MAX);
   readonly #toAnswer = new Gate(1);
-  /** What clients had to read when that changed last, and how often it was found the same since. */
+  /**
+   * The number of unread bytes at the last significant change. The next field counts the checks
+   * since clients last made progress.
+   */
   #seenBytes = 0;
   #idleLooks = 0;
 
@@ -68,7 +79,7 @@ export class RangeTurns {
     this.#node = node;
   }
 
-  /** Those at a node. */
+  /** Returns the shared instance for a node, and creates it on first use. */
   static at(node: EtcdNode): RangeTurns {
     let turns = this.#ofNodes.get(node);
     if (turns === undefined) this.#ofNodes.set(node, turns = new RangeTurns(node));
@@ -76,8 +87,9 @@ export class RangeTurns {
   }
 
   /**
-   * Returns what `read` finds, or somebody else's who reads the same, once it may be answered. Keys
-   * that are yet to be sorted are no answer to others.
+   * Returns the result of `read`, or shares the result of an identical read by another client.
+   * Resolves when the response may be sent. `isSorted` is part of the cache key, because a result
+   * that still needs sorting cannot serve as a final response.
    */
   async read(
     range: KvRange,
@@ -92,11 +104,12 @@ export class RangeTurns {
     ]);
     for (let theirs = this.#readings.get(name);; theirs = this.#readings.get(name)) {
       if (theirs === undefined) return await this.#begin(name, read);
-      // Where that fails, its client may be gone, and others have to read for themselves.
+      // The other client's read may fail because that client disconnected. In that case, try again.
       const result = await theirs.catch(() => null);
       if (result === null) continue;
       await this.#toAnswer.pass(async () => {
-        // The answer before this one counts as soon as it is sent.
+        // Yield to the event loop, so that the previous response is sent and counted in `heldBytes`
+        // first.
         await nextTurn(this.#node.clock);
         await this.#untilRead();
       });
@@ -104,7 +117,7 @@ export class RangeTurns {
     }
   }
 
-  /** Reads when it may, for one client alone. */
+  /** Runs `read` under the concurrency and memory limits, without sharing its result. */
   async pass<Result>(read: () => Promise<Result>): Promise<Result> {
     return await this.#toRead.pass(async () => {
       await this.#untilRead();

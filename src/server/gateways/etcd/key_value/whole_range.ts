@@ -1,8 +1,8 @@
 /**
- * A whole range. The key-value store answers at most a thousand keys, or a MiB of them, at a
- * time; an etcd answers everything at once. So the rest is read here, as of the same revision. Each
- * page becomes its part of the answer before the next is read: others have their turn in between,
- * and memory holds the answer alone.
+ * Reads all pages of a range. The key-value store returns at most 1,000 keys or 1 MiB per query,
+ * but etcd returns the whole range in one response. This module reads the remaining pages at the
+ * same revision. Each page is encoded before the next is read, so that memory holds only the
+ * encoded response. Other requests can run between pages.
  *
  * @module
  */
@@ -34,21 +34,29 @@ import { etcdKeyValue, type FoundRange } from "./key_value_requests.ts";
 import { RangeTurns } from "./range_turns.ts";
 import { expectResult } from "../cluster/refusal.ts";
 
-/** For a page from the end the store walks all keys before it: for more keys all are read once. */
+/**
+ * The largest limit for which a descending range is read page by page. The store scans all
+ * preceding keys for each descending page, so a larger range is read once in ascending order and
+ * then sorted.
+ */
 const BACKWARDS_MAX = 10 * LIST_ITEMS_MAX;
 
 const NO_BYTES: KvEntry["value"] = new Uint8Array(0);
 
-/** The bytes that are being put together for each client, and at each node. */
+/**
+ * The size of the range responses that are being assembled, in bytes, for each client and for each
+ * node.
+ */
 const gathered = new WeakMap<EtcdClient | EtcdNode, number>();
 
 /**
- * Reads what is missing of a range; `first` is what the store has answered. Clients that read the
- * same at the same time get the same object.
+ * Reads the rest of a range, given its `first` page. Clients that read the same range concurrently
+ * share the result.
  *
- * @param isAtOnce Nobody else has their turn in between, so that nothing is forgotten: for a client
- * whose revision was.
- * @throws {EtcdError} If the revision is forgotten meanwhile, or the answer would be too large.
+ * @param isAtOnce True to read without yielding to the event loop, so that the revision cannot be
+ *   compacted during the read. Used after earlier attempts failed because of compaction.
+ * @throws {EtcdError} If the revision is compacted during the read, or the response would be too
+ *   large.
  */
 export async function wholeRange(
   client: EtcdClient,
@@ -74,7 +82,8 @@ export async function wholeRange(
       return { ...first, entries: [], encoded: new EncodedItems(pieces), more };
     });
   }
-  // Which come first is known only when all are there, or sooner than by going back page by page.
+  // Read all keys in ascending order and sort them afterwards. Sorting by another field needs all
+  // entries, and a large descending range is faster this way.
   const withValues = range.withValues || order.by === "value";
   const byKey = { by: "key", descending: false } as const;
   const all = { ...range, revision, limit: 0, withValues, order: byKey };
@@ -95,7 +104,10 @@ export async function wholeRange(
   };
 }
 
-/** Reads page after page in the order of the keys, behind what is there; tells if there is more. */
+/**
+ * Reads the pages after `first` in key order, and passes each page to the callback. Returns true if
+ * more keys remain beyond the limit.
+ */
 async function readOn(
   client: EtcdClient,
   range: KvRange,
@@ -108,7 +120,8 @@ async function readOn(
   let bytes = 0;
   try {
     while (more && (range.limit === 0 || keyCount < range.limit)) {
-      // Of what it knows a node answers at once, and nobody else would have their turn.
+      // Yield to the event loop. Local queries complete immediately, so this loop would otherwise
+      // starve other requests.
       if (!isAtOnce) await nextTurn(client.node.clock);
       const found = await nextPage(client, { range, last, keyCount });
       take(found.entries);
@@ -131,18 +144,18 @@ async function readOn(
   }
 }
 
-/** How far a range was read, as of a revision that it names. */
+/** The cursor of a paginated range read. `range` must specify a fixed revision. */
 export interface RangeProgress {
   readonly range: KvRange;
-  /** The last key so far, and how many there were. */
+  /** The last entry read so far, or undefined before the first page. */
   readonly last: KvEntry | undefined;
   readonly keyCount: number;
 }
 
 /**
- * Reads the page that follows.
+ * Reads the next page of a range.
  *
- * @throws {EtcdError} If the revision is forgotten.
+ * @throws {EtcdError} If the revision has been compacted.
  */
 export async function nextPage(
   client: EtcdClient,
@@ -150,17 +163,21 @@ export async function nextPage(
 ): Promise<KvRangeResult> {
   const limit = range.limit === 0 ? 0 : range.limit - keyCount;
   const page = { ...range, keys: rest(range, last), limit, withCount: false };
-  // This node had the revision when it answered first.
+  // A serializable read is enough, because this node already had the revision when it returned the
+  // first page.
   return expectResult(await client.query(page, { isSerializable: true }), "range");
 }
 
-/** Writes a page of keys. */
+/** Encodes a page of entries as the `kvs` field of a range response. */
 function encodeKeys({ leaseIds }: EtcdNode, entries: readonly KvEntry[]): Uint8Array {
   const kvs = entries.map((entry) => etcdKeyValue(entry, leaseIds));
   return encodeMessage(RangeResponse, { kvs });
 }
 
-/** Writes what is there as a whole already, page by page; `isAtOnce` without a turn for others. */
+/**
+ * Encodes entries that are already in memory, one page at a time. Yields to the event loop between
+ * pages unless `isAtOnce` is true.
+ */
 async function encodeInTurns(
   node: EtcdNode,
   entries: readonly KvEntry[],

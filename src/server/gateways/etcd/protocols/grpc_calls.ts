@@ -1,5 +1,6 @@
 /**
- * Calls of gRPC: each request is read and handed to its service, and what that answers is sent.
+ * The gRPC front end of the etcd API. Decodes each request, passes it to its service, and sends the
+ * response.
  *
  * @module
  */
@@ -30,12 +31,15 @@ import {
 import { EtcdError, etcdError, GRPC_STATUS } from "../etcd_error.ts";
 import type { Stopping } from "../stopping.ts";
 
-/** How often a stream that wants a leader checks that there is one, in milliseconds. */
+/**
+ * The interval at which a stream with the `hasleader` header checks that the cluster has a leader,
+ * in milliseconds.
+ */
 const LEADER_CHECK_MS = 1_000;
-/** After how many checks without one it ends. */
+/** The number of consecutive checks without a leader after which such a stream is ended. */
 const LEADERLESS_CHECKS = 3;
 
-/** Answers a call that has begun. */
+/** Dispatches a new gRPC call to the handler of its method. */
 export function answerGrpc(call: GrpcCall, { client, calls, stopping }: Answering): void {
   const served = calls.grpc.get(call.path);
   if (served !== undefined) call.tally = served.tally.begin();
@@ -52,7 +56,10 @@ export function answerGrpc(call: GrpcCall, { client, calls, stopping }: Answerin
   call.listen(new UnaryAnswer(call, client, served.unary));
 }
 
-/** Says what there is not, as gRPC does elsewhere: clients find out by it what a server can do. */
+/**
+ * Returns the standard gRPC error for an unknown service or method. Clients use this error to
+ * detect which features a server supports.
+ */
 function unknownError(path: string, calls: ServedCalls): EtcdError {
   const [, service = "", method = ""] = path.split("/");
   const isKnown = [...calls.grpc.keys()].some((known) => known.startsWith(`/${service}/`));
@@ -62,7 +69,7 @@ function unknownError(path: string, calls: ServedCalls): EtcdError {
   );
 }
 
-/** A call with one request and one answer. */
+/** Handles a gRPC call with one request and one response. */
 class UnaryAnswer extends Wait implements GrpcListener, Reply<unknown> {
   readonly #call: GrpcCall;
   readonly #client: EtcdClient;
@@ -77,7 +84,7 @@ class UnaryAnswer extends Wait implements GrpcListener, Reply<unknown> {
   }
 
   message(bytes: Uint8Array): void {
-    // Whatever follows the request is none.
+    // Ignore any messages after the first.
     if (this.#isAsked) return;
     this.#isAsked = true;
     const { readUsual, request: type } = this.#unary;
@@ -121,12 +128,14 @@ class UnaryAnswer extends Wait implements GrpcListener, Reply<unknown> {
   }
 }
 
-/** A call in which both sides send any number of messages. */
+/** Handles a bidirectional streaming gRPC call. */
 class StreamAnswer implements GrpcListener, ResponseStream<unknown> {
   readonly #call: GrpcCall;
   readonly #client: EtcdClient;
   readonly #stream: StreamCall;
-  /** Null before it has begun, and when it is over. */
+  /**
+   * The service's handler for incoming messages. Null before the stream starts and after it ends.
+   */
   #requests: RequestStream<unknown> | null = null;
   #isOver = false;
   #forget: () => void = () => {};
@@ -175,7 +184,10 @@ class StreamAnswer implements GrpcListener, ResponseStream<unknown> {
     return this.#call.takesMore;
   }
 
-  /** Only etcd's own client says which version of the API it knows, and that one has no limit. */
+  /**
+   * Only etcd's own client sends the `client-api-version` header, and that client has no message
+   * size limit. Other clients are assumed to have the gRPC default limit.
+   */
   get messageBytesMax(): number {
     return this.#call.header("client-api-version") === null ? GRPC_MESSAGE_BYTES_MAX : Infinity;
   }
@@ -191,7 +203,7 @@ class StreamAnswer implements GrpcListener, ResponseStream<unknown> {
     finishCall(this.#call, error);
   }
 
-  /** Ends it from this side while the service goes on. */
+  /** Ends the stream with an error, and notifies the service that the stream was cancelled. */
   #abandon(error: EtcdError): void {
     const requests = this.#requests;
     this.finish(error);
@@ -199,8 +211,11 @@ class StreamAnswer implements GrpcListener, ResponseStream<unknown> {
   }
 
   /**
-   * Ends the stream where there is no leader for long. Not before: etcd's client for Go gives up a
-   * watch that hears of it, and one whose node has failed comes here while the others elect.
+   * Starts a periodic check that ends the stream after several seconds without a leader. Returns a
+   * function that stops the check.
+   *
+   * The delay is needed because etcd's Go client abandons a watch on a "no leader" error. A client
+   * whose node has just failed may reconnect here while the election is still running.
    */
   #checkLeader(): () => void {
     const { node } = this.#client;
@@ -222,14 +237,14 @@ class StreamAnswer implements GrpcListener, ResponseStream<unknown> {
   }
 }
 
-/** Ends a call; `error` is null where all went well. */
+/** Ends a call with the gRPC status for `error`, or with OK if `error` is null. */
 function finishCall(call: GrpcCall, error: Error | null): void {
   if (error === null) return call.finish(GRPC_STATUS.ok);
   const { status, message } = etcdErrorOf(error);
   call.finish(status, message);
 }
 
-/** Reads a request; ends the call and returns null where it is none. */
+/** Decodes a request. If the request is malformed, ends the call with an error and returns null. */
 function readRequest<Request>(
   call: GrpcCall,
   type: MessageType<Request>,

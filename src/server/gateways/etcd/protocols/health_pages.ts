@@ -1,10 +1,10 @@
 /**
- * The pages by which probes judge an etcd: whether it is to be started anew, and whether clients
- * are to be sent there.
+ * The health endpoints of etcd: `/livez`, `/readyz` and `/health`. Probes use them to decide
+ * whether to restart a node, and whether to route clients to it.
  *
- * The first asks for this node alone, and is answered at once, also by one that waits for the
- * others since its start, or has a long way to catch up. Such nodes would else be ended again and
- * again, which helps nobody.
+ * The liveness check examines only the local node and responds immediately. It passes even if the
+ * node is still waiting for its peers or is far behind. Otherwise such a node would be restarted
+ * repeatedly, which would not help it recover.
  *
  * @module
  */
@@ -20,14 +20,14 @@ interface Asked {
 
 type HealthPage = (asked: Asked, query: string) => Promise<HttpAnswer>;
 
-/** Says why it fails; null where it passes. */
+/** Returns the reason why the check fails, or null if it passes. */
 type Check = (client: EtcdClient) => string | null | Promise<string | null>;
 type NamedCheck = readonly [name: string, check: Check];
 
-/** `/livez`: whether this node works, and has no state that is wrong. */
+/** The checks of `/livez`: the node is running and its state has not diverged. */
 const LIVENESS: readonly NamedCheck[] = [["serializable_read", checkState]];
 
-/** `/readyz`: whether it can also read what the cluster has agreed on. */
+/** The checks of `/readyz`: the node is live, and can also serve linearizable reads. */
 const READINESS: readonly NamedCheck[] = [
   ["data_corruption", checkCorruption],
   ...LIVENESS,
@@ -35,7 +35,7 @@ const READINESS: readonly NamedCheck[] = [
   ["non_learner", checkVoter],
 ];
 
-/** The pages, by their paths. */
+/** The health endpoints, as pairs of path and handler. */
 export const HEALTH_PAGES: readonly (readonly [string, HealthPage])[] = [
   ["/health", healthPage],
   ...pagesOf("/livez", LIVENESS),
@@ -43,9 +43,9 @@ export const HEALTH_PAGES: readonly (readonly [string, HealthPage])[] = [
 ];
 
 /**
- * A node is healthy as long as it can read what the cluster has agreed on, and has no alarm. With
- * `?serializable=true` it is enough that it works. Who would start anew what is not healthy leaves
- * out the alarm of a full disk: `?exclude=NOSPACE`.
+ * Serves `/health`. A node is healthy if it can serve a linearizable read and has no alarm. With
+ * `?serializable=true`, a local check replaces the read. Probes that restart unhealthy nodes should
+ * pass `?exclude=NOSPACE` to ignore the alarm for a full disk.
  */
 async function healthPage({ client }: Asked, query: string): Promise<HttpAnswer> {
   const reason = await illnessOf(client, new URLSearchParams(query));
@@ -53,7 +53,10 @@ async function healthPage({ client }: Asked, query: string): Promise<HttpAnswer>
   return { status: reason === "" ? 200 : 503, contentType: TEXT_TYPE, body };
 }
 
-/** In etcd's words; empty for none. */
+/**
+ * Returns the reason why the node is unhealthy, with the same text as etcd. Returns an empty string
+ * if the node is healthy.
+ */
 async function illnessOf(client: EtcdClient, asked: URLSearchParams): Promise<string> {
   const alarm = alarmsAt(client).find((name) => !asked.getAll("exclude").includes(name));
   if (alarm !== undefined) return `ALARM ${alarm}`;
@@ -63,11 +66,15 @@ async function illnessOf(client: EtcdClient, asked: URLSearchParams): Promise<st
   return failure === null ? "" : `RANGE ERROR:${failure}`;
 }
 
-/** The page of all checks but those that `?exclude=NAME` names, and one below it for each. */
+/**
+ * Returns the endpoint `path`, which runs all checks except those named by `?exclude=NAME`, and an
+ * endpoint `path/NAME` for each single check.
+ */
 function pagesOf(path: string, checks: readonly NamedCheck[]): (readonly [string, HealthPage])[] {
   const all: HealthPage = ({ client }, query) => {
     const excluded = new URLSearchParams(query).getAll("exclude");
-    // A learner of etcd refuses most calls; here it answers all, so clients may be sent there.
+    // A learner counts as ready, because it serves all calls. In etcd, a learner rejects most
+    // calls.
     if (checkVoter(client) !== null) excluded.push("non_learner");
     return checksPage(checks.filter(([name]) => !excluded.includes(name)), { client, query });
   };
@@ -76,7 +83,10 @@ function pagesOf(path: string, checks: readonly NamedCheck[]): (readonly [string
   return [[path, all], ...checks.map((check) => [`${path}/${check[0]}`, alone(check)] as const)];
 }
 
-/** It has a line for each check where one fails, and with `?verbose`. */
+/**
+ * Runs the checks and builds the response. The body lists each check if any check fails or if
+ * `?verbose` is set.
+ */
 async function checksPage(
   checks: readonly NamedCheck[],
   { client, query }: Asked & { readonly query: string },
@@ -102,7 +112,8 @@ function checkCorruption(client: EtcdClient): string | null {
 }
 
 async function checkRead(client: EtcdClient): Promise<string | null> {
-  // A read would wait for one for seconds, longer than probes do.
+  // Fail immediately. A read would wait several seconds for a leader, which is longer than a
+  // probe's timeout.
   if (client.node.leader === null) return etcdError("noLeader").message;
   return await catchUp(client).then(() => null, (error: Error) => error.message);
 }

@@ -1,8 +1,10 @@
 /**
- * etcd's API as JSON over plain HTTP, and the pages that an etcd has beside it: for curl, Patroni
- * and whoever has no gRPC. The calls are those of the catalogue.
+ * Serves the etcd API as JSON over HTTP, for clients without gRPC such as curl and Patroni. The API
+ * methods are listed in services/catalogue.ts. This module also serves etcd's version, health and
+ * metrics pages.
  *
- * A stream is a line for each message, `{"result": …}`. What a client sends in it is one message.
+ * A streaming call takes a single request message, and sends each response as one line: `{"result":
+ * …}`.
  *
  * @module
  */
@@ -27,11 +29,11 @@ import { HEALTH_PAGES } from "./health_pages.ts";
 import { PromisedReply } from "./promised_reply.ts";
 import { etcdErrorOf } from "../cluster/refusal.ts";
 
-/** Clients that were written for etcd 3.3 know the second. */
+/** Clients written for etcd 3.3 use the `/v3beta/` prefix. */
 const PREFIXES = ["/v3/", "/v3beta/"];
 const JSON_TYPE = "application/json";
 
-/** The status of HTTP for each of gRPC; 500 for all others. */
+/** Maps gRPC status codes to HTTP status codes. All other gRPC codes map to 500. */
 const HTTP_STATUS: Readonly<Partial<Record<GrpcStatus, number>>> = {
   [GRPC_STATUS.invalidArgument]: 400,
   [GRPC_STATUS.failedPrecondition]: 400,
@@ -44,33 +46,37 @@ const HTTP_STATUS: Readonly<Partial<Record<GrpcStatus, number>>> = {
   [GRPC_STATUS.unavailable]: 503,
 };
 
-/** What is made of a page of keys in some milliseconds. */
+/**
+ * The number of JSON characters to generate before yielding to the event loop. This is about one
+ * page of keys, and takes a few milliseconds.
+ */
 const TURN_CHARACTERS = 256 * 1024;
 
 const decoder = new TextDecoder();
 const encoder = new TextEncoder();
 
-/** What a request is answered with. */
+/** The context for handling an HTTP request. */
 export interface JsonAnswering extends Answering {
-  /** The metrics of the node. */
+  /** Returns the response for `/metrics`. */
   metrics(): Promise<HttpAnswer>;
 }
 
 type Page = (answering: JsonAnswering, query: string) => Promise<HttpAnswer>;
 
-/** What an etcd shows to whoever reads it. */
+/** The read-only pages that etcd serves in addition to its API, keyed by path. */
 const pages: ReadonlyMap<string, Page> = new Map<string, Page>([
   ["/version", versionPage],
   ...HEALTH_PAGES,
   ["/metrics", (answering) => answering.metrics()],
 ]);
 
-/** Answers a request. */
+/** Routes an HTTP request to a page or to an API method. */
 export function answerHttp(exchange: HttpExchange, answering: JsonAnswering): void {
   const { method, path } = exchange;
   const refuse = (status: number, reason: string): void =>
     exchange.answer(status, TEXT_TYPE, `${reason}\n`);
-  // No page in a browser may write to a node that the machine of its reader can reach.
+  // Reject browser requests. Otherwise any web page could write to a node that the visitor's
+  // computer can reach.
   if (exchange.header("origin") !== null) {
     return refuse(403, "Browser requests are not allowed: the request has an Origin header");
   }
@@ -124,7 +130,10 @@ function answerError(exchange: HttpExchange, { status, message }: EtcdError): vo
   exchange.answer(HTTP_STATUS[status] ?? 500, JSON_TYPE, body);
 }
 
-/** Puts a text together. Others have their turn each time that so many characters are written. */
+/**
+ * Encodes a sequence of strings as UTF-8 chunks. Yields to the event loop after every
+ * `TURN_CHARACTERS` characters.
+ */
 async function writeInTurns(
   pieces: Iterable<string>,
   clock: Clock,
@@ -163,7 +172,7 @@ async function answerUnary(
   }
 }
 
-/** A call that goes on, as lines. */
+/** Handles a streaming call, and sends each response as one line of JSON. */
 class StreamAnswer implements ResponseStream<unknown> {
   readonly messageBytesMax = Infinity;
   readonly #exchange: HttpExchange;
@@ -184,7 +193,7 @@ class StreamAnswer implements ResponseStream<unknown> {
     return this.#exchange.takesMore;
   }
 
-  /** Reads what is asked for, and has it answered. */
+  /** Reads the single request message and passes it to the service. */
   async answer({ client, stopping }: Answering): Promise<void> {
     this.#exchange.listen({
       cancelled: () => this.#abandon(),
@@ -249,7 +258,10 @@ class StreamAnswer implements ResponseStream<unknown> {
   }
 }
 
-/** An error within a stream, which has said already that all is well. */
+/**
+ * Formats an error as a line of the stream. The error must go in the body, because HTTP status 200
+ * has already been sent.
+ */
 function lineOf({ status, message }: EtcdError): Readonly<Record<string, unknown>> {
   return { grpc_code: status, http_code: HTTP_STATUS[status] ?? 500, message };
 }

@@ -1,5 +1,6 @@
 /**
- * The answer to a call as a promise of a value, whichever path its service takes.
+ * Adapts a unary call to a promise of the decoded response. It works both for handlers that return
+ * a promise and for fast-path handlers that call `send` directly.
  *
  * @module
  */
@@ -13,13 +14,13 @@ export class PromisedReply<Request, Response> extends Wait {
   #resolve: (response: Sendable<Response>) => void = () => {};
   #reject: (error: Error) => void = () => {};
 
-  /** Is for one request of this call. */
+  /** Create one instance per request. */
   constructor(call: UnaryCall<Request, Response>) {
     super();
     this.#call = call;
   }
 
-  /** Has the service answer. */
+  /** Runs the call's handler and resolves with its response. */
   ask(client: EtcdClient, request: Request): Promise<Sendable<Response>> {
     return new Promise((resolve, reject) => {
       this.#resolve = resolve;
@@ -28,7 +29,9 @@ export class PromisedReply<Request, Response> extends Wait {
     });
   }
 
-  /** See {@linkcode Reply}, as for the next one. */
+  /**
+   * Implements {@linkcode Reply}. Decodes the response if the handler has already serialized it.
+   */
   send(response: Sendable<Response> | Uint8Array): void {
     if (!(response instanceof Uint8Array)) return this.#resolve(response);
     this.#resolve(decodeMessage(this.#call.response, response) as Sendable<Response>);

@@ -1,6 +1,7 @@
 /**
- * The service Auth of etcd's API, for those who ask whether it is on, and for whom: it never is, as
- * clients are known by their certificates here, and there are no users and roles.
+ * etcd's Auth service, for clients that query the authentication status, users or roles. It always
+ * reports that authentication is disabled and that no users or roles exist, because this server
+ * identifies clients by their certificates.
  *
  * @module
  */
@@ -15,7 +16,7 @@ import { type EtcdCalls, unary, type UnaryCall } from "../etcd_calls.ts";
 import { etcdError } from "../etcd_error.ts";
 import { leftOut } from "./left_out.ts";
 
-/** Calls that set up users and roles, with their paths in JSON. */
+/** Unsupported calls that manage users and roles, mapped to their JSON gateway paths. */
 const LEFT_OUT = {
   AuthEnable: "auth/enable",
   UserAdd: "auth/user/add",
@@ -39,16 +40,16 @@ function headerOnly(path: string): UnaryCall {
   }) as UnaryCall;
 }
 
-/** Asks for one by its name. */
+/** Returns a call that looks up a user or a role by name and always fails with "not found". */
 function noneOf(what: "userNotFound" | "roleNotFound", path: string): UnaryCall {
   const answer = (): Promise<never> => Promise.reject(etcdError(what));
   return unary({ request: Empty, response: Empty, json: [path], answer }) as UnaryCall;
 }
 
-/** The calls of the service. */
 export const AUTH_CALLS: EtcdCalls = {
   unary: {
-    // Clients that have a name and a password go on without where they are told this.
+    // Clients that are configured with a user name and password continue without authentication
+    // after they receive this error.
     "etcdserverpb.Auth/Authenticate": unary({
       request: AuthenticateRequest,
       response: HeaderResponse,

@@ -1,5 +1,5 @@
 /**
- * All calls of etcd's API that are answered here.
+ * The combined table of all etcd API calls that this server handles.
  *
  * @module
  */
@@ -28,7 +28,7 @@ const services: readonly EtcdCalls[] = [
   WATCH_CALLS,
 ];
 
-/** The calls, by their paths. */
+/** The calls of all services, keyed by gRPC path. */
 export const etcdCalls: EtcdCalls = {
   unary: Object.assign({}, ...services.map(({ unary }) => unary)),
   streams: Object.assign({}, ...services.map(({ streams }) => streams)),

@@ -1,5 +1,6 @@
 /**
- * The service Cluster of etcd's API: who belongs to the cluster, and where clients reach each.
+ * etcd's Cluster service. Lists the members and their client URLs. Membership changes are not
+ * supported through this API.
  *
  * @module
  */
@@ -13,7 +14,6 @@ import { administrationOf } from "../cluster/node_administration.ts";
 import { type EtcdCalls, unary } from "../etcd_calls.ts";
 import { leftOut } from "./left_out.ts";
 
-/** The calls of the service. */
 export const CLUSTER_CALLS: EtcdCalls = {
   unary: {
     "etcdserverpb.Cluster/MemberList": unary({
@@ -33,20 +33,23 @@ async function memberList(
   client: EtcdClient,
   { linearizable }: MessageValue<typeof MemberListRequest>,
 ): Promise<Sendable<MessageValue<typeof MemberListResponse>>> {
-  // What this node has applied afterwards names every member that there was when it was asked.
+  // After catching up, this node has applied every membership change that was committed before the
+  // request.
   if (linearizable) await catchUp(client);
   const node = administrationOf(client);
   const { members } = node.readings().status;
   return {
-    // Members are no keys: an etcd names no revision here.
+    // etcd reports no revision in this response, because members are not keys.
     header: client.header(0),
     members: members.map(({ id, address, voter, reachable }) => {
-      // Whoever asks each member how it is must not take the heir of its address for it.
+      // If a reachable member has taken over the address of this unreachable member, omit the
+      // client URL. Otherwise a client that checks each member's health would confuse the two.
       const hasHeir = !reachable && members.some((one) => one.address === address && one.reachable);
       const etcdUrl = hasHeir ? null : node.etcdUrlOf(id);
       return {
         id: BigInt(id),
-        // Whoever has no name has not started yet, for etcd's clients.
+        // The name must not be empty: etcd clients treat a member without a name as not yet
+        // started.
         name: `node${id}`,
         peerUrls: [`${node.scheme}${address}`],
         clientUrls: etcdUrl === null ? [] : [etcdUrl],

@@ -1,6 +1,7 @@
 /**
- * The service Election of etcd's API, for clients that do not keep the queue themselves. Whose turn
- * it is leads, and says something that others can read.
+ * etcd's Election service, for clients that do not implement the election queue themselves (see
+ * lock_queue.ts). The first candidate in the queue is the leader, and publishes a value that other
+ * clients can read.
  *
  * @module
  */
@@ -40,7 +41,6 @@ import {
   whereCreated,
 } from "./lock_queue.ts";
 
-/** The calls of the service. */
 export const ELECTION_CALLS: EtcdCalls = {
   unary: {
     "v3electionpb.Election/Campaign": unary({
@@ -101,7 +101,10 @@ export const ELECTION_CALLS: EtcdCalls = {
   },
 };
 
-/** Tells who leads, and all that the leader says, in order. */
+/**
+ * The Observe stream. Sends each new election leader, and every value that the leader publishes, in
+ * order.
+ */
 class Observer implements RequestStream<LeaderRequest> {
   readonly #client: EtcdClient;
   readonly #responses: ResponseStream<LeaderResponse>;
@@ -141,7 +144,8 @@ class Observer implements RequestStream<LeaderRequest> {
       const kv = etcdKeyValue(leader, client.node.leaseIds);
       this.#responses.send({ header: client.header(leader.revision), kv });
     };
-    // Reads as of the revision at which something has changed, so that nobody is left out.
+    // Each iteration reads the queue at the revision of the last observed change, so that no leader
+    // is skipped.
     for (let revision = 0;;) {
       const found = await client.query(firstOf(queueOf(name), revision));
       signal.throwIfAborted();
@@ -169,7 +173,8 @@ function given(leader: LeaderKey | undefined): LeaderKey {
     throw new EtcdError(GRPC_STATUS.unknown, `"leader" field must be provided`);
   }
   checkKey(leader);
-  // No key was created then, nor at a revision that is never reached, which can be asked for.
+  // A negative revision can match no key. Replace it with a revision that is valid in a request but
+  // is never reached, so that it also matches no key.
   return leader.rev < 0 ? { ...leader, rev: Number.MAX_SAFE_INTEGER } : leader;
 }
 

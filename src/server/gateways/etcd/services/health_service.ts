@@ -1,6 +1,6 @@
 /**
- * The health service of gRPC, by which load balancers and some clients choose a server. A node
- * serves while it has a leader, whichever service is asked for.
+ * The standard gRPC health service, which load balancers and some clients use to choose a server. A
+ * node reports SERVING while it has a leader. The service name in the request is ignored.
  *
  * @module
  */
@@ -18,19 +18,19 @@ import {
   unary,
 } from "../etcd_calls.ts";
 
-/** In the numbers of that service. */
+/** `ServingStatus` values from the gRPC health protocol. */
 const SERVING = 1;
 const NOT_SERVING = 2;
 
-/** How often a watch looks whether there is a leader, in milliseconds. */
+/** Interval at which a health watch checks for a leader, in milliseconds. */
 const LOOK_MS = 500;
 /**
- * After how many looks without one it says so. Calls wait for an election here, but a client that
- * hears from all nodes that they do not serve fails them at once.
+ * Number of consecutive checks without a leader before a health watch reports NOT_SERVING. The
+ * delay covers a normal election. The server holds calls until the election ends, but a client
+ * fails its calls immediately if all nodes report NOT_SERVING.
  */
 const LEADERLESS_LOOKS = 6;
 
-/** The calls of the service. */
 export const HEALTH_CALLS: EtcdCalls = {
   unary: {
     "grpc.health.v1.Health/Check": unary({
@@ -49,13 +49,14 @@ export const HEALTH_CALLS: EtcdCalls = {
   },
 };
 
-/** Tells the status at once, and then whenever it is another. */
+/** Sends the current health status immediately, and again whenever the status changes. */
 function watchHealth(
   node: EtcdNode,
   responses: ResponseStream<{ readonly status: number }>,
 ): RequestStream<unknown> {
   let told: number | null = null;
-  // Who comes while there is no leader is told so.
+  // Start at the threshold, so that a watch opened while there is no leader reports NOT_SERVING
+  // immediately.
   let leaderless = LEADERLESS_LOOKS;
   let timer: TimerHandle | null = null;
   const look = (): void => {

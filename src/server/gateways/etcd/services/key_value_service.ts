@@ -1,10 +1,13 @@
 /**
- * The service KV of etcd's API: reads and writes keys, alone and in transactions.
+ * etcd's KV service: reads, writes and transactions on keys.
  *
- * Every request comes here, by gRPC or as JSON. It is checked first: `checkPut`, `checkRange` and
- * `checkTransaction` have what is wrong with one whatever the store holds, in etcd's order, so that
- * a request with several faults is told the same one. Only then do the three most frequent take a
- * fast path: a plain put, the range of one key, and the transaction that Kubernetes writes by.
+ * gRPC and JSON requests use the same handlers. Each request is validated first. `checkPut`,
+ * `checkRange` and `checkTransaction` find the errors that do not depend on the stored data. They
+ * check in the same order as etcd, so that a request with several errors gets the same error as
+ * from etcd.
+ *
+ * After validation, the three most frequent requests take a fast path: a plain put, a range of a
+ * single key, and the conditional put transaction that Kubernetes uses for its writes.
  *
  * @module
  */
@@ -73,10 +76,12 @@ import {
 import { RangeTurns } from "../key_value/range_turns.ts";
 import { wholeRange } from "../key_value/whole_range.ts";
 
-/** How often a long answer is begun anew, as the revision that it is of was forgotten meanwhile. */
+/**
+ * Maximum number of attempts for a multi-page read. The read restarts if its revision is compacted
+ * before the last page.
+ */
 const READS_MAX = 3;
 
-/** The calls of the service. */
 export const KEY_VALUE_CALLS: EtcdCalls = {
   unary: {
     "etcdserverpb.KV/Range": unary({
@@ -115,17 +120,20 @@ export const KEY_VALUE_CALLS: EtcdCalls = {
   },
 };
 
-/** @throws {EtcdError} If a request names no key. */
+/** @throws {EtcdError} If the key is empty. */
 export function checkKey({ key }: { readonly key: Uint8Array }): void {
   if (key.length === 0) throw etcdError("emptyKey");
 }
 
-/** The rules for every Range, alone or as a step of a transaction. */
+/** Validates a Range request, either standalone or inside a transaction. */
 export function checkRange(range: RangeRequest): void {
   checkKey(range);
 }
 
-/** The rules for every Put, alone or as a step of a transaction, whether that is taken or not. */
+/**
+ * Validates a Put request, either standalone or in any branch of a transaction, including the
+ * branch that is not executed.
+ */
 function checkPut(put: PutRequest): void {
   checkKey(put);
   if (put.ignoreValue && put.value.length > 0) throw etcdError("valueProvided");
@@ -134,9 +142,9 @@ function checkPut(put: PutRequest): void {
 }
 
 /**
- * Looks at all but whether a key is written twice.
+ * Validates a transaction. The check for keys that are written twice is done separately.
  *
- * @param stepsMax What the transactions around this one leave to it.
+ * @param stepsMax The operation limit, minus the operations of the enclosing transactions.
  */
 function checkTransaction(
   { compare, success, failure }: TxnRequest,
@@ -183,7 +191,7 @@ async function anyRange(
   return rangeResponse(result, client.header(result.revision), client.node.leaseIds);
 }
 
-/** Reads as much of a range as the store answers at once. */
+/** Reads the first page of a range. The store limits the size of a page. */
 export async function firstPage(
   client: EtcdClient,
   { wanted, isSerializable }: { readonly wanted: KvRange; readonly isSerializable: boolean },
@@ -216,7 +224,10 @@ async function anyPut(
   return putResponse({ previous }, client.header(revision), client.node.leaseIds);
 }
 
-/** The command put costs less than a transaction of one step, and can do less. */
+/**
+ * Executes a put. Uses the cheaper `put` command if possible, and a single-step transaction for the
+ * options that need one.
+ */
 async function putStep(
   client: EtcdClient,
   step: KvPutOperation,
@@ -237,7 +248,8 @@ async function deleteRange(
   wait: Wait,
 ): Promise<Sendable<DeleteRangeResponse>> {
   checkKey(request);
-  // A transaction says what the revision is where nothing was deleted.
+  // Use a transaction, because its result includes the current revision even if nothing was
+  // deleted.
   const result = await carryOut(client, deleteOf(request), "delete", wait);
   return deleteResponse(result, client.header(result.revision), client.node.leaseIds);
 }
@@ -277,7 +289,8 @@ async function compact(
 ): Promise<Sendable<HeaderResponse>> {
   const command = { type: "compact", revision: Math.max(0, revision) } as const;
   const result = await client.command(command, wait);
-  // The store has nothing before the first revision, and refuses to forget it; an etcd agrees.
+  // The store can reject a compaction at or before the first revision, because there is nothing to
+  // discard. etcd accepts such a request, so report success.
   const keepsAll = result.type === "futureRevision" ||
     (result.type === "compacted" && result.keptFrom <= REVISION_FIRST);
   if (keepsAll && revision >= 0 && revision <= REVISION_FIRST) {
@@ -286,7 +299,7 @@ async function compact(
   return { header: client.header(expectResult(result, "history").revision) };
 }
 
-/** Carries out one step as a transaction. */
+/** Executes one operation as a single-step transaction. */
 async function carryOut<Type extends "put" | "delete">(
   client: EtcdClient,
   step: KvOperation & { readonly type: Type },
@@ -298,7 +311,7 @@ async function carryOut<Type extends "put" | "delete">(
   return results[0] as Extract<KvOperationResult, { readonly type: typeof type }>;
 }
 
-/** One that writes nothing: it enters no log, and is answered by this node. */
+/** Executes a read-only transaction on this node, without writing a log entry. */
 async function readTransaction(
   client: EtcdClient,
   transaction: KvTransaction,
@@ -315,7 +328,7 @@ async function readTransaction(
   });
 }
 
-/** Reads what is missing of the ranges in a transaction. */
+/** Reads the remaining pages of every range in a transaction result. */
 async function wholeRanges(
   client: EtcdClient,
   { then, else: otherwise }: KvTransaction,
@@ -336,22 +349,24 @@ async function wholeRanges(
 }
 
 /**
- * The store can read some revisions that an etcd does not have: the one before those that it keeps,
- * and the indexes behind its last change.
+ * Rejects revisions that the store can read but etcd would reject: the revision just before the
+ * retained history, and log indexes after the last change of a key.
  */
 function checkRevision({ node }: EtcdClient, { revision }: KvRange, lastChange: Index): void {
-  // An empty store says that it is at 1, as an etcd is.
+  // An empty store reports revision 1, as etcd does.
   if (revision > Math.max(1, lastChange)) throw etcdError("futureRevision");
   if (revision > 0 && revision < node.keptFrom) throw etcdError("compacted");
 }
 
-/** The first revision there is: it was before any command. */
+/** The revision of an empty store, before any command. */
 const REVISION_FIRST = 1;
 
 /**
- * The same transaction, which asks for a revision that is forgotten where it asked for the one
- * before those that are kept. What it reads is judged when it is applied, and only in the branch
- * that is taken.
+ * Returns a copy of the transaction in which every range older than `keptFrom` reads
+ * `REVISION_FIRST` instead, so that the store rejects it as compacted. Otherwise the store would
+ * accept revision `keptFrom - 1`, which etcd rejects. The error cannot be thrown here, because it
+ * applies only to the branch that is executed, and that branch is chosen when the transaction is
+ * applied.
  */
 function withoutForgotten(transaction: KvTransaction, keptFrom: Index): KvTransaction {
   const adapt = (step: KvOperation): KvOperation => {
@@ -364,9 +379,9 @@ function withoutForgotten(transaction: KvTransaction, keptFrom: Index): KvTransa
 }
 
 /**
- * Reads the newest revision, and page after page what there is as of it; begins anew where that one
- * is forgotten before the last page. An etcd forgets nothing that is being read: so the last time
- * all is read at once.
+ * Runs a multi-page read. If the read is for the newest revision and that revision is compacted
+ * before the last page, the read restarts. In etcd a compaction never fails a running read, so the
+ * last attempt reads all pages without yielding to the event loop.
  */
 async function readWhole<Result>(
   client: EtcdClient,
@@ -377,7 +392,8 @@ async function readWhole<Result>(
     try {
       if (reads < READS_MAX) return await read(false);
       return await RangeTurns.at(client.node).pass(async () => {
-        // What this node answers as it is comes without a turn for others.
+        // Catch up first, so that the read can use local queries, which complete without yielding
+        // to the event loop.
         await catchUp(client);
         return await read(true);
       });
@@ -390,9 +406,9 @@ async function readWhole<Result>(
 }
 
 /**
- * Whether this node may answer a range as it is. Where it has not come to the revision that is
- * asked for, its client has heard of that from another node: etcd's transactions in software read
- * so.
+ * True if this node may serve the range from its local state: the request is serializable, and the
+ * node has reached the requested revision. A client can request a newer revision that it got from
+ * another node. etcd's software transactional memory (STM) client does this.
  */
 export function isForThisNode(
   { node }: EtcdClient,
@@ -401,7 +417,10 @@ export function isForThisNode(
   return serializable && revision <= node.lastChange;
 }
 
-/** The same of a transaction that reads: every range has to allow it. */
+/**
+ * True if this node may serve a read-only transaction from its local state. Every step must be a
+ * range that passes `isForThisNode`.
+ */
 function isSerializable(client: EtcdClient, { success, failure }: TxnRequest): boolean {
   const steps: readonly RequestOp[] = [...success, ...failure];
   return steps.length > 0 &&
@@ -414,12 +433,12 @@ async function namedLeases(client: EtcdClient, ids: readonly bigint[]): Promise<
   return leases;
 }
 
-/** Whether a put has nothing but a key, which the store takes, and a value. */
+/** True if the put has only a key within the size limit and a value, with no lease or options. */
 function isPlainPut({ key, lease, prevKv, ignoreValue, ignoreLease }: PutRequest): boolean {
   return key.length <= KEY_BYTES_MAX && lease === 0n && !prevKv && !ignoreValue && !ignoreLease;
 }
 
-/** Whether a range asks for one key as it is now, with its value. */
+/** True if the request reads the current value of a single key, with no filters. */
 function isPlainRange(request: RangeRequest): boolean {
   return request.rangeEnd === undefined && request.limit === 0 && request.revision === 0 &&
     !request.keysOnly && !request.countOnly &&
@@ -428,9 +447,9 @@ function isPlainRange(request: RangeRequest): boolean {
 }
 
 /**
- * The transaction that Kubernetes writes everything by, as a conditional put: that costs the
- * cluster no more than a plain one. It puts a key where its revision is still the same, and else
- * does nothing but read it. Null for any other.
+ * Converts the transaction that Kubernetes uses for all writes into a conditional put, which is as
+ * cheap as a plain put. That transaction puts a key if its mod revision is unchanged, and otherwise
+ * at most reads the key. Returns null for any other transaction.
  */
 export function conditionalPutOf({ compare, success, failure }: TxnRequest): KvPut | null {
   if (compare.length !== 1 || success.length !== 1 || failure.length > 1) return null;
@@ -446,15 +465,21 @@ export function conditionalPutOf({ compare, success, failure }: TxnRequest): KvP
   return { type: "put", key, value: put.value, condition, returnPrevious: false };
 }
 
-/** How the result of a simple command or query becomes the response to a request. */
+/** Converts the result of a simple command or query directly into a response. */
 interface FastPath<Request, Response> {
-  /** Is called as the store answers, and keeps no bytes. Null where the result is not simple. */
+  /**
+   * Builds the response, or returns null if the result needs the slow path. Called synchronously
+   * when the store returns the result. Must not retain `result`, whose buffer is reused.
+   */
   respond(
     result: Uint8Array,
     client: EtcdClient,
     request: Request,
   ): Sendable<Response> | Uint8Array | null;
-  /** Answers then: nothing has happened. */
+  /**
+   * The slow path, used if `respond` returns null. The fast attempt has not changed any data in
+   * that case.
+   */
   otherwise(client: EtcdClient, request: Request, wait: Wait): Promise<Sendable<Response>>;
 }
 
@@ -470,7 +495,8 @@ const PLAIN_RANGE: FastPath<RangeRequest, RangeResponse> = {
   respond(result, client, { key }) {
     const item = readGetResult(result);
     if (item === null) return null;
-    // A get tells neither the lease nor the last change: they are the node's at this moment.
+    // The result of a get has neither the lease id nor the store's revision. Read both from the
+    // node now, before it applies another entry.
     const { node } = client;
     const leaseId = node.leaseOf(key);
     if (leaseId === 0 || !item.found) {
@@ -483,7 +509,10 @@ const PLAIN_RANGE: FastPath<RangeRequest, RangeResponse> = {
   otherwise: anyRange,
 };
 
-/** Where the compare has failed, the whole transaction says what is there. */
+/**
+ * If the comparison fails, the full transaction is run as a fallback to return the key's current
+ * value.
+ */
 const CONDITIONAL_PUT: FastPath<TxnRequest, TxnResponse> = {
   respond(result, { node }) {
     const done = readPutResult(result);
@@ -492,7 +521,10 @@ const CONDITIONAL_PUT: FastPath<TxnRequest, TxnResponse> = {
   otherwise: anyTransaction,
 };
 
-/** A request on a fast path: one object, and neither a promise nor a closure. */
+/**
+ * The state of one fast-path request. It is a single object, to avoid allocating a promise or a
+ * closure per request.
+ */
 class FastAnswer<Request, Response> implements ResultTaker {
   readonly #path: FastPath<Request, Response>;
   readonly #client: EtcdClient;
@@ -519,7 +551,8 @@ class FastAnswer<Request, Response> implements ResultTaker {
     const reply = this.#reply;
     const response = this.#path.respond(result, this.#client, this.#request);
     if (response !== null) reply.send(response);
-    // To ask again would take a second entry, and may write what its client has given up.
+    // The client has given up, so skip the fallback. It would cost a second log entry, and could
+    // perform a write that the client has abandoned.
     else if (reply.aborted) reply.fail(etcdError("timedOut"));
     else sendWhenThere(this.#path.otherwise(this.#client, this.#request, reply), reply);
   }
@@ -529,7 +562,10 @@ class FastAnswer<Request, Response> implements ResultTaker {
   }
 }
 
-/** Those of each node; a cluster that has not formed has no id yet. */
+/**
+ * Response encoders, one per node. They are created lazily, because the cluster id is unknown until
+ * the cluster has formed.
+ */
 const hotResponses = new WeakMap<EtcdNode, HotResponses>();
 
 function responsesOf(node: EtcdNode): HotResponses {

@@ -1,8 +1,8 @@
 /**
- * The service Lease of etcd's API. Its times are whole seconds.
+ * etcd's Lease service. Its TTLs are in whole seconds.
  *
- * To keep a lease alive is a command, like any other write: so it ends at the same entry on all
- * nodes, and in its time whoever leads.
+ * A keep-alive is replicated as a command, like any other write. A lease therefore expires at the
+ * same log entry on all nodes, and a leader change does not reset its TTL.
  *
  * @module
  */
@@ -36,12 +36,14 @@ import {
 } from "../etcd_calls.ts";
 import { etcdError } from "../etcd_error.ts";
 
-/** The least time of a lease, in seconds, as in an etcd with its default settings. */
+/** Minimum lease TTL in seconds, the same as in etcd with default settings. */
 const TTL_MIN = 2;
-/** More than this is refused; what is above our own limit is lowered to that. */
+/**
+ * Largest accepted TTL, in seconds. An accepted TTL that exceeds `TTL_MS_MAX` is lowered to that
+ * limit.
+ */
 const TTL_MAX = 9_000_000_000;
 
-/** The calls of the service. */
 export const LEASE_CALLS: EtcdCalls = {
   unary: {
     "etcdserverpb.Lease/LeaseGrant": unary({
@@ -131,7 +133,7 @@ async function tellTimeToLive(
   }
 }
 
-/** Those that end first come first. */
+/** Lists all leases, sorted by remaining time, shortest first. */
 async function list(client: EtcdClient): Promise<Sendable<LeaseLeasesResponse>> {
   const leases: KvLease[] = [];
   for (let more = true; more;) {
@@ -145,17 +147,18 @@ async function list(client: EtcdClient): Promise<Sendable<LeaseLeasesResponse>> 
 }
 
 /**
- * Answers each request, in order: some clients tell the answers apart by nothing else. Many are
- * under way at once, as a client may keep thousands of leases by one stream.
+ * The LeaseKeepAlive stream. Responses are sent in request order, because some clients match
+ * responses to requests only by order. Keep-alives run concurrently, because a client may renew
+ * thousands of leases over one stream.
  */
 class KeepAliveStream implements RequestStream<LeaseKeepAliveRequest> {
   readonly #client: EtcdClient;
   readonly #responses: ResponseStream<LeaseKeepAliveResponse>;
   readonly #over = new AbortController();
-  /** The leases that are still to be kept alive. */
+  /** Ids of the leases whose keep-alive has not started yet. */
   #waiting: bigint[] = [];
   #underWay = 0;
-  /** Settles when the last of those is answered. */
+  /** Settles after the response to the most recently started keep-alive has been sent. */
   #answered: Promise<void> = Promise.resolve();
   #hasEnded = false;
 
@@ -165,7 +168,7 @@ class KeepAliveStream implements RequestStream<LeaseKeepAliveRequest> {
   }
 
   message({ id }: LeaseKeepAliveRequest): void {
-    // Nobody has more leases than there can be.
+    // Bound the queue. No client can have more than `LEASES_MAX` leases.
     if (this.#waiting.length >= LEASES_MAX) return this.#finish(etcdError("tooManyRequests"));
     this.#waiting.push(id);
     this.#goOn();
@@ -216,7 +219,7 @@ class KeepAliveStream implements RequestStream<LeaseKeepAliveRequest> {
       );
       await before;
       if (signal.aborted) return;
-      // One that is gone has no time: that is how clients learn of it.
+      // A TTL of 0 signals to the client that the lease no longer exists.
       const ttl = result === null ? 0 : secondsOf(expectResult(result, "lease").lease.ttlMs);
       this.#responses.send({ header: client.header(), id, ttl });
     } catch (error) {
@@ -228,8 +231,11 @@ class KeepAliveStream implements RequestStream<LeaseKeepAliveRequest> {
 }
 
 /**
- * Asks for something by the own id of a lease; null where there is none. Another node may have
- * granted it a moment ago, or another lease that has the same id since: any read waits for that.
+ * Translates an etcd lease id to the internal lease id and calls `ask` with it. Returns null if the
+ * lease does not exist.
+ *
+ * If the lease is not found, this node catches up with the leader and tries again. Another node may
+ * have just granted the lease, or a new lease with the same etcd id.
  */
 async function withLease(
   client: EtcdClient,
@@ -252,7 +258,10 @@ function etcdIdOf({ id, etcdId }: KvLease): bigint {
   return etcdId === undefined ? BigInt(id) : parseEtcdId(etcdId)!;
 }
 
-/** Leases of other clients may live for less than a second: 0 would say that they are gone. */
+/**
+ * Converts a TTL to whole seconds, with a minimum of 1. Leases created through the native API can
+ * be shorter than a second, and etcd clients treat a TTL of 0 as expired.
+ */
 function secondsOf(ttlMs: number): number {
   return Math.max(1, Math.floor(ttlMs / 1000));
 }

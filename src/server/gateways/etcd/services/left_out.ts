@@ -1,5 +1,6 @@
 /**
- * Calls of etcd's API for what is done in another way here: each says in which.
+ * Stubs for unsupported etcd API calls. Each stub returns an error that explains what to use
+ * instead.
  *
  * @module
  */
@@ -9,13 +10,13 @@ import { Empty } from "../../../../core/wire/etcd/cluster_messages.ts";
 import { stream, type StreamCall, unary, type UnaryCall } from "../etcd_calls.ts";
 import { EtcdError, GRPC_STATUS } from "../etcd_error.ts";
 
-/** A call that is left out. */
+/** Returns a unary call that always fails with UNIMPLEMENTED. */
 export function leftOut(what: EtcdLeftOut, ...json: readonly string[]): UnaryCall {
   const answer = (): Promise<never> => Promise.reject(leftOutError(what));
   return unary({ request: Empty, response: Empty, json, answer }) as UnaryCall;
 }
 
-/** The same for calls that send many messages. */
+/** Returns a streaming call that always fails with UNIMPLEMENTED. */
 export function leftOutStream(what: EtcdLeftOut, ...json: readonly string[]): StreamCall {
   return stream({
     request: Empty,

@@ -1,8 +1,12 @@
 /**
- * The queues for locks and elections. Whoever wants a turn puts a key below the name, which belongs
- * to a lease: `NAME/LEASE`, with the id of the lease in hexadecimal. It is the turn of the key that
- * was created first. Most clients of etcd do this by themselves, and so does this project's own
- * (client/recipes/lock.ts): they all wait for each other, and for those who ask a service.
+ * The wait queues behind locks and elections.
+ *
+ * A client joins a queue by putting the key `NAME/LEASE`, attached to its lease. `LEASE` is the
+ * lease id in hexadecimal. The key with the lowest create revision holds the lock.
+ *
+ * Most etcd client libraries implement this protocol themselves, and so does this project's client
+ * (client/recipes/lock.ts). They all share the same queues with the callers of the Lock and
+ * Election services.
  *
  * @module
  */
@@ -28,35 +32,44 @@ import { expectResult } from "../cluster/refusal.ts";
 import { etcdError } from "../etcd_error.ts";
 import { LastingWatch } from "../watches/lasting_watch.ts";
 
-/** A place in a queue, first of all now. */
+/** A queue entry that has reached the front of its queue, and so holds the lock. */
 export interface Turn {
   readonly key: Uint8Array;
-  /** By the id that clients of etcd know. */
+  /** The etcd lease id, as seen by etcd clients. */
   readonly lease: bigint;
-  /** When the key was created: greater than that of everybody before. */
+  /**
+   * Fencing token: the key's create revision. It is greater than the token of every previous
+   * holder.
+   */
   readonly token: Index;
-  /** The last change of all when it was found to be first. */
+  /** The store's revision when the entry was found at the front of the queue. */
   readonly revision: Index;
 }
 
-/** What somebody wants a turn for. */
+/** A request to join the queue of a lock or an election. */
 export interface Candidate {
   readonly name: Uint8Array;
-  /** By the id that clients of etcd know; 0 for a new one that nobody keeps alive. */
+  /** The etcd lease id. If 0, a new lease is granted, which is never renewed. */
   readonly lease: bigint;
-  /** What others read; null to leave it as it is where the lease has a place already. */
+  /**
+   * The value to store in the queue key. Null keeps the current value if the lease already has a
+   * key in the queue.
+   */
   readonly value: Uint8Array | null;
 }
 
 const NO_BYTES = new Uint8Array(0);
 const encoder = new TextEncoder();
 
-/** The keys of all who want a turn. */
+/** Returns the key range of the queue with this name. */
 export function queueOf(name: Uint8Array): KvKeys {
   return prefixRange(joinBytes([name, encoder.encode("/")]));
 }
 
-/** Reads which of some keys was created first, as of a revision; 0 for now. */
+/**
+ * Builds a query for the key in `keys` with the lowest create revision. It reads at `revision`, or
+ * the current state if `revision` is 0.
+ */
 export function firstOf(keys: KvKeys, revision: Index = 0): KvRange {
   return {
     ...PLAIN_RANGE,
@@ -67,12 +80,15 @@ export function firstOf(keys: KvKeys, revision: Index = 0): KvRange {
   };
 }
 
-/** The key that such a read has found. */
+/** Returns the first entry of a range result, if there is one. */
 function foundBy(result: KvOperationResult | undefined): KvEntry | undefined {
   return result?.type === "range" ? result.entries[0] : undefined;
 }
 
-/** Does something where a key is still the one that was created then; 0: where there is none. */
+/**
+ * Builds a transaction that runs `then` if the key has the given create revision. A create revision
+ * of 0 means that the key must not exist.
+ */
 export function whereCreated(
   key: Uint8Array,
   createRevision: Index,
@@ -88,14 +104,14 @@ export function whereCreated(
   return { type: "transaction", compares: [isSame], then: [then], else: otherwise };
 }
 
-/** Writes what somebody says who has a place. */
+/** Builds the operation that writes a queue key and attaches it to the lease. */
 export function putPlace(key: Uint8Array, value: Uint8Array, leaseId: Index): KvPutOperation {
   const lifetime = { type: "lease", leaseId } as const;
   const isPlain = { returnPrevious: false, keepValue: false, keepLease: false };
   return { type: "put", key, value, ...isPlain, lifetime };
 }
 
-/** Gives up a place; tells the last revision. */
+/** Deletes the queue key if its create revision is still `token`. Returns the store's revision. */
 export async function leave(client: EtcdClient, key: Uint8Array, token: Index): Promise<Index> {
   const remove = { type: "delete", keys: keyRange(key), returnPrevious: false } as const;
   const left = await client.command(whereCreated(key, token, remove));
@@ -103,9 +119,10 @@ export async function leave(client: EtcdClient, key: Uint8Array, token: Index): 
 }
 
 /**
- * Waits for a turn, behind all who came before. A lease that has a place keeps it.
+ * Joins the queue and waits until the candidate is first. If the lease already has a key in the
+ * queue, that key keeps its position.
  *
- * @param signal Aborted when nobody waits any more: a new place is given up then.
+ * @param signal Cancels the wait. A queue key that this call created is then deleted.
  */
 export async function awaitTurn(
   client: EtcdClient,
@@ -121,7 +138,7 @@ export async function awaitTurn(
   try {
     return await turnOf(client, candidate, leaseId, signal);
   } catch (error) {
-    // Nobody knows of the lease, and its place ends with it.
+    // The client does not know this lease, so revoke it here. That also deletes the queue key.
     await client.command({ type: "leaseRevoke", leaseId }).catch(() => {});
     throw error;
   }
@@ -136,7 +153,8 @@ async function turnOf(
   const lease = wantedLease === 0n ? client.node.leaseIds.theirs(leaseId) : wantedLease;
   const key = joinBytes([name, encoder.encode(`/${lease.toString(16)}`)]);
   const put = putPlace(key, value ?? NO_BYTES, leaseId);
-  // Goes through also where nobody waits any more: only a place that is known can be given up.
+  // Do not cancel this command if the client gives up. Its result is needed to delete the queue key
+  // again.
   const asked = await client.command(whereCreated(key, 0, put, [firstOf(keyRange(key))]));
   const { succeeded: isNew, revision, results } = expectResult(asked, "transaction");
   const token = isNew ? revision : foundBy(results[0])!.createRevision;
@@ -144,7 +162,7 @@ async function turnOf(
     if (!isNew && value !== null) await client.command(whereCreated(key, token, put));
     return { key, lease, token, revision: await untilFirst(client, { name, key, token }, signal) };
   } catch (error) {
-    // Where that is not possible the place ends with its lease.
+    // If the delete fails, the key is removed when its lease expires.
     if (isNew && wantedLease !== 0n) await leave(client, key, token).catch(() => {});
     throw error;
   }
@@ -165,7 +183,7 @@ async function untilFirst(
     signal.throwIfAborted();
     const looked = await client.query(whereCreated(key, token, lastBefore));
     const { succeeded: isThere, results, revision } = expectResult(looked, "transaction");
-    // The lease has ended meanwhile, or somebody has taken the place away.
+    // The lease has expired, or another client has deleted the queue key.
     if (!isThere) throw etcdError("leaseNotFound");
     const before = foundBy(results[0]);
     if (before === undefined) return revision;
@@ -174,24 +192,27 @@ async function untilFirst(
   }
 }
 
-/** Whether a key is not any more what it was: one that goes may come again at the same revision. */
+/**
+ * True if the change ends the previous life of the key. This includes a put that creates the key,
+ * because a key can be deleted and created again in the same revision.
+ */
 export function isGone({ op, createRevision, revision }: KvChange): boolean {
   return op !== "put" || createRevision === revision;
 }
 
-/** What {@linkcode untilChange} hears of. */
+/** Options for {@linkcode untilChange}. */
 export interface WatchedChanges {
   readonly keys: KvKeys;
   readonly from: Index;
   readonly signal: AbortSignal;
-  /** Whether it takes more now; always unless given. */
+  /** Backpressure: changes are delivered only while this returns true. Default: always true. */
   readonly takesMore?: () => boolean;
 }
 
 /**
- * Hears what changes until it has heard enough.
+ * Watches the keys until `isEnough` returns true for a change.
  *
- * @returns The revision of that change; 0 where that is not known, as the history has passed.
+ * @returns The revision of that change, or 0 if the watched history was compacted.
  */
 export function untilChange(
   client: EtcdClient,

@@ -1,5 +1,6 @@
 /**
- * The service Lock of etcd's API, for clients that do not keep the queue themselves.
+ * etcd's Lock service, for clients that do not implement the lock queue themselves (see
+ * lock_queue.ts).
  *
  * @module
  */
@@ -15,7 +16,6 @@ import { type EtcdCalls, unary } from "../etcd_calls.ts";
 import { checkKey } from "./key_value_service.ts";
 import { awaitTurn } from "./lock_queue.ts";
 
-/** The calls of the service. */
 export const LOCK_CALLS: EtcdCalls = {
   unary: {
     "v3lockpb.Lock/Lock": unary({

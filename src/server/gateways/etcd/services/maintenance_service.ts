@@ -1,5 +1,5 @@
 /**
- * The service Maintenance of etcd's API: how a node is, what is the matter with it, and who leads.
+ * etcd's Maintenance service: node status, alarms, key hashes and leadership transfer.
  *
  * @module
  */
@@ -34,7 +34,6 @@ import { type EtcdCalls, unary } from "../etcd_calls.ts";
 import { leftOut, leftOutStream } from "./left_out.ts";
 import { isStuckAlarm } from "../../../../core/wire/messages/node_status.ts";
 
-/** The calls of the service. */
 export const MAINTENANCE_CALLS: EtcdCalls = {
   unary: {
     "etcdserverpb.Maintenance/Status": unary({
@@ -49,7 +48,7 @@ export const MAINTENANCE_CALLS: EtcdCalls = {
       json: ["maintenance/alarm"],
       answer: (client, request) => Promise.resolve(alarm(client, request)),
     }),
-    // Nothing is left behind by what was deleted.
+    // A no-op, because deleted keys leave no fragmented space to reclaim.
     "etcdserverpb.Maintenance/Defragment": unary({
       request: DefragmentRequest,
       response: HeaderResponse,
@@ -95,7 +94,7 @@ function status(client: EtcdClient): Sendable<MessageValue<typeof StatusResponse
     header: client.header(),
     version: ETCD_VERSION,
     dbSize,
-    // What the keys take in memory may be more than what they take on the disk.
+    // Cap at `dbSize`, because the keys can use more bytes in memory than on disk.
     dbSizeInUse: Math.min(dbSize, readings.quota?.usedBytes ?? dbSize),
     dbSizeQuota: readings.quota?.quotaBytes ?? 0,
     leader: BigInt(leaderId),
@@ -113,16 +112,17 @@ function status(client: EtcdClient): Sendable<MessageValue<typeof StatusResponse
   };
 }
 
-/** An alarm in the words of etcd. */
+/** An alarm in etcd's format. */
 export type Alarm = { readonly memberId: bigint; readonly alarm: "NOSPACE" | "CORRUPT" };
 
-/** What somebody must act upon, as etcd knows it. */
+/** Maps the problems that this node reports to etcd's NOSPACE and CORRUPT alarms. */
 export function alarmsOf({ status, quota, raft }: NodeReadings): readonly Alarm[] {
   const isFull = quota?.fullness === 2 || raft?.isFull === true;
   const own = BigInt(status.nodeId);
   return [
     ...(isFull ? [{ memberId: own, alarm: "NOSPACE" } as const] : []),
-    // It has no word for a stuck node, whose data are sound.
+    // Skip stuck nodes. Their data is intact, so CORRUPT would be wrong, and etcd has no other
+    // suitable alarm.
     ...status.alarms.filter((alarm) => !isStuckAlarm(status, alarm)).map((
       { nodeId },
     ) => ({ memberId: BigInt(nodeId), alarm: "CORRUPT" } as const)),
@@ -130,8 +130,9 @@ export function alarmsOf({ status, quota, raft }: NodeReadings): readonly Alarm[
 }
 
 /**
- * Alarms end with their cause, so nobody has to disarm them, and nobody can raise one. A leader
- * tells of full disks elsewhere, too: clients do not reach those nodes.
+ * Handles the Alarm call. Only GET has an effect: alarms clear automatically when their cause is
+ * fixed, and clients cannot raise them. The leader also reports the full disks of other nodes,
+ * because clients do not reach those nodes.
  */
 function alarm(
   client: EtcdClient,
@@ -154,8 +155,8 @@ function alarm(
 }
 
 /**
- * The hash of all keys as this node has them, as of a revision; 0 for the newest. Whatever else
- * happens meanwhile, nodes that hold the same have the same hash.
+ * Hashes all keys in this node's local state at `revision`, or at the newest revision if it is 0.
+ * Nodes with the same data return the same hash, regardless of concurrent writes.
  */
 async function hashKeys(
   client: EtcdClient,

@@ -1,9 +1,10 @@
 /**
- * The call RangeStream of etcd 3.7's service KV: a range in parts, which together are the answer to
- * Range. Only the last has the header, `more` and `count`.
+ * The RangeStream call of etcd 3.7's KV service. It returns the result of a Range request in
+ * several messages. Only the last message has the header, `more` and `count`.
  *
- * A part is a page of the store, and is read when the client has taken the one before. So a node
- * holds little for a range of any size; but a client that is too slow finds the revision forgotten.
+ * Each message holds one page from the store, and the next page is read only when the client can
+ * accept more data. A range of any size therefore needs little memory. If the client is too slow,
+ * the revision may be compacted, and the call then fails.
  *
  * @module
  */
@@ -19,7 +20,7 @@ import { etcdKeyValue, rangeOf } from "../key_value/key_value_requests.ts";
 import { nextPage } from "../key_value/whole_range.ts";
 import { checkRange, firstPage, isForThisNode } from "./key_value_service.ts";
 
-/** The call; etcd's gateway for JSON does not have it. */
+/** RangeStream has no JSON path, because etcd's JSON gateway does not offer it. */
 export const RANGE_STREAM_CALLS: EtcdCalls = {
   streams: {
     "etcdserverpb.KV/RangeStream": stream({
@@ -35,7 +36,7 @@ class RangeStream implements RequestStream<RangeRequest> {
   readonly #responses: ResponseStream<RangeStreamResponse>;
   #isAsked = false;
   #isCancelled = false;
-  /** Ends the wait for the client to read. */
+  /** Resumes the sender that is waiting for the client to read. */
   #wake: () => void = () => {};
 
   constructor(client: EtcdClient, responses: ResponseStream<RangeStreamResponse>) {
@@ -44,7 +45,7 @@ class RangeStream implements RequestStream<RangeRequest> {
   }
 
   message(request: RangeRequest): void {
-    // Whatever follows the request is none.
+    // Ignore any message after the first.
     if (this.#isAsked) return;
     this.#isAsked = true;
     const finish = (error: Error | null): void => this.#responses.finish(error);
@@ -88,7 +89,8 @@ class RangeStream implements RequestStream<RangeRequest> {
   }
 
   async #untilTaken(): Promise<void> {
-    // Of what it knows a node answers at once, and nobody else would have their turn.
+    // Yield to the event loop. Local reads complete immediately, so a large range would otherwise
+    // block all other work.
     await nextTurn(this.#client.node.clock);
     while (!this.#responses.takesMore && !this.#isCancelled) {
       await new Promise<void>((resolve) => void (this.#wake = resolve));
@@ -96,7 +98,10 @@ class RangeStream implements RequestStream<RangeRequest> {
   }
 }
 
-/** The rules of Range, and what etcd leaves to that call. */
+/**
+ * Validates the request like a Range, and rejects the options that etcd does not support in
+ * RangeStream.
+ */
 function checkStreamed(request: RangeRequest): void {
   checkRange(request);
   const refusal = (what: string): EtcdError =>

@@ -1,15 +1,16 @@
 /**
- * The service Watch of etcd's API. One stream carries many watches, which its client knows by
- * numbers.
+ * etcd's Watch service. One stream carries many watches, each with a numeric id.
  *
- * - A client learns the number of a watch from the order of the answers. So whatever it asks for
- *   while a watch begins waits until that has begun.
- * - The revision in a header says up to where a watch was told everything: a client that loses the
- *   stream goes on behind it. Only that a watch was created is told with the last change.
- * - Progress is told for all watches of a stream at once: each was told everything up to one
- *   revision, which is never less than one that was sent before.
- * - A watch hears of no progress before its start. Its client may come from a node that is further
- *   than this one: it would go on from there, and be told again what it knows.
+ * - A client matches watch ids to its create requests by the order of the responses. Requests that
+ *   arrive while a watch is starting are therefore queued until that watch has started.
+ * - The revision in a response header means that the watch has received all events up to that
+ *   revision. A client that loses the stream resumes after that revision. The exception is the
+ *   "created" response, which may carry the revision of the store's last change.
+ * - A progress response covers all watches of the stream. Each watch has received all events up to
+ *   the reported revision, which is never lower than a revision that was sent earlier.
+ * - A watch receives no progress response below its start revision. Its client may have come from a
+ *   node that is ahead of this one. The client would resume from the lower revision and receive
+ *   duplicate events.
  *
  * @module
  */
@@ -40,26 +41,25 @@ import { LastingWatch } from "../watches/lasting_watch.ts";
 import { MissedRoom } from "../watches/missed_room.ts";
 import { WatchEvents } from "../watches/watch_events.ts";
 
-/** Stands for no watch, or for all of a stream. */
+/** The watch id of a response that belongs to no watch, or to all watches of the stream. */
 const NO_WATCH = -1n;
 
-/** How soon the watches of a stream are asked again how far they are, in milliseconds. */
+/** Delay before a pending progress request is checked again, in milliseconds. */
 const PROGRESS_RETRY_MS = 10;
 
-/** What a request or an event takes besides keys and values, roughly, in bytes. */
+/** Approximate overhead of a request or an event in bytes, excluding keys and values. */
 const MESSAGE_BYTES = 64;
 
 const NO_KEY = new Uint8Array(0);
 const FIRST_KEY = new Uint8Array(1);
 
-/** How clients read statuses in the reason why a watch has ended. */
+/** The gRPC status names that clients expect in the `cancelReason` of a watch. */
 const STATUS_NAMES: Readonly<Partial<Record<number, string>>> = {
   [GRPC_STATUS.invalidArgument]: "InvalidArgument",
   [GRPC_STATUS.permissionDenied]: "PermissionDenied",
   [GRPC_STATUS.resourceExhausted]: "ResourceExhausted",
 };
 
-/** The calls of the service. */
 export const WATCH_CALLS: EtcdCalls = {
   streams: {
     "etcdserverpb.Watch/Watch": stream({
@@ -71,19 +71,26 @@ export const WATCH_CALLS: EtcdCalls = {
   },
 };
 
-/** One watch of a client. */
+/** A watch with its id in the stream. */
 interface NumberedWatch {
   readonly id: bigint;
   readonly request: WatchCreateRequest;
   readonly watch: LastingWatch;
-  /** For what it missed and was not told yet. */
+  /** Memory reserved for past events that are being batched for this watch. */
   readonly missed: MissedRoom;
 }
 
-/** The watch of each client that puts a revision together which comes in parts. */
+/**
+ * For each client, the one watch that may continue to buffer a revision that arrives in several
+ * chunks.
+ */
 const holders = new WeakMap<EtcdClient, LastingWatch>();
 
-/** One at a time takes the second part, which bounds what all of them keep; others go on later. */
+/**
+ * True if the watch may receive more changes. Per client, only one watch at a time may continue an
+ * incomplete revision, which bounds the total buffer size. The other watches wait after their first
+ * chunk.
+ */
 function mayHold(client: EtcdClient, watch: LastingWatch): boolean {
   if (!watch.isHolding) return true;
   if (holders.get(client)?.isHolding !== true) holders.set(client, watch);
@@ -95,22 +102,30 @@ class WatchStream implements RequestStream<WatchRequest> {
   readonly #responses: ResponseStream<WatchResponse>;
   readonly #watches = new Map<bigint, NumberedWatch>();
   #nextId = 0n;
-  /** The watch that is about to begin. */
+  /** The watch that is starting and has not sent its "created" response yet, or null. */
   #beginning: NumberedWatch | null = null;
-  /** What was asked for since. */
+  /** Requests that arrived while a watch was starting. */
   #waiting: WatchRequest[] = [];
   #waitingBytes = 0;
-  /** The largest revision that was sent. */
+  /** The highest revision sent on this stream. */
   #sentRevision: Index = 0;
-  /** What the client knew to be applied when it asked for progress. */
+  /** The last log index that the client knew to be applied when it requested progress. */
   #knownIndex: Index = 0;
-  /** Up to where it wants to have been told everything; null before this node has applied that. */
+  /**
+   * The minimum revision for the pending progress response. Null until this node has applied
+   * `#knownIndex`.
+   */
   #wantedProgress: Index | null = null;
   #progressTimer: TimerHandle | null = null;
-  /** The watches that have told nothing since they began, or notices were due the last time. */
+  /**
+   * Watches that have sent no events since they started or since the last periodic progress
+   * notification.
+   */
   readonly #quiet = new Set<NumberedWatch>();
   #noticeTimer: TimerHandle | null = null;
-  /** For what watches have missed, and the client has yet to read. */
+  /**
+   * Memory reserved for batches of past events that were sent but that the client has not read yet.
+   */
   readonly #unread: MissedRoom;
 
   constructor(client: EtcdClient, responses: ResponseStream<WatchResponse>) {
@@ -127,7 +142,7 @@ class WatchStream implements RequestStream<WatchRequest> {
     if (this.#waitingBytes > WATCH_REQUESTS_BYTES_MAX) this.#end(etcdError("tooManyRequests"));
   }
 
-  /** What is watched goes on. */
+  /** The watches continue after the client closes its side of the stream. */
   ended(): void {}
 
   cancelled(): void {
@@ -143,7 +158,7 @@ class WatchStream implements RequestStream<WatchRequest> {
     if (this.#noticeTimer !== null) clock.clearTimer(this.#noticeTimer);
   }
 
-  /** The node looks by itself who takes more. */
+  /** Only releases memory. The node polls `takesMore` to resume the watches. */
   drained(): void {
     this.#unread.free();
   }
@@ -187,7 +202,8 @@ class WatchStream implements RequestStream<WatchRequest> {
       get takesMore() {
         return responses.takesMore && mayHold(client, watch);
       },
-      // Parts are small enough for every client.
+      // With fragmentation, each message is small enough for any client, so the client's message
+      // size limit does not apply.
       gatheredBytesMax: request.fragment
         ? WATCH_MISSED_BYTES_MAX
         : Math.min(WATCH_MISSED_BYTES_MAX, responses.messageBytesMax),
@@ -232,7 +248,8 @@ class WatchStream implements RequestStream<WatchRequest> {
   }
 
   #begun(watch: NumberedWatch, revision: Index): void {
-    // A client that has named no start takes the header for it.
+    // If the request has no start revision, the client uses the header's revision as its starting
+    // point.
     const isNamed = watch.request.startRevision > 0;
     this.#send({ watchId: watch.id, created: true }, isNamed ? undefined : revision);
     this.#goOn();
@@ -259,7 +276,8 @@ class WatchStream implements RequestStream<WatchRequest> {
   #refused(watch: NumberedWatch, { status, message }: EtcdError): void {
     const name = STATUS_NAMES[status];
     if (name === undefined) {
-      // This node will serve nobody: clients look for another one where the stream ends like this.
+      // This node cannot serve any watch. End the whole stream with UNAVAILABLE, so that the client
+      // switches to another node.
       return this.#end(new EtcdError(GRPC_STATUS.unavailable, message));
     }
     this.#forget(watch);
@@ -271,7 +289,10 @@ class WatchStream implements RequestStream<WatchRequest> {
     this.#goOn();
   }
 
-  /** No watch is beginning any more. What was asked for since has its turn when that is told. */
+  /**
+   * Marks the current watch as started. Queued requests are processed in a deferred callback, after
+   * the response for this watch has been sent.
+   */
   #goOn(): void {
     this.#beginning = null;
     if (this.#waiting.length > 0) this.#client.node.clock.defer(() => this.#takeWaiting());
@@ -301,14 +322,20 @@ class WatchStream implements RequestStream<WatchRequest> {
     this.#progressTimer = clock.setTimer(() => this.#tellProgress(), PROGRESS_RETRY_MS);
   }
 
-  /** To all watches in one message; or one by one, where the start of some is yet to come. */
+  /**
+   * Sends one progress response for all watches. If some watches start after `revision`, sends a
+   * separate response to each of the other watches instead.
+   */
   #sendProgress(revision: Index): void {
     const reached = [...this.#watches.values()].filter((watch) => isReached(watch, revision));
     const ids = reached.length === this.#watches.size ? [NO_WATCH] : reached.map(({ id }) => id);
     for (const watchId of ids) this.#send({ watchId }, revision);
   }
 
-  /** From time to time tells those who want it, and hear of nothing else, how far they are. */
+  /**
+   * Schedules the periodic progress notifications for watches that set `progressNotify` and had no
+   * events during the interval.
+   */
   #armNotices(): void {
     const { clock, watchProgressMs } = this.#client.node;
     this.#noticeTimer ??= clock.setTimer(() => {
@@ -319,7 +346,7 @@ class WatchStream implements RequestStream<WatchRequest> {
         this.#armNotices();
         const isQuiet = this.#quiet.has(numbered);
         this.#quiet.add(numbered);
-        // Nobody knows the number of one that has not begun.
+        // Skip a watch that is still starting, because the client does not know its id yet.
         if (!isQuiet || numbered === this.#beginning || !this.#responses.takesMore) continue;
         const revision = Math.min(watch.progress(), this.#client.node.lastChange);
         if (revision < this.#sentRevision || !isReached(numbered, revision)) continue;
@@ -328,7 +355,10 @@ class WatchStream implements RequestStream<WatchRequest> {
     }, watchProgressMs);
   }
 
-  /** The header has the revision, or else that of the last change. */
+  /**
+   * Sends a response. Its header carries `revision`, which defaults to the revision of the store's
+   * last change.
+   */
   #send(response: Sendable<WatchResponse>, revision?: Index, events?: WatchEvents): void {
     const header = this.#client.header(revision);
     this.#sentRevision = Math.max(this.#sentRevision, revision ?? this.#client.node.lastChange);
@@ -336,20 +366,26 @@ class WatchStream implements RequestStream<WatchRequest> {
   }
 }
 
-/** Whether a watch starts at `revision` or before. An empty store says that it is at 1. */
+/** True if the watch starts at or before `revision`. An empty store counts as revision 1. */
 function isReached({ request }: NumberedWatch, revision: Index): boolean {
   return request.startRevision <= Math.max(1, revision);
 }
 
-/** The keys that a client means, whose first key is a zero byte. */
+/**
+ * Converts the request's key range to the store's format. In etcd, the lowest possible key is a
+ * single zero byte.
+ */
 function keysOf({ key, rangeEnd: end }: WatchCreateRequest): KvKeys {
   const isFirst = key.length === 0 || (key.length === 1 && key[0] === 0);
   if (!isFirst) return { key, end };
-  // The node knows by the empty key that everything is meant.
+  // The node recognizes a watch of all keys by an empty start key.
   return isWithoutEnd({ key, end }) ? prefixRange(NO_KEY) : { key: FIRST_KEY, end };
 }
 
-/** Changes in parts that a client can join, each of which has at least one. */
+/**
+ * Splits changes into non-empty fragments of about `WATCH_PART_BYTES`, which the client
+ * reassembles.
+ */
 function partsOf(changes: readonly KvChange[]): KvChange[][] {
   const parts: KvChange[][] = [];
   let bytes = Infinity;

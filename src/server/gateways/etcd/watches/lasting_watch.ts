@@ -1,10 +1,13 @@
 /**
- * A watch that lasts as long as somebody wants it, and tells revisions whole.
+ * A watch that resumes automatically and delivers only complete revisions. It adapts the node's
+ * watches to what etcd clients expect:
  *
- * A node tells changes in pieces as they fit, and ends its watches where it cannot be relied upon
- * to hear of changes. Clients of etcd's API go on behind the last revision that they have seen, so
- * here one is told at once or not at all; and they know of no such end, so another watch of the
- * node takes over behind what was told, and nothing is missed or doubled.
+ * - The node may split the changes of one revision into chunks. etcd clients resume after the last
+ *   revision that they have seen, so this class buffers the chunks and delivers each revision
+ *   completely or not at all.
+ * - The node ends its watches if it may no longer be receiving changes. etcd clients do not expect
+ *   that, so this class opens a new watch after the last delivered revision. No change is lost or
+ *   duplicated.
  *
  * @module
  */
@@ -15,30 +18,44 @@ import type { KvChange, KvChanges, KvWatch } from "../../../../core/wire/message
 import type { Carried, EtcdClient, OpenWatch, WatchListener } from "../cluster/etcd_client.ts";
 import { EtcdError, GRPC_STATUS } from "../etcd_error.ts";
 
-/** How soon another watch of the node takes over, in milliseconds. */
+/** Delay before reopening the underlying watch after a transient error, in milliseconds. */
 const RETRY_MS = 50;
 
-/** What a change takes in memory besides keys and values, roughly, in bytes. */
+/** Approximate memory overhead of a change in bytes, excluding keys and values. */
 const CHANGE_BYTES = 160;
 
-/** Hears what becomes of a watch. No method throws, or asks the node for something. */
+/**
+ * Receives the events of a `LastingWatch`. Its methods must not throw or make requests to the node.
+ */
 export interface LastingWatchListener {
-  /** Whether it takes more now. */
+  /** Backpressure: true if the listener can accept more changes now. */
   readonly takesMore: boolean;
-  /** It has begun, and tells every change behind this revision; not called where it has ended. */
+  /**
+   * Called once when the watch has started. All changes after `revision` will be delivered. Not
+   * called if the watch ends before it starts.
+   */
   begun?(revision: Index): void;
-  /** So many bytes of what was missed are told at once, but for one revision; 0 unless given. */
+  /**
+   * Maximum size in bytes of a batch of past changes, while the watch catches up. A single revision
+   * may exceed it. Default: 0.
+   */
   readonly gatheredBytesMax?: number;
   /**
-   * Whether so many bytes more may wait for the rest of what was missed, to be told with it; never
-   * unless given.
+   * Returns true if `bytes` more may be buffered, so that past changes are delivered in one batch.
+   * Default: no batching.
    */
   mayGather?(bytes: number): boolean;
-  /** All changes of some revisions, in order; never empty. */
+  /** Receives all changes of one or more revisions, in order. The array is never empty. */
   changed(changes: readonly KvChange[]): void;
-  /** It has ended, as the history has passed it: another one may begin at this revision. */
+  /**
+   * Called if the watch has ended because the changes that it needs were compacted. A new watch can
+   * start at `keptFrom`.
+   */
   passed(keptFrom: Index): void;
-  /** It has ended, as it may not be, or cannot be meant. */
+  /**
+   * Called if the watch has ended with a permanent error, for example because it is not permitted
+   * or is invalid.
+   */
   refused(error: EtcdError): void;
 }
 
@@ -46,11 +63,20 @@ export class LastingWatch implements WatchListener {
   readonly #client: EtcdClient;
   readonly #wanted: KvWatch;
   readonly #listener: LastingWatchListener;
-  /** Everything up to this revision was told; null before it has begun. */
+  /**
+   * All changes up to this revision have been delivered to the listener. Null until the watch has
+   * started.
+   */
   #toldTo: Index | null = null;
-  /** Everything up to this revision was heard, and is told or held. */
+  /**
+   * All changes up to this revision have been received from the node, and are either delivered or
+   * buffered.
+   */
   #heardTo: Index = 0;
-  /** What was missed and is about to be told, and the first changes of a revision that has more. */
+  /**
+   * Buffered changes: a batch of past changes, followed by the first changes of an incomplete
+   * revision.
+   */
   #held: KvChange[] = [];
   #heldBytes = 0;
   #heldRevisions = 0;
@@ -58,43 +84,48 @@ export class LastingWatch implements WatchListener {
   #timer: TimerHandle | null = null;
   #isClosed = false;
 
-  /** Creates the watch, which begins with {@linkcode begin}. */
+  /** The watch does not start until {@linkcode begin} is called. */
   constructor(client: EtcdClient, wanted: KvWatch, listener: LastingWatchListener) {
     this.#client = client;
     this.#wanted = wanted;
     this.#listener = listener;
   }
 
-  /** Whether it keeps the beginning of a revision that has more. */
+  /** True if the buffer holds part of a revision whose remaining changes have not arrived yet. */
   get isHolding(): boolean {
     const last = this.#held.at(-1);
     return last !== undefined && last.revision > this.#heardTo;
   }
 
-  /** Up to which revision it has told everything, as of now. */
+  /**
+   * Requests a progress update from the node, and returns the revision up to which all changes have
+   * been delivered.
+   */
   progress(): Index {
     this.#open?.askProgress();
     return this.#toldTo ?? 0;
   }
 
-  /** See {@linkcode WatchListener}. */
   get takesMore(): boolean {
     return this.#listener.takesMore;
   }
 
-  /** Has the node tell what it has yet to tell. */
+  /**
+   * Opens the underlying watch on the node. After a failure, resumes after the last delivered
+   * revision.
+   */
   begin(): void {
     this.#timer = null;
     this.#letGo();
     this.#heardTo = this.#toldTo ?? 0;
     const from = this.#toldTo === null ? this.#wanted.from : this.#toldTo + 1;
     const open = this.#client.watch({ ...this.#wanted, from }, this);
-    // It may have ended at once.
+    // The watch may have ended synchronously during the call above.
     if (this.#isClosed) open.close();
     else this.#open = open;
   }
 
-  /** Ends it without a word. */
+  /** Closes the watch without notifying the listener. */
   close(): void {
     this.#isClosed = true;
     this.#open?.close();
@@ -102,7 +133,7 @@ export class LastingWatch implements WatchListener {
     this.#letGo();
   }
 
-  /** The node tells something. */
+  /** Receives a result from the underlying watch. */
   told(result: Carried): void {
     if (this.#isClosed) return;
     if (result.type === "changes") this.#toldChanges(result);
@@ -110,11 +141,11 @@ export class LastingWatch implements WatchListener {
     else this.failed(new Error(`Unexpected watch response of type "${result.type}"`));
   }
 
-  /** The watch of the node has ended. */
+  /** Handles the failure of the underlying watch. Retries if the error is transient. */
   failed(error: Error): void {
     if (this.#isClosed) return;
     const status = error instanceof EtcdError ? error.status : GRPC_STATUS.unknown;
-    // Once it has begun it is only for a while that there is no room for it.
+    // RESOURCE_EXHAUSTED counts as transient only for a watch that has already started.
     const isPassing = status === GRPC_STATUS.unavailable ||
       (status === GRPC_STATUS.resourceExhausted && this.#toldTo !== null);
     if (isPassing) {
@@ -134,19 +165,21 @@ export class LastingWatch implements WatchListener {
       this.#toldTo = revision;
       this.#listener.begun?.(revision);
     } else if (this.#heldBytes + bytes > gatheredBytesMax) this.#tell(this.#heardTo, []);
-    // Who has heard this may have ended the watch.
+    // The listener may have closed the watch in its callback.
     if (this.#isClosed) return;
     this.#heardTo = revision;
-    // News without changes say that there are no more of them.
+    // A result without changes means that the watch has caught up.
     const isMissing = changes.length > 0 && revision < this.#client.node.lastChange;
     if (isMissing && this.#mayGather(bytes)) {
-      // Where it missed nothing else, the node says so only if it is asked.
+      // Request a progress update to flush the batch. If there are no further matching changes, the
+      // node would otherwise send nothing.
       if (this.#held.length === 0) this.#client.node.clock.defer(() => this.#open?.askProgress());
       for (const change of changes) this.#hold(change);
       return;
     }
     this.#tell(revision, changes);
-    // Nobody can take so much at once: the client has to read what is there now.
+    // The revision is too large for any client to receive. Report it as compacted, so that the
+    // client reads the current state instead.
     if (this.#heldBytes > WATCHED_REVISION_BYTES_MAX) this.#end(this.#held[0]!.revision + 1);
   }
 
@@ -156,12 +189,16 @@ export class LastingWatch implements WatchListener {
       this.#heldBytes + bytes <= gatheredBytesMax && (mayGather?.(bytes) ?? false);
   }
 
-  /** Tells all up to a revision, with what was heard now; keeps the beginning of the next one. */
+  /**
+   * Delivers the buffered changes and `changes`, up to and including `revision`. Changes of the
+   * next, incomplete revision stay in the buffer.
+   */
   #tell(revision: Index, changes: readonly KvChange[]): void {
     this.#toldTo = revision;
     const isWhole = (change: KvChange): boolean => change.revision <= revision;
     const [first] = this.#held;
-    // Else all that is held is of one revision, whose last change has yet to come.
+    // If this condition is false, the buffer holds only one incomplete revision, and nothing can be
+    // delivered yet.
     if (first === undefined || isWhole(first)) {
       const held = this.#held;
       this.#letGo();
@@ -190,7 +227,10 @@ export class LastingWatch implements WatchListener {
   }
 }
 
-/** What a change takes in memory, and at most in a message. */
+/**
+ * Estimates the memory size of a change in bytes. This is also an upper bound for its size in a
+ * message.
+ */
 function bytesOf({ key, value, previous }: KvChange): number {
   const previousBytes = previous === null ? 0 : key.length + previous.value.length;
   return CHANGE_BYTES + key.length + value.length + previousBytes;

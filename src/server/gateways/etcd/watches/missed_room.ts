@@ -1,27 +1,29 @@
 /**
- * Room for what watches have missed, while it is put together for one message, and until that is
- * read. All clients of a node share it, for thousands of them may begin their watches anew at the
- * same time, and read slowly. Where there is none, a watch is told what it missed as it is found.
+ * Memory budget for watches that are catching up. Such a watch batches past changes into one
+ * message. The memory stays reserved until the client has read that message.
+ *
+ * All clients of a node share the budget, because thousands of them may restart their watches at
+ * the same time and read slowly. If the budget is exhausted, a watch sends past changes without
+ * batching.
  *
  * @module
  */
 import { WATCHES_MISSED_BYTES_MAX } from "../../../../base/limits.ts";
 import type { EtcdNode } from "../cluster/etcd_node.ts";
 
-/** What is taken at each node, in bytes. */
+/** Total reserved bytes per node. */
 const takenBytes = new WeakMap<EtcdNode, number>();
 
-/** What one holder has of it. */
+/** One holder's reservation from the node's budget for batching past watch events. */
 export class MissedRoom {
   readonly #node: EtcdNode;
   #bytes = 0;
 
-  /** Has none yet. */
   constructor(node: EtcdNode) {
     this.#node = node;
   }
 
-  /** Takes so much more; false where there is not so much. */
+  /** Reserves `bytes` more. Returns false if that would exceed the node's budget. */
   take(bytes: number): boolean {
     const taken = (takenBytes.get(this.#node) ?? 0) + bytes;
     if (taken > (this.#node.missedBytesMax ?? WATCHES_MISSED_BYTES_MAX)) return false;
@@ -30,7 +32,7 @@ export class MissedRoom {
     return true;
   }
 
-  /** Gives back all that it has, or leaves it to another holder. */
+  /** Releases the whole reservation, or transfers it to `heir` if given. */
   free(heir?: MissedRoom): void {
     if (this.#bytes === 0) return;
     if (heir !== undefined) heir.#bytes += this.#bytes;

@@ -1,9 +1,9 @@
 /**
- * Changes as the watches of etcd's API tell them.
+ * Encodes key changes as etcd watch events.
  *
- * Thousands of watches may be told of the same change, and it has the same bytes in all their
- * messages. So these are made once, and wait for slow readers once: a message is a few bytes of its
- * own in front of what all share.
+ * Thousands of watches may receive the same change. Each event is therefore encoded once, and all
+ * messages share those bytes, also while they are queued for slow readers. A message consists of a
+ * small prefix of its own, followed by the shared bytes.
  *
  * @module
  */
@@ -16,35 +16,40 @@ import type { Sendable } from "../../../../core/wire/protobuf/message_type.ts";
 import type { SharedFields } from "../etcd_calls.ts";
 import { etcdKeyValue } from "../key_value/key_value_requests.ts";
 
-/** About how many bytes are made at a time: a further change is the beginning of the next. */
+/**
+ * Target size of a block of encoded events, in bytes. A new block starts after this size is
+ * reached.
+ */
 const BLOCK_BYTES = 64 * 1024;
 
-/** An event in binary form, as a part of what was made with it. */
+/** The position of one encoded event inside a shared block. */
 interface EventBytes {
   readonly block: Uint8Array;
   readonly start: number;
   readonly end: number;
 }
 
-/** That of each change which somebody may still tell of. */
+/** Cache of encoded events. An entry lives as long as its change is referenced. */
 const made = new WeakMap<KvChange, EventBytes>();
 
 export class WatchEvents implements SharedFields<WatchResponse> {
   readonly #changes: readonly KvChange[];
   readonly #leaseIds: LeaseIds;
 
-  /** Tells of these changes, to which nobody writes. */
+  /** The changes must not be modified afterwards. */
   constructor(changes: readonly KvChange[], leaseIds: LeaseIds) {
     this.#changes = changes;
     this.#leaseIds = leaseIds;
   }
 
-  /** See {@linkcode SharedFields}. */
+  /** The events as unencoded message fields. */
   get value(): Sendable<WatchResponse> {
     return { events: this.#changes.map((change) => eventOf(change, this.#leaseIds)) };
   }
 
-  /** See {@linkcode SharedFields}. */
+  /**
+   * The encoded events, in order. Events that are adjacent in a block are returned as one chunk.
+   */
   get pieces(): readonly Uint8Array[] {
     const pieces: Uint8Array[] = [];
     let { block, start, end } = this.#bytesOf(0);
@@ -67,7 +72,10 @@ export class WatchEvents implements SharedFields<WatchResponse> {
     return made.get(this.#changes[index]!)!;
   }
 
-  /** Makes the bytes of some changes in one piece. */
+  /**
+   * Encodes consecutive uncached changes into one block, starting at index `first`, and caches
+   * them.
+   */
   #make(first: number): void {
     const events: Uint8Array[] = [];
     let bytes = 0;

@@ -1,7 +1,9 @@
 /**
- * A connection that speaks HTTP/1.1, as a server does. Its requests are answered one after the
- * other: what a client sends ahead waits, and where that is too much the connection ends with the
- * answer, as the standard allows. Whoever does not read the answers gets no further one.
+ * The server side of an HTTP/1.1 connection. Requests are handled one at a time.
+ *
+ * Pipelined requests are buffered. If they exceed the buffer limit, the connection closes after the
+ * current response, as the standard allows. If the client does not read its responses, no further
+ * requests are processed.
  *
  * @module
  */
@@ -18,12 +20,12 @@ import { closeWhenSent } from "../close_when_sent.ts";
 import { type ExchangeOwner, Http1Exchange } from "./http1_exchange.ts";
 import { Http1Error, type RequestHead, type RequestPart, RequestReader } from "./request_reader.ts";
 
-/** A stream does not say when it drained: so often one that is full is looked at. */
+/** Polling interval for a full write buffer, in milliseconds. A `ByteStream` has no drain event. */
 const DRAIN_CHECK_MS = 50;
 
 const CONTINUE = new TextEncoder().encode("HTTP/1.1 100 Continue\r\n\r\n");
 
-/** Stands for a request that could not be read. */
+/** Placeholder request head, used to send an error response if no request could be parsed. */
 const UNREADABLE: RequestHead = {
   method: "",
   path: "",
@@ -34,10 +36,9 @@ const UNREADABLE: RequestHead = {
   asksToContinue: false,
 };
 
-/** What it is made of, besides its stream. */
 export interface Http1Options extends Pick<HttpOptions, "clock" | "closed"> {
   readonly handler: { http(exchange: Http1Exchange): void };
-  /** The most bytes in front of a body; HTTP_HEADERS_BYTES_MAX unless given. */
+  /** Maximum size of the request line and headers, in bytes. Default: `HTTP_HEADERS_BYTES_MAX`. */
   readonly headBytesMax?: number;
 }
 
@@ -47,9 +48,9 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
   readonly #stream: ByteStream;
   readonly #options: Http1Options;
   readonly #reader: RequestReader;
-  /** The request that is read or answered. */
+  /** The request that is currently being read or handled, or null. */
   #exchange: Http1Exchange | null = null;
-  /** Whether all of it was read. */
+  /** True if the current request has been read completely. */
   #isRead = false;
   #isReading = false;
   #isFull = false;
@@ -57,12 +58,11 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
   #isDismissed = false;
   #isClosed = false;
   #headTimer: TimerHandle | null = null;
-  /** Ends the wait for the last request of a client that is to leave. */
+  /** Limits how long a draining connection waits for the client's last request. */
   #leaveTimer: TimerHandle | null = null;
-  /** What the client did wrong. */
+  /** Describes the client's protocol error. Null if there was none. */
   #complaint: string | null = null;
 
-  /** A connection whose first bytes are none of HTTP/2. */
   constructor(stream: ByteStream, options: Http1Options) {
     this.#stream = stream;
     this.#options = options;
@@ -71,45 +71,42 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
     this.client = { remoteAddress, certificate };
   }
 
-  /** See {@linkcode ExchangeOwner}. */
   get isStopping(): boolean {
     return this.#isStopping;
   }
 
-  /** See {@linkcode ExchangeOwner}. */
   get takesMore(): boolean {
     return !this.#isFull;
   }
 
-  /** See {@linkcode HttpProtocol}. */
   get heldBytes(): number {
     return this.#reader.waitingBytes + (this.#exchange?.heldBytes ?? 0);
   }
 
-  /** See {@linkcode HttpProtocol}: the socket has all of it. */
+  /**
+   * Usually 0, because responses are written directly to the socket, whose buffer is counted
+   * separately.
+   */
   get unreadBytes(): number {
     return this.builder.length;
   }
 
-  /** Bytes arrived. */
   data(chunk: Uint8Array): void {
     if (this.#isClosed) return;
     const isAhead = this.#isRead && this.#exchange !== null;
     if (isAhead && this.#reader.waitingBytes + chunk.length > HTTP_AHEAD_BYTES_MAX) {
       this.#isStopping = true;
     }
-    // Nothing of it will be answered.
+    // Drop pipelined data, because the connection closes after the current response.
     if (isAhead && this.#isStopping) return;
     this.#reader.push(chunk);
     this.#read();
   }
 
-  /** The client is gone. */
   closed(_error: Error | null): void {
     this.#end();
   }
 
-  /** See {@linkcode HttpProtocol}. */
   stop(): void {
     if (this.#isClosed) return;
     this.#isStopping = true;
@@ -118,13 +115,17 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
     else exchange.stop();
   }
 
-  /** See {@linkcode HttpProtocol}: only an answer can tell it, so one more request may come. */
+  /**
+   * Drains the connection (see {@linkcode HttpProtocol}). HTTP/1.1 can announce the close only in a
+   * response, so one more request may arrive.
+   */
   leave(reason: string): void {
     if (this.#isClosed) return;
     this.#isStopping = true;
     this.#leaveTimer ??= this.#options.clock.setTimer(() => {
       const exchange = this.#exchange;
-      // A request that crosses the end reads this, and may be repeated (RFC 9110, 15.5.9).
+      // Send 408 before closing. A client whose request races with the close reads this response,
+      // and may safely retry (RFC 9110, 15.5.9).
       if (exchange === null) {
         new Http1Exchange(this, UNREADABLE).answer(408, "text/plain", `${reason}\n`);
       } else if (exchange.state === "is over") this.#close();
@@ -132,7 +133,6 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
     }, STOP_GRACE_MS);
   }
 
-  /** See {@linkcode HttpProtocol}. */
   dismiss(reason: string): void {
     if (this.#isClosed) return;
     this.dismissSoon();
@@ -141,13 +141,12 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
     else if (exchange.isEndless || !this.#isRead) exchange.refuse(reason);
   }
 
-  /** See {@linkcode HttpProtocol}. */
   dismissSoon(): void {
     this.#isDismissed = true;
     this.#isStopping = true;
   }
 
-  /** See {@linkcode ExchangeOwner}. */
+  /** Writes the buffered output to the socket. Pauses reading if too much output is unsent. */
   flush(): void {
     if (this.#isClosed) return;
     this.builder.sendTo(this.#stream);
@@ -157,7 +156,9 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
     this.#options.clock.setTimer(() => this.#checkDrained(), DRAIN_CHECK_MS);
   }
 
-  /** See {@linkcode ExchangeOwner}. */
+  /**
+   * Called after a response is complete. Closes the connection or continues with the next request.
+   */
   answered(exchange: Http1Exchange): void {
     if (exchange.endsConnection || this.#isStopping) this.#close();
     else if (this.#isRead) {
@@ -167,7 +168,8 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
   }
 
   #read(): void {
-    // An answer that is given at once has the loop below go on.
+    // A synchronous response calls this method again from within the loop below. That loop
+    // continues with the next request.
     if (this.#isReading) return;
     this.#isReading = true;
     try {
@@ -199,7 +201,10 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
     }
   }
 
-  /** Whoever begins a request has so long to say what it wants. */
+  /**
+   * Starts or cancels the header timeout. A client that has started a request must send all its
+   * headers within `HELLO_TIMEOUT_MS`.
+   */
   #limitHead(): void {
     const { clock } = this.#options;
     const isWithinHead = !this.#isClosed && !this.#isFull && this.#exchange === null &&

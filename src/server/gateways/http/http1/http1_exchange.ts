@@ -1,5 +1,5 @@
 /**
- * A request over HTTP/1.1, and its answer.
+ * One HTTP/1.1 request and its response.
  *
  * @module
  */
@@ -13,7 +13,7 @@ const encoder = new TextEncoder();
 const LINE_END = encoder.encode("\r\n");
 const LAST_PIECE = encoder.encode("0\r\n\r\n");
 
-/** What people read behind the number; programs do not look at it. */
+/** Reason phrases for the status line. They are only for human readers. */
 const REASONS: Readonly<Record<number, string>> = {
   200: "OK",
   400: "Bad Request",
@@ -31,20 +31,23 @@ const REASONS: Readonly<Record<number, string>> = {
   503: "Service Unavailable",
 };
 
-/** How far an answer is; one that is over may be for want of a client. */
+/**
+ * The state of the response: not started, streaming, or finished. A response also counts as
+ * finished if the client has disconnected.
+ */
 type AnswerState = "waits" | "goes on" | "is over";
 
-/** The connection of a request. */
+/** The interface that an exchange needs from its connection. */
 export interface ExchangeOwner {
   readonly client: HttpClient;
   readonly takesMore: boolean;
-  /** Whether this is the last request. */
+  /** True if the connection closes after the current response. */
   readonly isStopping: boolean;
-  /** Takes what is to be sent. */
+  /** The connection's output buffer. */
   readonly builder: ByteBuilder;
-  /** Sends it. */
+  /** Writes the contents of `builder` to the socket. */
   flush(): void;
-  /** The answer is complete. */
+  /** Called when the response is complete. */
   answered(exchange: Http1Exchange): void;
 }
 
@@ -63,7 +66,7 @@ export class Http1Exchange implements HttpExchange {
   #endsConnection = false;
   #moreHeaders: Readonly<Record<string, string>> = {};
 
-  /** A request whose head has come. */
+  /** Created after the request line and headers have been parsed. */
   constructor(owner: ExchangeOwner, head: RequestHead) {
     this.#owner = owner;
     this.#head = head;
@@ -74,59 +77,58 @@ export class Http1Exchange implements HttpExchange {
     this.query = head.query;
   }
 
-  /** How far the answer is. */
   get state(): AnswerState {
     return this.#state;
   }
 
-  /** About what the body takes in memory. */
+  /** Approximate memory use of the request body, in bytes. */
   get heldBytes(): number {
     return this.#body.heldBytes;
   }
 
-  /** Whether the client may have another request for this connection. */
+  /** True if the client may send another request on this connection. */
   get isKeptAlive(): boolean {
     return this.#head.isKeptAlive;
   }
 
-  /** Whether the client was told that the connection ends with the answer. */
+  /** True if the response included `connection: close`. */
   get endsConnection(): boolean {
     return this.#endsConnection;
   }
 
-  /** See {@linkcode HttpExchange}. */
   get takesMore(): boolean {
     return this.#owner.takesMore;
   }
 
-  /** A header by its name in lower case. */
   header(name: string): string | null {
     return this.#head.headers.get(name) ?? null;
   }
 
-  /** All that was sent with it. */
   body(): Promise<Uint8Array> {
     return this.#body.read();
   }
 
-  /** Nobody will ask for that: nothing of it is kept. */
+  /** Discards the request body. For handlers that will never read it. */
   dropBody(): void {
     this.#body.fail("The request body was discarded");
   }
 
-  /** Has the answer say this too, by names in lower case; before it begins. */
+  /**
+   * Sets additional response headers. The names must be in lower case. Call this before the
+   * response starts.
+   */
   addHeaders(headers: Readonly<Record<string, string>>): void {
     this.#moreHeaders = headers;
   }
 
-  /** Answers as a whole. */
+  /** Sends a complete response. Does nothing if a response has already started. */
   answer(status: number, contentType: string, body: AnswerBody): void {
     if (this.#state !== "waits") return;
     const pieces = bodyPieces(body);
     this.#writeHead(status, contentType, `content-length: ${lengthOf(pieces)}`);
     if (this.method !== "HEAD") {
       for (const [index, piece] of pieces.entries()) {
-        // Where there are several each is long.
+        // A body has several chunks only if it is large, so flush between chunks.
         if (index > 0) this.#owner.flush();
         this.#builder.append(piece);
       }
@@ -134,7 +136,7 @@ export class Http1Exchange implements HttpExchange {
     this.#finish();
   }
 
-  /** Begins an answer that goes on until `end`. */
+  /** Starts a streaming response, which continues until `end` is called. */
   begin(status: number, contentType: string): void {
     if (this.#state !== "waits") return;
     this.#state = "goes on";
@@ -142,10 +144,9 @@ export class Http1Exchange implements HttpExchange {
     this.#owner.flush();
   }
 
-  /** Sends a piece of it. */
   write(piece: string | Uint8Array): void {
     const bytes = toBytes(piece);
-    // A piece of no bytes would be the last one.
+    // Skip empty data, because a zero-length chunk would end a chunked response.
     if (this.#state !== "goes on" || this.method === "HEAD" || bytes.length === 0) return;
     if (!this.#head.isOld) {
       this.#builder.append(encoder.encode(`${bytes.length.toString(16)}\r\n`));
@@ -155,37 +156,38 @@ export class Http1Exchange implements HttpExchange {
     this.#owner.flush();
   }
 
-  /** Ends it. */
   end(): void {
     if (this.#state !== "goes on") return;
     if (!this.#head.isOld && this.method !== "HEAD") this.#builder.append(LAST_PIECE);
     this.#finish();
   }
 
-  /** Says who hears that the client is gone, or reads again. */
   listen(listener: ExchangeListener): void {
     this.#listener = listener;
   }
 
-  /** A piece of the body has come. */
+  /** Called for each chunk of the request body. */
   received(bytes: Uint8Array): void {
-    // Nobody will ask for it.
+    // After the response has finished, no handler will read the body.
     if (this.#state !== "is over") this.#body.push(bytes);
   }
 
-  /** The whole body has come. */
+  /** Called when the whole request body has arrived. */
   ended(): void {
     this.#body.end();
   }
 
-  /** The node stops: what would go on ends here. */
+  /** Called at node shutdown. Ends the response if it is streaming. */
   stop(): void {
     if (this.#state !== "goes on") return;
     this.end();
     this.#listener.cancelled();
   }
 
-  /** It gets no answer but the reason, or no more of one that goes on. */
+  /**
+   * Responds with 503 and `reason`, or ends the response if it is already streaming. Also cancels
+   * the handler.
+   */
   refuse(reason: string): void {
     this.answer(503, "text/plain", `${reason}\n`);
     this.end();
@@ -193,7 +195,10 @@ export class Http1Exchange implements HttpExchange {
     this.#listener.cancelled();
   }
 
-  /** The client takes no answer, or gets no further one. */
+  /**
+   * Abandons the exchange without sending anything more, because the client disconnected or sent an
+   * invalid request.
+   */
   cancelled(reason: string): void {
     this.#body.fail(reason);
     if (this.#state === "is over") return;
@@ -201,7 +206,7 @@ export class Http1Exchange implements HttpExchange {
     this.#listener.cancelled();
   }
 
-  /** The client reads again. */
+  /** Called when the client resumes reading after backpressure. */
   drained(): void {
     if (this.#state !== "is over") this.#listener.drained();
   }
@@ -212,7 +217,7 @@ export class Http1Exchange implements HttpExchange {
       `HTTP/1.1 ${status} ${REASONS[status] ?? ""}`,
       `content-type: ${contentType}`,
     ];
-    // In HTTP/1.0 an answer in pieces ends with the connection.
+    // HTTP/1.0 has no chunked encoding, so a streaming response ends by closing the connection.
     const endsByClosing = isOld && this.#state === "goes on";
     if (!endsByClosing) lines.push(length);
     for (const [name, value] of Object.entries(this.#moreHeaders)) lines.push(`${name}: ${value}`);

@@ -1,14 +1,14 @@
 /**
- * The reader of requests of HTTP/1.1 (RFC 9112) from bytes, in whatever pieces they come.
+ * Incremental parser for HTTP/1.1 requests (RFC 9112).
  *
- * It takes what is written as the standard says, and nothing else: where two programs read one
- * request differently, whoever stands between them can be deceived. So lines end with both
- * characters, no header goes on in the next line, and a body has one length.
+ * The parser is strict, to prevent request smuggling, which is possible if a proxy and a server
+ * parse the same request differently. Lines must end with CRLF, headers must not continue on the
+ * next line, and a body must have one unambiguous length.
  *
- * Libraries were tried on every runtime. `http-parser-js` takes lengths that are no numbers, and
- * only the buffers of Node. `llhttp`, the parser of Node itself, reads well, but is published as
- * WebAssembly only within an HTTP client of 2 MB, as a private file. It would do what this file
- * does, and nothing of the rest; what this file takes was compared with it.
+ * Existing libraries were tried on every runtime. `http-parser-js` accepts non-numeric lengths, and
+ * works only with Node buffers. `llhttp`, Node's own parser, is correct, but its WebAssembly build
+ * is published only as a private file of a 2 MB HTTP client. It would also replace only this file.
+ * The input that this parser accepts was compared with `llhttp`.
  *
  * @module
  */
@@ -20,58 +20,63 @@ const NO_BYTES = new Uint8Array(0);
 const LINE_FEED = 10;
 const LINE_END = "\r";
 
-/** The longest line between two pieces of a body: a length, and what some clients say of it. */
+/** Maximum length of a chunk size line in bytes, including chunk extensions. */
 const CHUNK_LINE_BYTES_MAX = 256;
 
 const REQUEST_LINE = /^([!#$%&'*+.^_`|~\w-]+) ([\x21-\x7e]+) HTTP\/1\.([01])$/;
 // deno-lint-ignore no-control-regex -- These are what a value must not hold.
 const HEADER = /^([!#$%&'*+.^_`|~\w-]+):([^\x00-\x08\x0a-\x1f\x7f]*)$/;
-/** With the name of the server in front, as clients write it for a proxy. */
+/**
+ * Matches the scheme and host of an absolute request target, the form that clients send to a proxy.
+ */
 const ABSOLUTE_TARGET = /^https?:\/\/[^/?#]+/i;
 const CHUNK_LINE = /^([\da-f]{1,8})(?:;.*)?$/i;
 
 const decoder = new TextDecoder();
 
-/** What stands in front of a body. */
+/** The parsed request line and headers. */
 export interface RequestHead {
   readonly method: string;
   readonly path: string;
-  /** What stands behind the question mark; empty where there is none. */
+  /** The query string without the `?`, or an empty string. */
   readonly query: string;
-  /** By their names in lower case; what came twice is joined by a comma. */
+  /** Header values by lower-case name. The values of a repeated header are joined with commas. */
   readonly headers: ReadonlyMap<string, string>;
-  /** Whether the client speaks HTTP/1.0, which knows no answer in pieces. */
+  /** True if the client uses HTTP/1.0, which has no chunked encoding. */
   readonly isOld: boolean;
-  /** Whether another request may follow on this connection. */
+  /** True if another request may follow on this connection. */
   readonly isKeptAlive: boolean;
-  /** Whether the client waits for a word before it sends the body. */
+  /** True if the client waits for `100 Continue` before it sends the body. */
   readonly asksToContinue: boolean;
 }
 
-/** What comes of a request: its head, pieces of its body, its end. */
+/** The parser's output for one request: the head, then any body chunks, then "end". */
 export type RequestPart = RequestHead | Uint8Array | "end";
 
-/** A request that cannot be read: its client is told, and the connection ends. */
+/**
+ * Thrown if a request cannot be parsed. The client receives an error response, and the connection
+ * closes.
+ */
 export class Http1Error extends Error {
   /** The class name, stable under minification. */
   override readonly name = "Http1Error";
-  /** 400, or what says it closer. */
+  /** The HTTP status of the error response: 400 or a more specific code. */
   readonly status: number;
 
-  /** Creates the error. */
+  /** Creates the error with the HTTP status and the message to send to the client. */
   constructor(status: number, message: string) {
     super(message);
     this.status = status;
   }
 }
 
-/** Where it is in a request. */
+/** The parser state: the part of the request that is expected next. */
 type Place = "line" | "headers" | "body" | "pieceLine" | "piece" | "pieceEnd" | "trailers" | "end";
 
 export class RequestReader {
   readonly #headBytesMax: number;
   #bytes: Uint8Array = NO_BYTES;
-  /** Before this everything was read. */
+  /** Offset of the first unparsed byte in `#bytes`. */
   #at = 0;
   #place: Place = "line";
   #method = "";
@@ -79,28 +84,28 @@ export class RequestReader {
   #query = "";
   #isOld = false;
   #headers = new Map<string, string>();
-  /** Of the lines that were read since the request, or its last piece, began. */
+  /** Total size of the lines parsed since the start of the request or of the current body chunk. */
   #lineBytes = 0;
-  /** What is left of the body, or of a piece of it. */
+  /** Bytes remaining in the body, or in the current chunk of a chunked body. */
   #leftBytes = 0;
   #bodyBytes = 0;
 
-  /** The line and the headers of a request may have so many bytes. */
+  /** `headBytesMax` limits the total size of the request line and headers. */
   constructor(headBytesMax: number = HTTP_HEADERS_BYTES_MAX) {
     this.#headBytesMax = headBytesMax;
   }
 
-  /** Whether a request has begun, and its head is not complete. */
+  /** True if a request has started to arrive but its headers are incomplete. */
   get isWithinHead(): boolean {
     return this.#place === "headers" || (this.#place === "line" && this.waitingBytes > 0);
   }
 
-  /** How much came that was not read. */
+  /** Number of received bytes that have not been parsed yet. */
   get waitingBytes(): number {
     return this.#bytes.length - this.#at;
   }
 
-  /** More has come. */
+  /** Appends received bytes to the input. */
   push(chunk: Uint8Array): void {
     this.#bytes = this.waitingBytes === 0
       ? chunk
@@ -109,9 +114,9 @@ export class RequestReader {
   }
 
   /**
-   * What comes next; null where that is not there yet.
+   * Returns the next part of the request, or null if more input is needed.
    *
-   * @throws {Http1Error} If it is no request; nothing can be read any more.
+   * @throws {Http1Error} If the input is not a valid request. The parser cannot be used afterwards.
    */
   next(): RequestPart | null {
     for (;;) {
@@ -128,11 +133,11 @@ export class RequestReader {
     }
   }
 
-  /** Takes a line; returns the head where this ends it. */
+  /** Processes one line. Returns the request head if this line completes it, and null otherwise. */
   #take(line: string): RequestHead | null {
     switch (this.#place) {
       case "line":
-        // Some clients send an empty line behind a body.
+        // Some clients send an empty line after a body.
         if (line !== "") this.#readRequestLine(line);
         return null;
       case "headers":
@@ -148,7 +153,7 @@ export class RequestReader {
         return null;
       default:
         if (line === "") this.#place = "end";
-        // Headers behind a body say nothing that is needed here.
+        // Trailers are validated but otherwise ignored.
         else if (!HEADER.test(line)) throw new Http1Error(400, "Malformed header line");
         return null;
     }

@@ -1,5 +1,5 @@
 /**
- * A request over HTTP/2 that is no call of gRPC.
+ * A plain (non-gRPC) HTTP request and its response on an HTTP/2 stream.
  *
  * @module
  */
@@ -18,19 +18,16 @@ export class ExchangeStream extends Http2Stream implements HttpExchange {
   readonly #body = new RequestBody();
   #hasBegun = false;
 
-  /** A request that has begun. */
   constructor(owner: StreamOwner, start: StreamStart) {
     super(owner, start);
     this.method = start.head.method;
     this.query = start.head.query;
   }
 
-  /** All that was sent with it. */
   body(): Promise<Uint8Array> {
     return this.#body.read();
   }
 
-  /** Answers as a whole. */
   answer(status: number, contentType: string, body: AnswerBody): void {
     const pieces = bodyPieces(body);
     this.#writeStart(status, contentType, lengthOf(pieces));
@@ -38,22 +35,19 @@ export class ExchangeStream extends Http2Stream implements HttpExchange {
     this.end();
   }
 
-  /** Begins an answer that goes on until `end`. */
+  /** Starts a streaming response, which continues until `end` is called. */
   begin(status: number, contentType: string): void {
     this.#writeStart(status, contentType, null);
   }
 
-  /** Sends a piece of it. */
   write(piece: string | Uint8Array): void {
     this.#send([toBytes(piece)]);
   }
 
-  /** Ends it. */
   end(): void {
     if (!this.isFinished) this.finishQueued();
   }
 
-  /** Says who hears that the client is gone, or reads again. */
   listen(listener: ExchangeListener): void {
     this.#listener = listener;
   }

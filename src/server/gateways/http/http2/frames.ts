@@ -1,12 +1,13 @@
 /**
- * Frames of HTTP/2 (RFC 9113, section 4): nine bytes, then what belongs to the type.
+ * Parses and validates HTTP/2 frames (RFC 9113, section 4). A frame is a nine-byte header followed
+ * by a payload that depends on the frame type.
  *
  * ```
  * offset  size  field
- *      0     3  length of what follows the nine bytes
+ *      0     3  payload length
  *      3     1  type
  *      4     1  flags
- *      5     4  stream, 0 for the whole connection; the highest bit means nothing
+ *      5     4  stream id, 0 for the whole connection; the highest bit is ignored
  * ```
  *
  * @module
@@ -15,7 +16,6 @@ import { getUint32BigEndian } from "../../../../base/bytes.ts";
 import { counted } from "../../../../base/counted.ts";
 import { ErrorCode, Http2Error, protocolError } from "./http2_error.ts";
 
-/** What a frame is about. */
 export const FrameType = {
   data: 0,
   headers: 1,
@@ -29,26 +29,27 @@ export const FrameType = {
   continuation: 9,
 } as const;
 
-/** Bits whose meaning depends on the type. */
+/** Frame flags. The meaning of a bit depends on the frame type. */
 export const Flag = { endStream: 1, ack: 1, endHeaders: 4, padded: 8, priority: 32 } as const;
 
-/** The bytes in front of what a frame carries. */
 export const FRAME_HEADER_BYTES = 9;
 
-/** The most that a frame carries: what every side takes, unless it says more. */
+/**
+ * Maximum payload size of a frame. This is the protocol's default, which every peer must accept.
+ */
 export const PAYLOAD_BYTES_MAX = 16_384;
 
-/** What a client says before its first frame. */
+/** The connection preface, which a client sends before its first frame. */
 export const PREFACE: Uint8Array = new TextEncoder().encode("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n");
 
-/** Where a frame lies. */
+/** A parsed frame header and the location of its payload. */
 export interface Frame {
   type: number;
   flags: number;
   streamId: number;
-  /** Nobody writes to them afterwards. */
+  /** The buffer that contains the frame. It is never modified afterwards. */
   bytes: Uint8Array;
-  /** What it carries, in `bytes`. */
+  /** The payload is the range from `start` to `end` in `bytes`. */
   start: number;
   end: number;
 }
@@ -56,25 +57,28 @@ export interface Frame {
 const NOTHING = new Uint8Array(0);
 
 /**
- * Cuts frames out of chunks. One that lies in a chunk is a view of it; one that spans chunks is
- * copied together, and needs no more memory than itself.
+ * Splits incoming chunks into frames. A frame that lies within one chunk is not copied. A frame
+ * that spans chunks is copied into a buffer of exactly its size.
  */
 export class FrameReader {
-  /** The same object for each frame. */
+  /** Reused for every frame, to avoid allocations. */
   readonly #frame: Frame = { type: 0, flags: 0, streamId: 0, bytes: NOTHING, start: 0, end: 0 };
   #chunk: Uint8Array = NOTHING;
   #at = 0;
-  /** The beginning of a frame whose rest has not come. */
+  /** Buffer for a frame that has only partly arrived. */
   #partial: Uint8Array = NOTHING;
   #partialBytes = 0;
 
-  /** Takes what has arrived, once `next` has found no more. */
+  /** Supplies the next chunk of input. Call it only after `next` has returned null. */
   push(chunk: Uint8Array): void {
     this.#chunk = chunk;
     this.#at = 0;
   }
 
-  /** The next frame, valid until the next call; null if more has to arrive. */
+  /**
+   * Returns the next frame, or null if more input is needed. The frame object is valid until the
+   * next call.
+   */
   next(): Frame | null {
     if (this.#partialBytes > 0) return this.#complete();
     const chunk = this.#chunk;
@@ -97,7 +101,10 @@ export class FrameReader {
     return this.#read(chunk, start, length);
   }
 
-  /** Adds to the frame that has begun. */
+  /**
+   * Continues the partial frame with the current chunk. Returns null if the frame is still
+   * incomplete.
+   */
   #complete(): Frame | null {
     if (this.#partialBytes < FRAME_HEADER_BYTES) {
       if (!this.#fill(FRAME_HEADER_BYTES)) return null;
@@ -112,7 +119,10 @@ export class FrameReader {
     return this.#read(frame, 0, frame.length);
   }
 
-  /** Copies until so many bytes of the frame are there; false if the chunk has too few. */
+  /**
+   * Copies input until the partial frame has `wantedBytes` bytes. Returns false if the chunk runs
+   * out first.
+   */
   #fill(wantedBytes: number): boolean {
     const count = Math.min(wantedBytes - this.#partialBytes, this.#chunk.length - this.#at);
     this.#partial.set(this.#chunk.subarray(this.#at, this.#at + count), this.#partialBytes);
@@ -133,7 +143,7 @@ export class FrameReader {
   }
 }
 
-/** The length of a frame with its header. */
+/** Returns the length of a frame including its header. Throws if the payload is too large. */
 function lengthOf(bytes: Uint8Array, at: number): number {
   const payloadBytes = (bytes[at]! << 16) | (bytes[at + 1]! << 8) | bytes[at + 2]!;
   if (payloadBytes <= PAYLOAD_BYTES_MAX) return FRAME_HEADER_BYTES + payloadBytes;
@@ -141,11 +151,14 @@ function lengthOf(bytes: Uint8Array, at: number): number {
   throw new Http2Error(ErrorCode.frameSize, `A frame has ${payloadBytes} bytes, ${wanted}`);
 }
 
-/** What a frame of one type must be by itself (section 6), whatever came before it. */
+/** The constraints on a frame type that do not depend on earlier frames (RFC 9113, section 6). */
 interface Rule {
-  /** Whether it is about a stream, or about the connection; null for either. */
+  /**
+   * True if the frame must belong to a stream, false if it must belong to the connection (stream
+   * 0), and null if both are allowed.
+   */
   readonly isOfStream: boolean | null;
-  /** Whether a frame may carry so many bytes. */
+  /** Returns true if the payload size is valid for this frame type. */
   readonly fits: (bytes: number) => boolean;
 }
 
@@ -165,7 +178,10 @@ const rules: Readonly<Record<number, Rule>> = {
   [FrameType.continuation]: ofStream(anyBytes),
 };
 
-/** Throws an {@linkcode Http2Error} where a frame cannot be right. Unknown types always are. */
+/**
+ * Throws an {@linkcode Http2Error} if the stream id or the size is invalid for the frame's type.
+ * Frames of unknown types are accepted.
+ */
 export function checkFrame({ type, streamId, start, end }: Frame): void {
   if (type === FrameType.pushPromise) {
     throw protocolError("A client must not send PUSH_PROMISE");
@@ -184,7 +200,7 @@ export function checkFrame({ type, streamId, start, end }: Frame): void {
   }
 }
 
-/** Leaves out what only makes a frame longer, and the priority, which means nothing any more. */
+/** Narrows the frame's payload range to exclude the padding and the deprecated priority fields. */
 export function unpad(frame: Frame): void {
   const { flags, bytes, start } = frame;
   if ((flags & Flag.padded) !== 0) {

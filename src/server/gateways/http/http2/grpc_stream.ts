@@ -1,5 +1,5 @@
 /**
- * A call of gRPC over HTTP/2: messages each way, and a status at the end.
+ * A gRPC call on an HTTP/2 stream: messages in both directions, followed by a final status.
  *
  * @module
  */
@@ -11,12 +11,20 @@ import { Http2Stream } from "./http2_stream.ts";
 import { MESSAGE_HEADER_BYTES, MessageReader, UnreadableMessage } from "./message_reader.ts";
 import { NOBODY } from "../exchange.ts";
 
-/** So much of a text goes with a status: every client takes headers of that size. */
+/**
+ * Status messages are truncated to this many characters, so that the trailers fit every client's
+ * header size limit.
+ */
 const STATUS_CHARACTERS_MAX = 1024;
 
-/** The first answer of this size is always sent: it may say that something was changed. */
+/**
+ * A response up to this size is sent even above the buffer limits, if the stream's queue is empty.
+ * It may be the acknowledgement of a write.
+ */
 const SMALL_BYTES = 1024;
-/** One of this size is worth a look at what all connections hold. */
+/**
+ * Before a message above this size is queued, the total memory use of all connections is checked.
+ */
 const LARGE_BYTES = 64 * 1024;
 
 const NO_PIECES: readonly Uint8Array[] = [];
@@ -24,21 +32,19 @@ const NO_PIECES: readonly Uint8Array[] = [];
 const encoder = new TextEncoder();
 
 export class GrpcStream extends Http2Stream implements GrpcCall {
-  /** See {@linkcode GrpcCall}. */
   tally: GrpcCall["tally"] = null;
   #listener: GrpcListener = NOBODY;
-  /** None while every message has come in a frame of its own. */
+  /** Created lazily. Null as long as every DATA frame has contained exactly one message. */
   #reader: MessageReader | null = null;
   #hasBegun = false;
   #status = 0;
   #statusText = "";
 
-  /** Says who hears what comes. */
   listen(listener: GrpcListener): void {
     this.#listener = listener;
   }
 
-  /** Sends a message. */
+  /** Sends a message. Fails the call instead if the client has too much unread data. */
   send(message: Uint8Array, rest: readonly Uint8Array[] = NO_PIECES): void {
     if (this.isFinished) return;
     let messageBytes = message.length;
@@ -48,7 +54,8 @@ export class GrpcStream extends Http2Stream implements GrpcCall {
     const isTooMuch = unreadBytes > WRITE_BUFFER_BYTES_MAX ||
       (unreadBytes > 0 && messageBytes > LARGE_BYTES && this.owner.isCrowded);
     if (isTooMuch && !mayWait) {
-      // Whoever hears this status does not conclude that nothing was changed.
+      // Use UNAVAILABLE, because clients do not take this status to mean that the request had no
+      // effect.
       const reason = `The client has not read ${unreadBytes} bytes of responses`;
       return this.refuse(GRPC_STATUS.unavailable, reason);
     }
@@ -63,7 +70,6 @@ export class GrpcStream extends Http2Stream implements GrpcCall {
     this.sender.sendMessage(this, messageBytes, message, rest);
   }
 
-  /** Ends the call. */
   finish(status: number, message = ""): void {
     if (this.isFinished) return;
     this.tally?.end(status);
@@ -116,7 +122,7 @@ export class GrpcStream extends Http2Stream implements GrpcCall {
     this.#listener.message(message);
   }
 
-  /** What is kept of a request that goes on. */
+  /** Number of buffered bytes of an incomplete request message. */
   get #partialBytes(): number {
     return this.#reader?.partialBytes ?? 0;
   }
@@ -131,7 +137,10 @@ export class GrpcStream extends Http2Stream implements GrpcCall {
   }
 }
 
-/** A text as `grpc-message` has it: printable ASCII, and all else as `%` and two digits. */
+/**
+ * Truncates and percent-encodes a text for the `grpc-message` trailer. Printable ASCII other than
+ * `%` stays unchanged.
+ */
 function onLine(text: string): string {
   const bytes = encoder.encode(text.slice(0, STATUS_CHARACTERS_MAX));
   return Array.from(

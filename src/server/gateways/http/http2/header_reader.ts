@@ -1,9 +1,9 @@
 /**
- * The reader of header blocks (RFC 7541). A block may name what earlier ones had, so each is read
- * whole, also where nobody wants its headers.
+ * HPACK decoder for header blocks (RFC 7541). A block can refer to fields of earlier blocks, so
+ * every block must be decoded completely, even if its headers are not needed.
  *
- * What a client can cost is bounded: the table has {@linkcode TABLE_BYTES_MAX}, and a list ends at
- * HTTP_HEADERS_BYTES_MAX, however few bytes stand for it.
+ * Memory per client is bounded. The dynamic table is limited to {@linkcode TABLE_BYTES_MAX}. A
+ * decoded header list is truncated at HTTP_HEADERS_BYTES_MAX, however small its compressed form is.
  *
  * @module
  */
@@ -14,8 +14,9 @@ import { ErrorCode, Http2Error } from "./http2_error.ts";
 import { readHuffman } from "./huffman.ts";
 
 /**
- * A header, and whether it may stand in a request (RFC 9113, 8.2 and 8.3): that is found when it is
- * read, as most are kept in a table and come again with every request.
+ * A header field. `isValid` is true if the field is allowed in a request (RFC 9113, 8.2 and 8.3).
+ * It is computed once during decoding, because most fields are stored in the table and reused by
+ * every request.
  */
 interface HeaderField {
   readonly name: string;
@@ -23,7 +24,7 @@ interface HeaderField {
   readonly isValid: boolean;
 }
 
-/** They belong to a connection, which HTTP/2 has other means for. */
+/** Connection-specific headers, which HTTP/2 forbids. */
 const FOREIGN = new Set([
   ...["connection", "keep-alive", "proxy-connection", "transfer-encoding", "upgrade"],
 ]);
@@ -32,35 +33,42 @@ const OF_REQUEST = new Set([":method", ":scheme", ":path", ":authority"]);
 const NAME = /^[!#$%&'*+\-.^_`|~0-9a-z]+$/;
 const BAD_VALUE = /[\0\r\n]|^[ \t]|[ \t]$/;
 
-/** The field with this name and this value. */
 function headerField(name: string, value: string): HeaderField {
   const isNamed = OF_REQUEST.has(name) || (NAME.test(name) && !FOREIGN.has(name));
   const isValid = isNamed && !BAD_VALUE.test(value) && (name !== "te" || value === "trailers");
   return { name, value, isValid };
 }
 
-/** The headers of a block, in order. */
+/** The decoded fields of a header block, in order. */
 export interface HeaderList {
   readonly fields: readonly HeaderField[];
-  /** As RFC 7541 counts them: each field has 32 bytes more than its letters. */
+  /**
+   * The size as defined by RFC 7541: the length of each name and value, plus 32 bytes per field.
+   */
   readonly bytes: number;
-  /** Whether fields are missing because there are too many bytes. */
+  /** True if fields were dropped because the list exceeds the size limit. */
   readonly isCut: boolean;
 }
 
-/** The size of the table that every client may use. */
+/** Maximum size of the dynamic table. This is the protocol's default. */
 const TABLE_BYTES_MAX = 4096;
 const FIELD_BYTES = 32;
-/** As many fields as the table can have: a power of two. */
+/** Maximum number of fields in the dynamic table. It is a power of two. */
 const TABLE_FIELDS_MAX = TABLE_BYTES_MAX / FIELD_BYTES;
 
 const staticFields: readonly HeaderField[] = STATIC_TABLE.map(([name, value]) =>
   headerField(name, value)
 );
 
-/** Reads the header blocks of one connection, in the order in which they come. */
+/**
+ * Decodes the header blocks of one connection. The blocks must be passed in the order in which they
+ * arrived.
+ */
 export class HeaderReader {
-  /** A ring: the newest field lies before `#added`. */
+  /**
+   * The dynamic table, as a ring buffer. The newest field is at `#added - 1`, modulo
+   * `TABLE_FIELDS_MAX`.
+   */
   readonly #table: HeaderField[] = [];
   #added = 0;
   #tableCount = 0;
@@ -71,12 +79,15 @@ export class HeaderReader {
   #at = 0;
   #end = 0;
 
-  /** Another number whenever the table has changed. */
+  /** A counter that increases whenever the dynamic table changes. */
   get tableVersion(): number {
     return this.#tableVersion;
   }
 
-  /** The headers in `bytes` from `start` to `end`. Throws an {@linkcode Http2Error}. */
+  /**
+   * Decodes the header block in `bytes` from `start` to `end`. Throws an {@linkcode Http2Error} if
+   * it is malformed.
+   */
   read(bytes: Uint8Array, start: number, end: number): HeaderList {
     this.#bytes = bytes;
     this.#at = start;
@@ -93,7 +104,7 @@ export class HeaderReader {
     return { fields, bytes: listBytes, isCut: listBytes > HTTP_HEADERS_BYTES_MAX };
   }
 
-  /** The next field, or null where the size of the table changes. */
+  /** Decodes the next field. Returns null if the next instruction is a table size update. */
   #next(isFirst: boolean): HeaderField | null {
     const first = this.#bytes[this.#at]!;
     if ((first & 0x80) !== 0) return this.#fieldAt(this.#integer(7));
@@ -130,7 +141,10 @@ export class HeaderReader {
     return field;
   }
 
-  /** A field that is larger than the table empties it, and is not kept. */
+  /**
+   * Adds a field to the dynamic table. A field that is larger than the table empties the table and
+   * is not stored.
+   */
   #add(field: HeaderField): void {
     const bytes = sizeOf(field);
     this.#tableVersion += 1;
@@ -150,7 +164,7 @@ export class HeaderReader {
     }
   }
 
-  /** An integer whose first `bits` bits end the next byte. */
+  /** Decodes an HPACK integer whose prefix is the lowest `bits` bits of the next byte. */
   #integer(bits: number): number {
     const mask = (1 << bits) - 1;
     let value = this.#byte() & mask;

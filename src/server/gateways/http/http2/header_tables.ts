@@ -1,10 +1,10 @@
 /**
- * The numbers of RFC 7541, appendices A and B.
+ * The HPACK static table and Huffman code lengths (RFC 7541, appendices A and B).
  *
  * @module
  */
 
-/** Names and values that both sides know from the start; the first one has index 1. */
+/** The predefined header fields. The first entry has HPACK index 1. */
 export const STATIC_TABLE: readonly (readonly [name: string, value: string])[] = [
   [":authority", ""],
   [":method", "GET"],
@@ -31,8 +31,9 @@ export const STATIC_TABLE: readonly (readonly [name: string, value: string])[] =
 ];
 
 /**
- * How many bits the Huffman code has for each byte, as digits of base 36. The code is canonical, so
- * these say which bits: the shortest codes come first, and those of one length in order of bytes.
+ * The Huffman code length in bits for each byte value, written as base-36 digits. The lengths are
+ * enough to derive the codes, because the code is canonical: codes are assigned in order of length,
+ * and then of byte value.
  */
 export const HUFFMAN_LENGTHS: readonly number[] = [
   "dnsssssssoussussssssssusssssssss",

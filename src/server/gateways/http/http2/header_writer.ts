@@ -1,17 +1,18 @@
 /**
- * The writer of the header blocks of answers (RFC 7541). What nearly every answer says is put into
- * the table of the client, and takes a byte from then on; all else is written out.
+ * HPACK encoder for response headers (RFC 7541). The two fields that nearly every response has,
+ * `content-type: application/grpc` and `grpc-status: 0`, are added to the client's dynamic table
+ * and then take one byte each. Other fields are sent as literals.
  *
  * @module
  */
 import type { ByteBuilder } from "../../../../core/wire/format/byte_builder.ts";
 import { STATIC_TABLE } from "./header_tables.ts";
 
-/** The first bits of a field that is written out: with or without a place in the table. */
+/** Prefix bits of a literal field that is added, or not added, to the dynamic table. */
 const KEPT = 0x40;
 const NOT_KEPT = 0;
 const SIZE_ZERO = 0x20;
-/** The size of the table unless a client wants less. */
+/** The default size of the dynamic table. A client can request a smaller one. */
 const TABLE_BYTES = 4096;
 
 const STATUS_200 = 0x88;
@@ -23,24 +24,32 @@ function indexOf(name: string): number {
   return 1 + STATIC_TABLE.findIndex(([known]) => known === name);
 }
 
-/** Writes the header blocks of one connection, in the order in which they are sent. */
+/**
+ * Encodes the header blocks of one connection. The blocks must be sent in the order in which they
+ * are encoded.
+ */
 export class HeaderWriter {
   readonly #builder: ByteBuilder;
-  /** How many fields the client has in its table, of the two that are ever put there. */
+  /** Number of fields added to the client's dynamic table, at most two. */
   #keptCount = 0;
-  /** Each with its place among them, from 0, or -1. */
+  /**
+   * For each of the two indexed fields, its insertion order (0 or 1), or -1 if it is not in the
+   * table.
+   */
   #grpcTypeAt = -1;
   #allWellAt = -1;
   #mayKeep = true;
-  /** The client is still to be told that its table is not used. */
+  /** False while a table size update to zero still has to be sent to the client. */
   #isToldSize = true;
 
-  /** What is written goes into `builder`. */
   constructor(builder: ByteBuilder) {
     this.#builder = builder;
   }
 
-  /** The client wants a table of this size. A smaller one than all others have is not used. */
+  /**
+   * Applies the client's table size setting. If the size is below the default, the dynamic table is
+   * no longer used.
+   */
   limitTable(bytesMax: number): void {
     if (bytesMax >= TABLE_BYTES || !this.#mayKeep) return;
     this.#mayKeep = false;
@@ -49,7 +58,7 @@ export class HeaderWriter {
     this.#allWellAt = -1;
   }
 
-  /** What every answer to a call of gRPC begins with. */
+  /** Writes the initial headers of a gRPC response. */
   writeGrpcStart(): void {
     this.#begin();
     this.#byte(STATUS_200);
@@ -58,7 +67,7 @@ export class HeaderWriter {
     if (this.#mayKeep) this.#grpcTypeAt = this.#keptCount++;
   }
 
-  /** What it ends with; `message` as it goes on the line. */
+  /** Writes the trailers of a gRPC response. `message` must already be percent-encoded. */
   writeGrpcEnd(status: number, message: string): void {
     this.#begin();
     if (status === 0 && this.#allWellAt >= 0) return this.#byte(this.#kept(this.#allWellAt));
@@ -68,7 +77,7 @@ export class HeaderWriter {
     if (message !== "") this.#writeField(0, "grpc-message", message, false);
   }
 
-  /** The headers of an answer that is none of gRPC; null for a length that is not known. */
+  /** Writes the headers of a plain HTTP response. `length` is null if the body size is unknown. */
   writeHttpStart(status: number, contentType: string, length: number | null): void {
     this.#begin();
     this.#writeField(STATUS, "", String(status), false);
@@ -82,12 +91,15 @@ export class HeaderWriter {
     this.#byte(SIZE_ZERO);
   }
 
-  /** How the client knows a field in its table: the newest comes first. */
+  /**
+   * Returns the byte that refers to the dynamic table field with insertion order `at`. HPACK gives
+   * the newest field the lowest index.
+   */
   #kept(at: number): number {
     return 0x80 | (STATIC_TABLE.length + this.#keptCount - at);
   }
 
-  /** Writes a field out; its name too where `nameIndex` is 0. */
+  /** Writes a literal field. The name is also written as a literal if `nameIndex` is 0. */
   #writeField(nameIndex: number, name: string, value: string, isKept: boolean): void {
     if (isKept) this.#writeInteger(KEPT, 6, nameIndex);
     else this.#writeInteger(NOT_KEPT, 4, nameIndex);

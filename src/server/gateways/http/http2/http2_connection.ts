@@ -1,13 +1,18 @@
 /**
- * A connection that speaks HTTP/2 (RFC 9113), as a server does, and as far as gRPC needs it: no
- * push, and no priorities.
+ * The server side of an HTTP/2 connection (RFC 9113). It implements what gRPC needs, without server
+ * push or priorities.
  *
- * It is made here and not by a library: the one of the runtimes costs several times as much a call,
- * those on top of it more, and a client that leaves in the middle of calls makes it abort Deno.
+ * The runtimes' built-in HTTP/2 module is not used. It costs several times as much per call, and
+ * libraries on top of it cost even more. It also aborts Deno if a client disconnects in the middle
+ * of calls.
  *
- * What a client can cost is bounded: what it sends by {@linkcode RequestRoom}, and how often it
- * asks for nothing by HTTP_IDLE_FRAMES_MAX. Of answers that it does not take,
- * WRITE_BUFFER_BYTES_MAX wait, each for UNREAD_MS_MAX. Nothing is read while it does not read.
+ * The resources per client are bounded:
+ *
+ * - {@linkcode RequestRoom} limits the buffered request data.
+ * - HTTP_IDLE_FRAMES_MAX limits the frames that do not advance a request.
+ * - WRITE_BUFFER_BYTES_MAX limits the unread response data, and UNREAD_MS_MAX limits how long a
+ *   response may stay unread.
+ * - The server stops reading from a client that is not reading from its socket.
  *
  * @module
  */
@@ -42,7 +47,7 @@ import {
 import { areTrailers, type ReadBlock, RequestReader } from "./request_reader.ts";
 import { FIRST_WINDOW_BYTES, RequestRoom } from "./request_room.ts";
 
-/** Settings by their numbers (RFC 9113, 6.5.2). */
+/** Identifiers in a SETTINGS frame (RFC 9113, 6.5.2). */
 const Setting = {
   headerTableSize: 1,
   enablePush: 2,
@@ -53,19 +58,23 @@ const Setting = {
 } as const;
 const SETTING_BYTES = 6;
 
-/** What a stream takes in memory besides its headers and data, at most, with its timers. */
+/** Upper estimate of the memory per stream, including its timers but excluding headers and data. */
 const STREAM_BYTES = 4096;
 
-/** A call that was answered pays for so many: some clients send a ping or a window with each. */
+/**
+ * Each completed call allows this many additional idle frames (see `#countIdle`), because some
+ * clients send a PING or a WINDOW_UPDATE with every call.
+ */
 const IDLE_FRAMES_A_CALL = 4;
 
-/** The greatest id that a stream can have. */
 const STREAM_ID_MAX = 2 ** 31 - 1;
 
-/** What the only ping of this side carries. */
+/**
+ * Payload of the PING that is sent when the connection is drained. The server sends no other PING.
+ */
 const LAST_PING = new TextEncoder().encode("farewell");
 
-/** Headers of which not all has come. */
+/** A header block that is waiting for CONTINUATION frames. */
 interface PartialHeaders {
   readonly streamId: number;
   readonly isEnd: boolean;
@@ -84,23 +93,31 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
   readonly #streams = new OpenStreams<Http2Stream>();
   readonly #deadlines: StreamDeadlines;
   readonly #room: RequestRoom<Http2Stream>;
-  /** How much of the preface has come. */
+  /** Number of bytes of the connection preface received so far. */
   #prefaceBytes = 0;
   #hasSettings = false;
   #lastStreamId = 0;
   #partialHeaders: PartialHeaders | null = null;
-  /** Frames that brought no call further and are not paid for, and when they were too many last. */
+  /**
+   * The number of idle frames counted against the limit (see `#countIdle`), and the time when that
+   * number last exceeded the limit.
+   */
   #idleCount = 0;
   #tooIdleAtMs: number;
   #isStopping = false;
   #isDismissed = false;
-  /** Why the client is to leave, and what ends the wait for its answer to the ping; null before. */
+  /**
+   * Set while the connection is being drained: the reason, and the timeout for the client's PING
+   * acknowledgement.
+   */
   #leaving: { readonly reason: string; readonly timer: TimerHandle } | null = null;
   #isClosed = false;
-  /** Ends the connection of a client that says no hello, or whose calls do not end. */
+  /**
+   * The handshake timeout at first, and later the timeout for pending calls after `stop`. It closes
+   * the connection.
+   */
   #timer: TimerHandle;
 
-  /** A connection whose first bytes are those of HTTP/2. */
   constructor(stream: ByteStream, options: HttpOptions) {
     const { clock } = options;
     this.#stream = stream;
@@ -118,23 +135,19 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
     });
   }
 
-  /** See {@linkcode StreamOwner}. */
   get nowMs(): number {
     return this.#options.clock.nowMs();
   }
 
-  /** See {@linkcode StreamOwner}. */
   get isCrowded(): boolean {
     return this.#options.isCrowded?.() ?? false;
   }
 
-  /** See {@linkcode HttpProtocol}. */
   get heldBytes(): number {
-    // A message that goes on has up to twice the room that it needs so far.
+    // Request data counts twice, because the buffer of an incomplete message grows by doubling.
     return 2 * this.#room.heldBytes + this.sender.heldBytes + STREAM_BYTES * this.#streams.size;
   }
 
-  /** See {@linkcode HttpProtocol}. */
   get unreadBytes(): number {
     let { readyBytes: bytes } = this.sender;
     for (const stream of this.#streams.values()) {
@@ -143,7 +156,6 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
     return bytes;
   }
 
-  /** Bytes arrived. */
   data(chunk: Uint8Array): void {
     if (this.#isClosed) return;
     this.sender.hold();
@@ -161,12 +173,10 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
     }
   }
 
-  /** The client is gone. */
   closed(_error: Error | null): void {
     this.#end(null);
   }
 
-  /** See {@linkcode HttpProtocol}. */
   stop(): void {
     if (this.#isClosed || this.#isStopping) return;
     this.#isStopping = true;
@@ -181,8 +191,9 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
   }
 
   /**
-   * See {@linkcode HttpProtocol}, and RFC 9113, 6.8. The first GOAWAY refuses nothing. Behind the
-   * answer to the ping no stream begins any more, so the second one refuses nothing either.
+   * Drains the connection without rejecting any request (see {@linkcode HttpProtocol} and RFC 9113,
+   * 6.8). First sends a GOAWAY with the maximum stream id, and a PING. The client opens no more
+   * streams after it acknowledges the PING, so the final GOAWAY can be sent then.
    */
   leave(reason: string): void {
     if (this.#isClosed || this.#isStopping || this.#leaving !== null) return;
@@ -193,17 +204,16 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
     this.sender.bytes.set(LAST_PING, at);
   }
 
-  /** See {@linkcode HttpProtocol}. */
   dismiss(reason: string): void {
     if (this.#isClosed || this.#isStopping) return;
     this.#isStopping = true;
     this.#isDismissed = true;
-    // First, so that a client which begins a stream anew does it on another connection.
+    // Send GOAWAY before ending any stream, so that the client retries on another connection.
     this.#sayGoAway(ErrorCode.noError, reason);
     for (const stream of [...this.#streams.values()]) {
       if (stream.isEndless) stream.refuse(GRPC_STATUS.unavailable, reason);
       else if (!stream.hasEnded && !stream.hasMessage && !stream.isFinished) {
-        // By this code a client knows that nothing was done, and asks again.
+        // REFUSED_STREAM guarantees that the request was not processed, so the client can retry it.
         this.sender.reset(stream.id, ErrorCode.refusedStream);
         this.#cancel(stream);
       }
@@ -211,33 +221,32 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
     this.#closeIfDone();
   }
 
-  /** See {@linkcode StreamOwner}. */
   wakeAt(atMs: number): void {
     this.#deadlines.wakeAt(atMs);
   }
 
-  /** See {@linkcode StreamOwner}. */
   release(stream: Http2Stream, keptBytes = 0): void {
     this.#room.release(stream, keptBytes);
   }
 
-  /** See {@linkcode StreamOwner}. */
+  /** Removes a stream after its last frame has been sent. */
   answered(stream: Http2Stream): void {
-    // The client need not send the rest.
+    // The response is complete, so the client can stop sending the rest of the request.
     if (!stream.hasEnded) this.sender.reset(stream.id, ErrorCode.noError);
     this.#idleCount = Math.max(0, this.#idleCount - IDLE_FRAMES_A_CALL);
     this.#forget(stream);
     if (this.#isStopping) this.#closeIfDone();
   }
 
-  /** See {@linkcode StreamOwner}. */
+  /** Resets a stream whose response the client has not read for `UNREAD_MS_MAX`. */
   unread(stream: Http2Stream): void {
     this.#report(
       "http_unread_answers",
       `The client left ${stream.queuedBytes} bytes of a response unread for ` +
         `${UNREAD_MS_MAX / 1000} s`,
     );
-    // The code by which clients of a watch begin it anew, if they come to life again.
+    // Use INTERNAL_ERROR, because watch clients restart the watch after this code if they resume
+    // reading.
     this.sender.reset(stream.id, ErrorCode.internal);
     this.#cancel(stream);
   }
@@ -262,7 +271,9 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
     }
   }
 
-  /** Compares what comes first with what must; returns what stands behind it. */
+  /**
+   * Validates the connection preface at the start of `chunk`, and returns the bytes that follow it.
+   */
   #readPreface(chunk: Uint8Array): Uint8Array {
     const count = Math.min(chunk.length, PREFACE.length - this.#prefaceBytes);
     for (let i = 0; i < count; i += 1) {
@@ -314,7 +325,8 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
     const bodyBytes = frame.end - frame.start;
     const stream = this.#streams.get(frame.streamId);
     const isEnd = (frame.flags & Flag.endStream) !== 0;
-    // What comes for a stream that is over may have been under way when it ended.
+    // Data for a closed stream is not an error, because it may have been in flight when the stream
+    // closed.
     if (stream === null || (bodyBytes === 0 && !isEnd)) this.#countIdle();
     if (stream === null) return;
     if (stream.hasEnded) return this.#reset(frame.streamId, ErrorCode.streamClosed);
@@ -360,12 +372,13 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
     this.#headersEnded(streamId, partial.isEnd, block);
   }
 
-  /** The headers of a request are there, or those behind its body. */
+  /** Handles a complete header block: either the headers of a new request, or trailers. */
   #headersEnded(id: number, isEnd: boolean, block: ReadBlock): void {
     if (id > this.#lastStreamId) return this.#begin(id, isEnd, block);
     const stream = this.#streams.get(id);
     if (stream === null) {
-      // Under way when the stream ended, or a request whose number was passed over.
+      // The stream is not open. Trailers may have been in flight when it closed, and are ignored. A
+      // new request with an old stream id is an error.
       this.#countIdle();
       if (areTrailers(block.headers)) return;
       throw protocolError(`Stream id ${id} is not higher than the earlier stream ids`);
@@ -380,7 +393,7 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
     if (id % 2 === 0) {
       throw protocolError(`A client must not open the even-numbered stream ${id}`);
     }
-    // Whoever has heard that the node goes away sends it elsewhere.
+    // Ignore new streams after GOAWAY. The client retries them on another connection.
     if (this.#isStopping) return;
     this.#lastStreamId = id;
     if (headers.isCut) return this.#refuseHeaders(id, isEnd, headers);
@@ -403,7 +416,7 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
     else this.#reset(stream.id, ErrorCode.protocol);
   }
 
-  /** The client is told that its headers are too large, in the words of HTTP. */
+  /** Responds with HTTP status 431 to a request whose headers are too large. */
   #refuseHeaders(id: number, isEnd: boolean, { bytes }: ReadBlock["headers"]): void {
     this.#countIdle();
     this.#report("http_headers", `The headers of a request have ${bytes} bytes`);
@@ -436,7 +449,8 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
       if (start === end) return;
       throw new Http2Error(ErrorCode.frameSize, "A SETTINGS acknowledgement must be empty");
     }
-    // In front of all that is sent by them: clients end a stream whose data is ahead of its window.
+    // Acknowledge before applying the settings, because a larger window may send queued data.
+    // Clients reset a stream if that data arrives before the acknowledgement.
     this.sender.frame(FrameType.settings, Flag.ack, 0, 0);
     for (let at = start; at < end; at += SETTING_BYTES) {
       const name = (bytes[at]! << 8) | bytes[at + 1]!;
@@ -444,7 +458,10 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
     }
   }
 
-  /** Settings that this side has no use for are checked all the same: their sender is broken. */
+  /**
+   * Applies one setting. Settings that this server does not use are still validated, because an
+   * invalid value indicates a broken client.
+   */
   #set(name: number, value: number): void {
     switch (name) {
       case Setting.headerTableSize:
@@ -460,7 +477,10 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
     }
   }
 
-  /** What is open gets as much more or less; that may be less than nothing. */
+  /**
+   * Applies a new initial window size. The send window of every open stream changes by the
+   * difference, and may become negative.
+   */
   #setWindows(bytes: number): void {
     const change = bytes - this.sendWindowFirst;
     this.sendWindowFirst = bytes;
@@ -485,7 +505,7 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
     else if (!this.sender.widenStream(stream, more)) this.#reset(streamId, ErrorCode.flowControl);
   }
 
-  /** Ends a stream, whether it is open or was to be. */
+  /** Sends RST_STREAM, and cancels the stream if it is open. */
   #reset(id: number, code: ErrorCode): void {
     this.#countIdle();
     this.sender.reset(id, code);
@@ -508,8 +528,9 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
   }
 
   /**
-   * A frame has brought no call further: a ping, settings, a reset, or what comes for a stream that
-   * is over. Each costs little, and a client could go on for ever.
+   * Rate-limits idle frames, which are frames that do not advance any request: PING, SETTINGS,
+   * RST_STREAM, or frames for a closed stream. Each one is cheap, but a client could flood the
+   * server with them.
    */
   #countIdle(): void {
     this.#idleCount += 1;
@@ -538,7 +559,10 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
     this.#options.limitReports.refused(limit, { client, reason, fix });
   }
 
-  /** A client that is to leave has heard of it, or has had its time. */
+  /**
+   * Second phase of draining: sends the final GOAWAY and ends endless calls such as watches. Runs
+   * when the client acknowledges the PING or the grace period expires.
+   */
   #takeNoMore(): void {
     if (this.#leaving === null || this.#isStopping) return;
     this.#isStopping = true;

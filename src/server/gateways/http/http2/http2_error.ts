@@ -1,11 +1,11 @@
 /**
- * The faults in what a client sends, by the numbers of RFC 9113, section 7.
+ * HTTP/2 error codes and connection errors (RFC 9113, section 7).
  *
  * @module
  */
 import type { LimitName } from "../../../../core/observability/limit_reports.ts";
 
-/** The numbers that GOAWAY and RST_STREAM carry. */
+/** Error codes for GOAWAY and RST_STREAM frames. */
 export const ErrorCode = {
   noError: 0,
   protocol: 1,
@@ -19,19 +19,22 @@ export const ErrorCode = {
   enhanceYourCalm: 11,
 } as const;
 
-/** One of them. */
+/** A numeric HTTP/2 error code. */
 export type ErrorCode = typeof ErrorCode[keyof typeof ErrorCode];
 
-/** Ends the whole connection: its state cannot be trusted any more, or it takes too much. */
+/**
+ * An error that closes the whole connection, because the client violated the protocol or exceeded a
+ * limit.
+ */
 export class Http2Error extends Error {
-  /** Stable, also where class names are minified. */
+  /** The class name, stable under minification. */
   override readonly name = "Http2Error";
-  /** For GOAWAY. */
+  /** The error code to send in the GOAWAY frame. */
   readonly code: ErrorCode;
-  /** The limit that the client has met, or null where it breaks the protocol. */
+  /** The limit that the client exceeded, or null for a protocol violation. */
   readonly limit: LimitName | null;
 
-  /** Creates the error; the client is told `message`. */
+  /** `message` is sent to the client in the GOAWAY frame. */
   constructor(code: ErrorCode, message: string, limit: LimitName | null = null) {
     super(message);
     this.code = code;
@@ -39,7 +42,7 @@ export class Http2Error extends Error {
   }
 }
 
-/** A connection error of type PROTOCOL_ERROR. */
+/** Creates a connection error with the code PROTOCOL_ERROR. */
 export function protocolError(message: string): Http2Error {
   return new Http2Error(ErrorCode.protocol, message);
 }

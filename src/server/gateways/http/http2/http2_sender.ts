@@ -1,10 +1,10 @@
 /**
- * The sending side of a connection of HTTP/2: frames go into one buffer, which a socket write
- * empties at the end of each turn, and data as fast as the client takes it.
+ * The sending side of an HTTP/2 connection, including flow control. Frames are collected in one
+ * buffer, which is written to the socket after the current event has been handled.
  *
- * Data is sent while three agree: the window of its stream, that of the connection, and the socket,
- * which a client may not read from. What has to wait stays in the stream's queue; streams that wait
- * for the last two take turns, a frame each.
+ * DATA frames are sent only while the stream's window, the connection's window and the socket
+ * buffer all have capacity. Other data waits in its stream's queue. Streams that wait for the
+ * connection's window or for the socket are served round-robin, one frame each.
  *
  * @module
  */
@@ -17,34 +17,43 @@ import { HeaderWriter } from "./header_writer.ts";
 import type { ErrorCode } from "./http2_error.ts";
 import { MESSAGE_HEADER_BYTES } from "./message_reader.ts";
 
-/** The window of a connection, and of each stream, until a client gives another. */
+/**
+ * The initial flow control window of the connection and of each stream, until the client changes
+ * it.
+ */
 export const WINDOW_BYTES_FIRST = 65_535;
-/** A window can have no more. */
+/** The largest flow control window that the protocol allows. */
 export const WINDOW_BYTES_MAX = 0x7fff_ffff;
 
-/** With so many bytes at the socket that the system has not taken, no data follows. */
+/** Sending of DATA frames pauses if the socket's write buffer exceeds this size. */
 const SOCKET_BYTES_MAX = 1024 * 1024;
-/** How soon the socket is looked at again, in milliseconds. */
+/** Polling interval for a full socket write buffer, in milliseconds. */
 const SOCKET_CHECK_MS = 5;
-/** What a piece of a queue takes besides its bytes. */
+/** Estimated memory overhead of each queued chunk, in bytes. */
 const PIECE_BYTES = 128;
-/** A message up to this size is copied behind its header, and is one piece with it. */
+/** A message up to this size is copied together with its gRPC prefix, and queued as one chunk. */
 const SMALL_BYTES = 1024;
-/** How much is written at a time: what the buffer has without growing. */
+/** The output buffer is flushed at this size, so that it does not have to grow. */
 const WRITE_BYTES = 48 * 1024;
 
-/** What belongs to one stream of it. */
+/** The send state of one stream. */
 export interface Sending {
   readonly id: number;
-  /** How much the client takes on this stream; below zero where it has changed its mind. */
+  /**
+   * The stream's flow control window, in bytes. It can be negative if the client has reduced the
+   * initial window size.
+   */
   sendWindow: number;
-  /** What waits, in order; of the first piece so many bytes are sent. */
+  /**
+   * The chunks waiting to be sent, in order. `queueAt` bytes of the first chunk have already been
+   * sent.
+   */
   readonly queue: Uint8Array[];
   queueAt: number;
   queuedBytes: number;
-  /** There is something in the queue, which was empty. */
+  /** Called when data is added to the empty queue. */
   waits(): void;
-  /** So many bytes have left the queue. */
+  /** Called after `bytes` bytes from the queue have been sent. */
   sent(bytes: number): void;
 }
 
@@ -53,15 +62,18 @@ export class Http2Sender {
   readonly #builder = new ByteBuilder();
   readonly #stream: ByteStream;
   readonly #clock: Clock;
-  /** The socket takes data again, or does not. */
+  /** Called when the socket's write buffer becomes full, and again when it has drained. */
   readonly #fullChanged: (isFull: boolean) => void;
-  /** Streams whose own window is open, and whose data waits all the same. */
+  /**
+   * Streams that have queued data and an open window of their own. They wait for the connection's
+   * window or for the socket.
+   */
   readonly #ready = new Fifo<Sending>();
   #window = WINDOW_BYTES_FIRST;
   #queuedBytes = 0;
   #pieceCount = 0;
   #paidWindows = 0;
-  /** How much stood ready before the frame of headers that has begun. */
+  /** The length of the output buffer at the start of the current HEADERS frame. */
   #headersAt = 0;
   #isFull = false;
   #isHeld = false;
@@ -72,7 +84,6 @@ export class Http2Sender {
     this.flush();
   };
 
-  /** Nothing is sent yet. */
   constructor(stream: ByteStream, clock: Clock, fullChanged: (isFull: boolean) => void) {
     this.#stream = stream;
     this.#clock = clock;
@@ -80,19 +91,20 @@ export class Http2Sender {
     this.headers = new HeaderWriter(this.#builder);
   }
 
-  /** What all queues take in memory. */
+  /** Memory used by the send queues of all streams, in bytes. */
   get heldBytes(): number {
     return this.#queuedBytes + PIECE_BYTES * this.#pieceCount;
   }
 
-  /** What is about to be written. */
+  /** Number of bytes in the output buffer that have not been written to the socket yet. */
   get readyBytes(): number {
     return this.#builder.length;
   }
 
   /**
-   * The client gives more window. Each frame of data pays for two times, one for its stream and one
-   * for the connection; false for one more.
+   * Accounts for a received WINDOW_UPDATE. Each DATA frame sent earns two credits, one for its
+   * stream and one for the connection. Returns false if no credit is left, which means that the
+   * update was unnecessary.
    */
   payForWindow(): boolean {
     this.#paidWindows -= 1;
@@ -101,23 +113,23 @@ export class Http2Sender {
     return false;
   }
 
-  /** Whether the client reads too little for more to be sent. */
+  /** True if the socket's write buffer is full because the client reads too slowly. */
   get isFull(): boolean {
     return this.#isFull;
   }
 
-  /** From now on nothing is written before `release`. */
+  /** Suspends automatic flushing until `release` is called, to batch frames into one write. */
   hold(): void {
     this.#isHeld = true;
   }
 
-  /** Writes what has come together. */
+  /** Resumes automatic flushing, and flushes the buffered frames. */
   release(): void {
     this.#isHeld = false;
     this.flush();
   }
 
-  /** Begins a frame and returns where in `bytes` its payload goes, which is zeros. */
+  /** Appends a frame with a zero-filled payload, and returns the payload's offset in `bytes`. */
   frame(type: number, flags: number, streamId: number, payloadBytes: number): number {
     const at = this.#builder.reserve(FRAME_HEADER_BYTES + payloadBytes);
     this.#putHeader(at, type, flags, streamId, payloadBytes);
@@ -125,41 +137,47 @@ export class Http2Sender {
     return at + FRAME_HEADER_BYTES;
   }
 
-  /** Where `frame` gives offsets into; another one after each call of it. */
+  /**
+   * The buffer that the offsets from `frame` refer to. Read it again after each call of `frame`,
+   * because the buffer may be reallocated.
+   */
   get bytes(): Uint8Array {
     return this.#builder.bytes;
   }
 
-  /** Sends a frame that carries one number. */
+  /** Sends a frame whose payload is one 32-bit integer. */
   sendNumber(type: number, streamId: number, value: number): void {
     const at = this.frame(type, 0, streamId, 4);
     putUint32BigEndian(this.bytes, at, value);
   }
 
-  /** Ends a stream before its time. */
+  /** Sends RST_STREAM. */
   reset(streamId: number, code: ErrorCode): void {
     this.sendNumber(FrameType.resetStream, streamId, code);
   }
 
-  /** Begins a frame of headers: what goes into `headers` until `endHeaders` is in it. */
+  /**
+   * Starts a HEADERS frame. It contains everything that is written to `headers` until `endHeaders`
+   * is called.
+   */
   beginHeaders(): void {
     this.#headersAt = this.#builder.length;
     this.#builder.reserve(FRAME_HEADER_BYTES);
   }
 
-  /** Ends it; `isEnd` where it ends its stream as well. */
+  /** Completes the HEADERS frame. If `isEnd` is true, the frame also ends the stream. */
   endHeaders(streamId: number, isEnd: boolean): void {
     const frameBytes = this.#builder.length - this.#headersAt;
     const flags = isEnd ? Flag.endHeaders | Flag.endStream : Flag.endHeaders;
-    // Counted from the end, as the buffer may have grown into another place.
+    // Compute the frame's offset from the end, because the buffer may have been reallocated.
     const at = this.#builder.reserve(0) - frameBytes;
     this.#putHeader(at, FrameType.headers, flags, streamId, frameBytes - FRAME_HEADER_BYTES);
     this.#scheduleFlush();
   }
 
   /**
-   * Sends a message of gRPC, which has `messageBytes` with its `rest`. Four parameters, as an
-   * object more would cost each answer.
+   * Sends a gRPC message that consists of `message` followed by `rest`. `messageBytes` is their
+   * total size. The parameters are positional to avoid allocating an options object per response.
    */
   sendMessage(
     stream: Sending,
@@ -191,14 +209,14 @@ export class Http2Sender {
     this.#pumpFrom(stream);
   }
 
-  /** Sends data as it is. */
+  /** Sends bytes in DATA frames, without a gRPC message prefix. */
   sendData(stream: Sending, bytes: Uint8Array): void {
     if (bytes.length === 0) return;
     this.#queue(stream, bytes);
     this.#pumpFrom(stream);
   }
 
-  /** Forgets what waits for a stream that is over. */
+  /** Discards the queued data of a closed stream. */
   forget(stream: Sending): void {
     if (stream.queuedBytes === 0) return;
     this.#ready.delete(stream);
@@ -208,14 +226,20 @@ export class Http2Sender {
     stream.queue.length = 0;
   }
 
-  /** The client takes more on the whole connection; false where that is more than there can be. */
+  /**
+   * Increases the connection's window and sends queued data. Returns false if the window exceeds
+   * the protocol's maximum.
+   */
   widen(bytes: number): boolean {
     this.#window += bytes;
     this.#pump();
     return this.#window <= WINDOW_BYTES_MAX;
   }
 
-  /** The same for a stream; `bytes` may be negative. */
+  /**
+   * Adjusts a stream's window by `bytes`, which may be negative, and sends queued data. Returns
+   * false if the window exceeds the protocol's maximum.
+   */
   widenStream(stream: Sending, bytes: number): boolean {
     stream.sendWindow += bytes;
     if (stream.sendWindow <= 0) this.#ready.delete(stream);
@@ -226,7 +250,7 @@ export class Http2Sender {
     return stream.sendWindow <= WINDOW_BYTES_MAX;
   }
 
-  /** Writes what stands ready. */
+  /** Writes the buffered frames to the socket. */
   flush(): void {
     if (this.#isClosed || this.#builder.length === 0) return;
     this.#builder.sendTo(this.#stream);
@@ -236,12 +260,14 @@ export class Http2Sender {
     this.#clock.setTimer(() => this.#checkSocket(), SOCKET_CHECK_MS);
   }
 
-  /** Nothing is written any more. */
+  /** Disables all further writes. */
   close(): void {
     this.#isClosed = true;
   }
 
-  /** A stream does not say when it drained, so while one is full this looks. */
+  /**
+   * Polls a full socket until half of its buffer has drained. A `ByteStream` has no drain event.
+   */
   #checkSocket(): void {
     if (this.#isClosed) return;
     if (this.#stream.writeBufferedBytes > SOCKET_BYTES_MAX / 2) {
@@ -272,14 +298,14 @@ export class Http2Sender {
     this.#pieceCount += 1;
   }
 
-  /** Sends what can be sent at once of what was queued. */
+  /** Schedules a stream that has newly queued data, and sends as much as flow control allows. */
   #pumpFrom(stream: Sending): void {
     if (stream.sendWindow <= 0) return;
     this.#ready.add(stream);
     this.#pump();
   }
 
-  /** Sends what the client takes now. */
+  /** Sends queued data from the ready streams, round-robin, as far as flow control allows. */
   #pump(): void {
     while (this.#window > 0 && !this.#isFull) {
       const stream = this.#ready.first;
@@ -294,7 +320,7 @@ export class Http2Sender {
     }
   }
 
-  /** One frame, of as many pieces as fit. */
+  /** Writes one DATA frame of `frameBytes` bytes from the front of the stream's queue. */
   #sendQueued(stream: Sending, frameBytes: number): void {
     let at = this.frame(FrameType.data, 0, stream.id, frameBytes);
     const end = at + frameBytes;

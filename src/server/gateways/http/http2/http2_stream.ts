@@ -1,6 +1,7 @@
 /**
- * One stream of a connection: a request and its answer. What kind of request it is, its subclass
- * knows. Behind it stands how a connection keeps its streams, and sees to their deadlines.
+ * The base class for an HTTP/2 stream, which carries one request and its response. Subclasses
+ * implement gRPC calls and plain HTTP requests. This file also contains a connection's table of
+ * open streams and its deadline timer.
  *
  * @module
  */
@@ -14,26 +15,32 @@ import type { Http2Sender, Sending } from "./http2_sender.ts";
 import type { RequestHead } from "./request_reader.ts";
 import { FIRST_WINDOW_BYTES, type Receiving } from "./request_room.ts";
 
-/** The connection of a stream. */
+/** The interface that a stream needs from its connection. */
 export interface StreamOwner {
   readonly client: HttpClient;
   readonly sender: Http2Sender;
-  /** How much the client takes on a new stream. */
+  /** The initial send window of a new stream, in bytes. */
   readonly sendWindowFirst: number;
   readonly nowMs: number;
-  /** Whether no large answer should wait behind others. */
+  /**
+   * True if the server is at its memory limit, so that a large response must not be queued behind
+   * other responses.
+   */
   readonly isCrowded: boolean;
-  /** The stream is to be looked at again at this time. */
+  /** Schedules a check of the stream deadlines at `atMs` or earlier. */
   wakeAt(atMs: number): void;
-  /** What the client has sent on the stream so far is answered, but for so many bytes. */
+  /**
+   * Releases the request data that was counted for this stream, except for `keptBytes`. Called
+   * after the server has responded to that data.
+   */
   release(stream: Http2Stream, keptBytes?: number): void;
-  /** The stream has sent its last frame. */
+  /** Called after the stream has sent its last frame. */
   answered(stream: Http2Stream): void;
-  /** The client takes nothing of the answer. */
+  /** Called if the client has not read any of the queued response for `UNREAD_MS_MAX`. */
   unread(stream: Http2Stream): void;
 }
 
-/** A request that begins. */
+/** The id and the headers of a new stream. */
 export interface StreamStart {
   readonly id: number;
   readonly head: RequestHead;
@@ -48,26 +55,28 @@ export abstract class Http2Stream implements Sending, Receiving {
   readonly queue: Uint8Array[] = [];
   queueAt = 0;
   queuedBytes = 0;
-  /** How much of the body is still to come; infinite if the client has not said. */
+  /** Number of body bytes still expected. Infinity if the request has no `content-length`. */
   missingBytes: number;
   windowBytes = FIRST_WINDOW_BYTES;
   receiveWindow = FIRST_WINDOW_BYTES;
   heldBytes = 0;
   hasEnded = false;
-  /** Whether a whole message was handed on before that. */
+  /** True if at least one complete gRPC message has been delivered to the handler. */
   hasMessage = false;
-  /** See {@linkcode Incoming}. */
+  /** True if the response may never end, as with a watch. See {@linkcode Incoming}. */
   isEndless = false;
-  /** The node has said all that it will; some of it may wait in the queue. */
+  /** True if the server has finished the response. Part of it may still be in the send queue. */
   isFinished = false;
   protected readonly owner: StreamOwner;
   protected readonly sender: Http2Sender;
   readonly #headers: HeaderList;
   readonly #waitsUntilMs: number;
-  /** Until when the client has to take some of what waits. */
+  /**
+   * The deadline by which the client must read some of the queued data. Infinity if nothing is
+   * queued.
+   */
   #readsUntilMs = Infinity;
 
-  /** A request that has begun. */
   constructor(owner: StreamOwner, { id, head, headers }: StreamStart) {
     this.owner = owner;
     this.sender = owner.sender;
@@ -81,29 +90,31 @@ export abstract class Http2Stream implements Sending, Receiving {
     if (this.#waitsUntilMs !== Infinity) owner.wakeAt(this.#waitsUntilMs);
   }
 
-  /** See {@linkcode Incoming}. */
+  /** Backpressure: false if the stream's queue or the socket's write buffer is full. */
   get takesMore(): boolean {
     return this.queuedBytes < WATCH_UNREAD_BYTES_MAX && !this.sender.isFull;
   }
 
-  /** When its time is over, on the monotonic clock; infinite for never. */
+  /** The stream's earliest deadline on the monotonic clock, or Infinity if it has none. */
   get dueMs(): number {
     return Math.min(this.isFinished ? Infinity : this.#waitsUntilMs, this.#readsUntilMs);
   }
 
-  /** A header by its name in lower case. */
   header(name: string): string | null {
     for (const field of this.#headers.fields) if (field.name === name) return field.value;
     return null;
   }
 
-  /** Some of the answer has to wait. */
+  /** Starts the read timeout. Called when data is added to the empty send queue. */
   waits(): void {
     this.#readsUntilMs = this.owner.nowMs + UNREAD_MS_MAX;
     this.owner.wakeAt(this.#readsUntilMs);
   }
 
-  /** Some of it is sent. */
+  /**
+   * Called after queued data has been sent. Restarts the read timeout, and then ends the stream or
+   * signals `drained` if appropriate.
+   */
   sent(bytes: number): void {
     this.#readsUntilMs = this.queuedBytes === 0 ? Infinity : this.owner.nowMs + UNREAD_MS_MAX;
     if (this.isFinished) {
@@ -111,74 +122,81 @@ export abstract class Http2Stream implements Sending, Receiving {
     } else if (this.takesMore && this.queuedBytes + bytes >= WATCH_UNREAD_BYTES_MAX) this.drained();
   }
 
-  /** Its time is over. */
+  /** Ends the stream because its read timeout or its call deadline has expired. */
   expire(): void {
     if (this.owner.nowMs >= this.#readsUntilMs) this.owner.unread(this);
     else this.refuse(GRPC_STATUS.deadlineExceeded, "The deadline of the call has expired");
   }
 
-  /** Ends the answer, behind what waits. */
+  /** Finishes the response. The last frame is sent after all queued data. */
   protected finishQueued(): void {
     this.isFinished = true;
     if (this.queuedBytes === 0) this.writeEnd();
     else this.owner.release(this);
   }
 
-  /** Data has come: a part of `bytes`, to which nobody writes afterwards. */
+  /**
+   * Called with request data in `bytes` from `start` to `end`. The buffer is never modified
+   * afterwards.
+   */
   abstract received(bytes: Uint8Array, start: number, end: number): void;
-  /** The client has sent all that it will. */
+  /** Called when the client has finished sending. */
   abstract ended(): void;
-  /** The client is gone or wants no answer. Called once, and never after the answer. */
+  /**
+   * Called if the client disconnects or cancels the request. Called at most once, and never after
+   * the response has finished.
+   */
   abstract cancelled(): void;
-  /** `takesMore` is true again. */
+  /** Called when `takesMore` becomes true again. */
   abstract drained(): void;
-  /** Ends the answer with a status of gRPC, or what comes closest to it. */
+  /**
+   * Fails the request with a gRPC status, or with the closest equivalent for a plain HTTP request.
+   */
   abstract refuse(status: GrpcStatus, message: string): void;
-  /** Writes the last frame. */
+  /** Writes the frame that ends the stream. */
   protected abstract writeEnd(): void;
 }
 
 /**
- * The open streams of a connection by their ids. A client gives them odd ones, ascending, and
- * nearly always each: so they lie in a window, as the requests of this project's own client do.
+ * The open streams of a connection, by id. Clients use ascending odd ids with few gaps, so the
+ * streams are stored in a `RequestWindow`, a sliding window indexed by consecutive numbers.
  */
 export class OpenStreams<Stream extends { readonly id: number }> {
   readonly #window = new RequestWindow<Stream>();
 
-  /** How many there are. */
   get size(): number {
     return this.#window.size;
   }
 
-  /** The stream with an id; null where there is none. */
   get(id: number): Stream | null {
     return id % 2 === 0 ? null : this.#window.get((id + 1) / 2);
   }
 
-  /** Takes one in, whose id is odd and greater than those of all before. */
+  /** Adds a stream. Its id must be odd and greater than all previous ids. */
   add(stream: Stream): void {
     this.#window.skipTo((stream.id + 1) / 2);
     this.#window.add(stream);
   }
 
-  /** Forgets one. */
   delete({ id }: Stream): void {
     this.#window.take((id + 1) / 2);
   }
 
-  /** All that are open now, in the order in which they began. */
+  /** Returns a copy of the list of open streams, oldest first. */
   values(): Stream[] {
     return this.#window.requestIds().map((number) => this.#window.get(number)!);
   }
 }
 
-/** It looks at least so often: runtimes have timers for some days, and clients may say years. */
+/**
+ * Maximum timer delay. Runtimes support delays of only a few weeks, but a client can set a deadline
+ * that is years away.
+ */
 const LOOK_MS_MAX = 24 * 60 * 60 * 1000;
 
 /**
- * The timer that looks at the streams of a connection when the time of one of them may be over. One
- * serves all: nearly every call is answered long before its time, and a timer of its own would cost
- * more than the call.
+ * One shared timer for the deadlines of all streams of a connection. Nearly every call completes
+ * long before its deadline, and a timer per call would cost more than the call itself.
  */
 export class StreamDeadlines {
   readonly #clock: Clock;
@@ -186,13 +204,12 @@ export class StreamDeadlines {
   #timer: TimerHandle | null = null;
   #wakeAtMs = Infinity;
 
-  /** Watches these streams. */
   constructor(clock: Clock, streams: OpenStreams<Http2Stream>) {
     this.#clock = clock;
     this.#streams = streams;
   }
 
-  /** Something is due at `atMs`. */
+  /** Makes sure that the timer fires at `atMs` or earlier. */
   wakeAt(atMs: number): void {
     if (atMs >= this.#wakeAtMs) return;
     this.close();
@@ -201,7 +218,7 @@ export class StreamDeadlines {
     this.#timer = this.#clock.setTimer(() => this.#look(), Math.min(delayMs, LOOK_MS_MAX));
   }
 
-  /** Nothing is due any more. */
+  /** Cancels the timer. */
   close(): void {
     if (this.#timer !== null) this.#clock.clearTimer(this.#timer);
     this.#timer = null;

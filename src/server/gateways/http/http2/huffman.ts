@@ -1,5 +1,5 @@
 /**
- * The reader of texts in the Huffman code of RFC 7541, section 5.2.
+ * Decoder for HPACK's Huffman-coded strings (RFC 7541, section 5.2).
  *
  * @module
  */
@@ -7,7 +7,10 @@ import { toByteString } from "../../../../core/state_machine/byte_string.ts";
 import { HUFFMAN_LENGTHS } from "./header_tables.ts";
 import { ErrorCode, Http2Error } from "./http2_error.ts";
 
-/** The codes of one length: consecutive numbers, for bytes in ascending order. */
+/**
+ * All codes of one bit length. They are consecutive numbers from `firstCode`, assigned to `symbols`
+ * in ascending order.
+ */
 interface CodeGroup {
   readonly bits: number;
   readonly firstCode: number;
@@ -17,19 +20,22 @@ interface CodeGroup {
 const BITS_MIN = 5;
 const groups: readonly CodeGroup[] = groupCodes();
 
-/** What stands for a byte. */
+/** A decoded byte value and the length of its code in bits. */
 interface Code {
   readonly symbol: number;
   readonly bits: number;
 }
 
-/** The code that each byte begins with, if it has all of it: so with nearly every letter. */
+/**
+ * Lookup table from the next 8 input bits to the code that they start with. Null if that code is
+ * longer than 8 bits, which is rare in normal text.
+ */
 const shortCodes: readonly (Code | null)[] = Array.from({ length: 256 }, (_, first) => {
   const code = longCode(((first << 24) | 0xff_ffff) >>> 0);
   return code !== null && code.bits <= 8 ? code : null;
 });
 const ALL_ONES = 0xffff_ffff;
-/** Longer texts get memory of their own. */
+/** Reusable output buffer. Longer strings allocate their own. */
 const scratch = new Uint8Array(1024);
 
 function groupCodes(): CodeGroup[] {
@@ -43,7 +49,10 @@ function groupCodes(): CodeGroup[] {
   return found;
 }
 
-/** The code at the beginning of 32 bits; null where they begin with the one that is none. */
+/**
+ * Decodes the code at the start of the 32 bits in `ahead`. Returns null for the end-of-string (EOS)
+ * code, which is invalid in a string.
+ */
 function longCode(ahead: number): Code | null {
   for (const { bits, firstCode, symbols } of groups) {
     const place = (ahead >>> (32 - bits)) - firstCode;
@@ -52,7 +61,10 @@ function longCode(ahead: number): Code | null {
   return null;
 }
 
-/** The text whose code is `bytes` from `start` to `end`. Throws an {@linkcode Http2Error}. */
+/**
+ * Decodes the Huffman-coded string in `bytes` from `start` to `end`. Throws an
+ * {@linkcode Http2Error} if it is malformed.
+ */
 export function readHuffman(bytes: Uint8Array, start: number, end: number): string {
   const lengthMax = Math.floor(8 * (end - start) / BITS_MIN);
   const text = lengthMax <= scratch.length ? scratch : new Uint8Array(lengthMax);
@@ -64,7 +76,7 @@ export function readHuffman(bytes: Uint8Array, start: number, end: number): stri
       byteAt(at + 3);
     const ahead = ((first << (bit & 7)) | (byteAt(at + 4) >>> (8 - (bit & 7)))) >>> 0;
     const left = 8 * end - bit;
-    // The last byte is filled with the beginning of the longest code: ones.
+    // Stop at the padding: the last byte is filled with 1 bits, the prefix of the EOS code.
     if (ahead === ALL_ONES && left < 8) break;
     const code = shortCodes[ahead >>> 24] ?? longCode(ahead);
     if (code === null || code.bits > left) {

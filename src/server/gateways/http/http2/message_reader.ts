@@ -1,6 +1,6 @@
 /**
- * The reader of the messages of gRPC in the data of a stream. Each has five bytes in front: whether
- * it is compressed, and its length.
+ * Splits the data of an HTTP/2 stream into gRPC messages. Each message has a five-byte prefix: a
+ * compression flag and the message length.
  *
  * @module
  */
@@ -8,20 +8,18 @@ import { getUint32BigEndian } from "../../../../base/bytes.ts";
 import { FRAME_BYTES_MAX } from "../../../../base/limits.ts";
 import { GRPC_STATUS, type GrpcStatus } from "../grpc_status.ts";
 
-/** The bytes in front of a message. */
 export const MESSAGE_HEADER_BYTES = 5;
 
-/** What is allocated at first for a message that spans frames. */
+/** Initial buffer size for a message that spans frames. */
 const ASSEMBLY_BYTES_MIN = 1024;
 
-/** A message cannot be taken; its call ends with `status`. */
+/** Thrown if a message is compressed or too large. The call then ends with `status`. */
 export class UnreadableMessage extends Error {
-  /** Stable, also where class names are minified. */
+  /** The class name, stable under minification. */
   override readonly name = "UnreadableMessage";
-  /** That of gRPC. */
   readonly status: GrpcStatus;
 
-  /** Creates the error; the client is told `message`. */
+  /** `message` is sent to the client with the status. */
   constructor(status: GrpcStatus, message: string) {
     super(message);
     this.status = status;
@@ -30,28 +28,34 @@ export class UnreadableMessage extends Error {
 
 const NOTHING = new Uint8Array(0);
 
-/** Puts together what spans frames, in time and memory that are linear in what has come. */
+/**
+ * Reassembles gRPC messages that span frames. Time and memory are linear in the number of bytes
+ * received.
+ */
 export class MessageReader {
   #bytes: Uint8Array = NOTHING;
   #at = 0;
   #end = 0;
-  /** The message that has begun, with its header. */
+  /** Buffer for an incomplete message, including its prefix. */
   #partial: Uint8Array = NOTHING;
   #partialBytes = 0;
 
-  /** What has come of a message that is not whole. */
+  /** Number of bytes received of the incomplete message, or 0 if there is none. */
   get partialBytes(): number {
     return this.#partialBytes;
   }
 
-  /** Takes what has come, once `next` has found no more. */
+  /** Supplies more input. Call it only after `next` has returned null. */
   push(bytes: Uint8Array, start: number, end: number): void {
     this.#bytes = bytes;
     this.#at = start;
     this.#end = end;
   }
 
-  /** The next message, or null if more has to come. Throws an {@linkcode UnreadableMessage}. */
+  /**
+   * Returns the next message, or null if more input is needed. Throws an
+   * {@linkcode UnreadableMessage} if the message is compressed or too large.
+   */
   next(): Uint8Array | null {
     const left = this.#end - this.#at;
     if (this.#partialBytes === 0 && left >= MESSAGE_HEADER_BYTES) {
@@ -71,13 +75,16 @@ export class MessageReader {
     return message;
   }
 
-  /** Copies until so many bytes of the message are there; false if too few have come. */
+  /**
+   * Copies input until the incomplete message has `wantedBytes` bytes. Returns false if the input
+   * runs out first.
+   */
   #fill(wantedBytes: number): boolean {
     const count = Math.min(wantedBytes - this.#partialBytes, this.#end - this.#at);
     if (count <= 0) return this.#partialBytes >= wantedBytes;
     const filledBytes = this.#partialBytes + count;
     if (filledBytes > this.#partial.length) {
-      // Twice what has come: a header alone makes nobody allocate what it announces.
+      // Grow by doubling the bytes received. Never allocate from the untrusted length prefix.
       const capacity = Math.max(2 * filledBytes, ASSEMBLY_BYTES_MIN);
       const grown = new Uint8Array(Math.min(Math.max(wantedBytes, MESSAGE_HEADER_BYTES), capacity));
       grown.set(this.#partial.subarray(0, this.#partialBytes));

@@ -1,33 +1,33 @@
 /**
- * The reader of what requests ask for, in their header blocks.
+ * Parses HTTP/2 header blocks into request heads.
  *
- * A client says the same with nearly every call, in the same few bytes. So the last blocks are kept
- * with what they mean, as long as the table that they refer to stays as it is.
+ * A client sends the same few header bytes with nearly every call. Recent blocks are therefore
+ * cached with their parsed result. The cache is cleared when the HPACK dynamic table changes.
  *
  * @module
  */
 import { splitTarget } from "../exchange.ts";
 import { type HeaderList, HeaderReader } from "./header_reader.ts";
 
-/** What a request says of itself. */
+/** The request metadata extracted from the headers. */
 export interface RequestHead {
   readonly method: string;
-  /** Without what stands behind a question mark. */
+  /** The request path, without the query string. */
   readonly path: string;
-  /** What stands there; empty where there is no question mark. */
+  /** The query string without the `?`, or an empty string. */
   readonly query: string;
-  /** Whether it is a call of gRPC. */
+  /** True if the content type is `application/grpc`. */
   readonly isGrpc: boolean;
-  /** How long the client waits; infinite if it has not said. */
+  /** The client's `grpc-timeout`, or Infinity if it sent none. */
   readonly timeoutMs: number;
-  /** How long the body is; infinite if that was not said. */
+  /** The `content-length`, or Infinity if the client sent none. */
   readonly bodyBytes: number;
 }
 
-/** A header block that was read. */
+/** A decoded header block. */
 export interface ReadBlock {
   readonly headers: HeaderList;
-  /** Null where they are not those of a request. */
+  /** Null if the headers are not a valid request, for example if they are trailers. */
   readonly head: RequestHead | null;
 }
 
@@ -36,20 +36,26 @@ interface KnownBlock {
   readonly block: ReadBlock;
 }
 
-/** So many blocks are kept, up to this size. */
+/** Cache limits: the number of blocks, and the encoded size of one block. */
 const KNOWN_BLOCKS_MAX = 4;
 const KNOWN_BYTES_MAX = 256;
 
 const GRPC = /^application\/grpc(?:$|[+; ])/;
 const UNIT_MS = { H: 3_600_000, M: 60_000, S: 1_000, m: 1, u: 1e-3, n: 1e-6 } as const;
 
-/** Reads the header blocks of one connection, in the order in which they come. */
+/**
+ * Parses the header blocks of one connection. The blocks must be passed in the order in which they
+ * arrived.
+ */
 export class RequestReader {
   readonly #reader = new HeaderReader();
-  /** The newest last. */
+  /** Cache of recent blocks, oldest first. */
   #known: KnownBlock[] = [];
 
-  /** What is in `bytes` from `start` to `end`. Throws an {@linkcode Http2Error}. */
+  /**
+   * Parses the header block in `bytes` from `start` to `end`. Throws an {@linkcode Http2Error} if
+   * it cannot be decoded.
+   */
   read(bytes: Uint8Array, start: number, end: number): ReadBlock {
     for (const known of this.#known) if (isAt(known.bytes, bytes, start, end)) return known.block;
     const { tableVersion } = this.#reader;
@@ -73,7 +79,7 @@ function isAt(known: Uint8Array, bytes: Uint8Array, start: number, end: number):
   return true;
 }
 
-/** Whether headers may stand behind a body: they say nothing of the request itself. */
+/** True if the headers are valid as trailers: all fields are valid, and none is a pseudo-header. */
 export function areTrailers({ fields }: HeaderList): boolean {
   return fields.every(({ name, isValid }) => isValid && !name.startsWith(":"));
 }
@@ -81,7 +87,10 @@ export function areTrailers({ fields }: HeaderList): boolean {
 function readHead({ fields }: HeaderList): RequestHead | null {
   let [method, scheme, target, authority] = ["", "", "", ""];
   let [isGrpc, timeoutMs, bodyBytes] = [false, Infinity, Infinity];
-  /** Of the fields of the request itself, each comes once, and before all others. */
+  /**
+   * The previous value of the current pseudo-header, used to detect duplicates. Each pseudo-header
+   * may appear only once, and only before the regular headers.
+   */
   let before = "";
   let isRegular = false;
   for (const { name, value, isValid } of fields) {
@@ -112,7 +121,10 @@ function readHead({ fields }: HeaderList): RequestHead | null {
   return { method, path, query, isGrpc, timeoutMs, bodyBytes };
 }
 
-/** A number and a unit; infinite where it is none. */
+/**
+ * Parses a `grpc-timeout` value, which is a number followed by a unit. Returns Infinity if the
+ * value is invalid.
+ */
 function timeoutMsOf(text: string): number {
   const unitMs = UNIT_MS[text.slice(-1) as keyof typeof UNIT_MS] ?? Infinity;
   const count = text.length > 1 ? Number(text.slice(0, -1)) : NaN;

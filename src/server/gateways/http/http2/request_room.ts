@@ -1,10 +1,13 @@
 /**
- * The room for what a client sends: on each stream, and on all of a connection together.
+ * Flow control for incoming request data, per stream and per connection.
  *
- * A stream begins with a small window, which holds most requests, and gets a large one when half of
- * that is used. Only some have that at a time: if very many large requests went on together, none
- * would end before there is no room for any. Beyond CLIENT_REQUEST_BYTES_MAX the whole connection
- * waits. If nothing but unfinished requests fills it, the last of them are refused.
+ * A stream starts with a small window, which is enough for most requests. It gets a large window
+ * after it has used half of the small one. Only a limited number of streams have a large window at
+ * a time. Otherwise many concurrent large requests could fill the buffer before any of them
+ * completes.
+ *
+ * If more than CLIENT_REQUEST_BYTES_MAX is buffered, the connection's window is not replenished. If
+ * only incomplete requests fill the buffer, the newest of them are rejected.
  *
  * @module
  */
@@ -12,45 +15,48 @@ import { CLIENT_REQUEST_BYTES_MAX } from "../../../../base/limits.ts";
 import { FrameType } from "./frames.ts";
 import { type Http2Sender, WINDOW_BYTES_FIRST } from "./http2_sender.ts";
 
-/** The window that a stream begins with. */
+/** The initial receive window of a stream. */
 export const FIRST_WINDOW_BYTES: number = 32 * 1024;
-/** The window of a stream that goes on. */
+/** The large receive window, for a stream that sends more data. */
 const STREAM_WINDOW_BYTES: number = 1024 * 1024;
-/** That of the connection. */
+/** The receive window of the connection. */
 const CONNECTION_WINDOW_BYTES: number = 16 * STREAM_WINDOW_BYTES;
 
-/** How many streams have that at a time: half of what the connection holds. */
+/**
+ * Maximum number of streams with a large window. Together they can fill half of the connection's
+ * buffer limit.
+ */
 const WIDE_STREAMS_MAX = CLIENT_REQUEST_BYTES_MAX / 2 / STREAM_WINDOW_BYTES;
 
-/** What belongs to one stream of it. */
+/** The receive state of one stream. */
 export interface Receiving {
   readonly id: number;
-  /** Its window when it was last opened. */
+  /** The full size of the stream's window at its last update. */
   windowBytes: number;
-  /** How much of that the client may still send. */
+  /** Number of bytes that the client may still send on this stream. */
   receiveWindow: number;
-  /** What has come and was not answered. */
+  /** Bytes received on this stream that have not been responded to yet. */
   heldBytes: number;
-  /** The client has sent all that it will. */
+  /** True if the client has finished sending. */
   readonly hasEnded: boolean;
-  /** The answer is complete. */
+  /** True if the server has finished the response. */
   readonly isFinished: boolean;
 }
 
 export class RequestRoom<Stream extends Receiving> {
   readonly #sender: Http2Sender;
   readonly #streams: { values(): readonly Stream[] };
-  /** Has to make an end of the stream. */
+  /** Callback that rejects a request. It must end the stream. */
   readonly #refuse: (stream: Stream, reason: string) => void;
-  /** Those that go on with a large window, and those that wait for one. */
+  /** The streams that have a large window, and the streams that wait for a large window. */
   readonly #wide = new Set<Stream>();
   readonly #waiting = new Set<Stream>();
-  /** What came since the client was last allowed to send more on the connection. */
+  /** Bytes received since the last WINDOW_UPDATE for the connection. */
   #receivedBytes = 0;
   #heldBytes = 0;
   #isRefusing = false;
 
-  /** Nothing has come; tells the client of the window of the connection. */
+  /** Sends the WINDOW_UPDATE that enlarges the connection's window from the protocol's default. */
   constructor(
     sender: Http2Sender,
     streams: { values(): readonly Stream[] },
@@ -63,24 +69,30 @@ export class RequestRoom<Stream extends Receiving> {
     sender.sendNumber(FrameType.windowUpdate, 0, more);
   }
 
-  /** What has to be kept of all streams. */
+  /** Total request bytes buffered for all streams. */
   get heldBytes(): number {
     return this.#heldBytes;
   }
 
-  /** A frame with data has come, whether its stream is open or not. */
+  /**
+   * Counts a DATA frame against the connection's window. Must also be called for frames of closed
+   * streams.
+   */
   receive(frameBytes: number): void {
     this.#receivedBytes += frameBytes;
     if (this.#receivedBytes >= CONNECTION_WINDOW_BYTES / 2) this.#widen();
   }
 
-  /** So much of it, or of its headers, has to be kept until there is an answer. */
+  /** Counts body or header bytes that stay in memory until the response. */
   hold(stream: Stream, bytes: number): void {
     stream.heldBytes += bytes;
     this.#heldBytes += bytes;
   }
 
-  /** A stream goes on: it needs a window for the rest. */
+  /**
+   * Replenishes the window of a stream that has more to send, after half of it is used. The stream
+   * waits if no large window is available.
+   */
   goOn(stream: Stream): void {
     if (stream.receiveWindow >= stream.windowBytes / 2) return;
     if (!this.#wide.has(stream) && this.#wide.size === WIDE_STREAMS_MAX) {
@@ -94,7 +106,10 @@ export class RequestRoom<Stream extends Receiving> {
     stream.windowBytes = STREAM_WINDOW_BYTES;
   }
 
-  /** A stream needs no window any more, or not soon: the next one has its turn. */
+  /**
+   * Passes the stream's large window to the next waiting stream. Called if the stream will not need
+   * it soon.
+   */
   pass(stream: Stream): void {
     if (!this.#wide.delete(stream)) return;
     for (const next of this.#waiting) {
@@ -103,7 +118,10 @@ export class RequestRoom<Stream extends Receiving> {
     }
   }
 
-  /** What has come on a stream is answered, or nobody waits for it, but for so many bytes. */
+  /**
+   * Stops counting the stream's buffered data, except for `keptBytes`. Called after a response or a
+   * cancellation.
+   */
   release(stream: Stream, keptBytes = 0): void {
     this.#heldBytes += keptBytes - stream.heldBytes;
     stream.heldBytes = keptBytes;
@@ -111,7 +129,7 @@ export class RequestRoom<Stream extends Receiving> {
     if (this.#receivedBytes >= CONNECTION_WINDOW_BYTES / 2) this.#widen();
   }
 
-  /** A stream is over. */
+  /** Removes a closed stream. */
   forget(stream: Stream): void {
     this.#waiting.delete(stream);
     this.release(stream);
@@ -123,7 +141,10 @@ export class RequestRoom<Stream extends Receiving> {
     this.#receivedBytes = 0;
   }
 
-  /** What is refused calls `release`, and the last of it opens the window again. */
+  /**
+   * Resolves a deadlock by rejecting the newest incomplete requests. Each rejected stream calls
+   * `release`, which reopens the connection's window when enough memory is free.
+   */
   #makeRoom(): void {
     const isStuck = this.#receivedBytes >= CONNECTION_WINDOW_BYTES * 0.75;
     if (!isStuck || this.#isRefusing) return;
