@@ -1,13 +1,16 @@
 /**
- * The pages for people, in a browser: `/` is the live cluster, `/learn` the one to learn from, and
- * `/live` what the first draws. The pages themselves hold nothing secret, and `/live` tells
- * everybody what `/status` does; events and changed keys only those whom the guard lets in.
+ * The browser pages. `/` shows the live cluster, `/learn` is the interactive tutorial, and `/live`
+ * returns the JSON that `/` displays.
  *
- * `/live?after=LOOK` is answered as soon as there is a newer look than that: in a fraction of a
- * second, so that no proxy minds, and at once where another node leads.
+ * The HTML pages contain no secrets. `/live` gives every client the same information as `/status`.
+ * It includes events and key changes only for clients that `PageGuard` authorizes.
  *
- * What a page of another site has a browser ask here changes nothing, and the answer is for the
- * pages from here alone: no other may read, run or frame it.
+ * `/live?after=LOOK` is a long poll that responds as soon as there is a view newer than number
+ * LOOK. This takes less than a second, so proxies do not time out. A leader change triggers a
+ * response immediately.
+ *
+ * A cross-site request cannot change anything. The response headers prevent other sites from
+ * reading, executing or framing a response.
  *
  * @module
  */
@@ -19,22 +22,27 @@ import { STARTING } from "./node_pages.ts";
 import type { PageGuard } from "./page_guard.ts";
 import type { Page, PageRequest } from "./page_server.ts";
 
-/** What the pages are made of. */
 export interface BrowserPagesOptions {
   readonly guard: PageGuard;
   readonly clock: Clock;
   /**
-   * The cluster now, or as soon as there is another look than `seen`, for one who may see
-   * everything or for somebody else; null while the node starts.
+   * Returns the current cluster view, or waits for the next view if the current one has the number
+   * `seen`. `isTrusted` is true if the client may see events and keys. Returns null while the node
+   * is starting.
    */
   readonly view: (isTrusted: boolean, seen: number) => Promise<LiveView | null>;
-  /** What the node waits for before it starts; nothing unless given. */
+  /**
+   * Returns the reason why the node has not started yet, or null if it is not waiting for anything.
+   */
   readonly waiting?: () => string | null;
-  /** Whether a certificate that the guard lets in may read all keys; none does unless given. */
+  /**
+   * Returns true if the access rules allow this certificate to read all keys. Default: no
+   * certificate may.
+   */
   readonly mayReadEverything?: (certificate: PeerCertificate) => boolean;
 }
 
-/** What of a view is not for everybody, and why somebody does not see it. */
+/** Overrides for the view fields that a client may not see, with the reason for hiding them. */
 type Withheld = Partial<Pick<LiveView, "events" | "changes" | "refusal" | "takesToken">>;
 
 const KEYS_REFUSED = "The access rules do not allow this certificate to read all keys";
@@ -47,16 +55,15 @@ const HEADERS = {
 
 export class BrowserPages {
   readonly #options: BrowserPagesOptions;
-  /** The last view, and its text for each who sees another part of it. */
+  /** The most recent view. `#texts` caches its JSON for each set of hidden fields. */
   #view: LiveView | null = null;
   readonly #texts = new Map<string, string>();
 
-  /** Loads nothing before it is asked. */
   constructor(options: BrowserPagesOptions) {
     this.#options = options;
   }
 
-  /** The page at `path`; null where there is none. */
+  /** Returns the page at `path`, or null if the path is not a browser page. */
   async answer(path: string, request: PageRequest): Promise<Page | null> {
     switch (path) {
       case "/":
@@ -91,7 +98,7 @@ export class BrowserPages {
     return { status: 200, contentType: JSON_TYPE, body, headers: HEADERS, isAskedOften: true };
   }
 
-  /** Many look at one view: its text is made once for all who see the same of it. */
+  /** Serializes a view once for all clients that have the same access, and caches the result. */
   #textOf(view: LiveView, withheld: Withheld): string {
     if (view !== this.#view) this.#texts.clear();
     this.#view = view;
@@ -101,7 +108,10 @@ export class BrowserPages {
     return text;
   }
 
-  /** The token opens everything. A certificate may open the pages, and not every key. */
+  /**
+   * True if an authorized request may also see key changes. The token grants full access. A
+   * certificate can be accepted for the pages and still lack permission to read all keys.
+   */
   async #mayReadKeys(request: PageRequest): Promise<boolean> {
     const { certificate } = request;
     if (certificate === undefined || "reason" in certificate) return true;
@@ -110,12 +120,12 @@ export class BrowserPages {
   }
 }
 
-/** A whole page, as it is answered. */
+/** Wraps an HTML document in a 200 response with the security headers. */
 export function html(body: string): Page {
   return { status: 200, contentType: "text/html; charset=utf-8", body, headers: HEADERS };
 }
 
-/** What there is to see before the node knows its cluster. */
+/** Returns the placeholder view that is shown until the node knows its cluster. */
 function startingView(atMs: number, note: string): LiveView {
   return {
     look: 0,

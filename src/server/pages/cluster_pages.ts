@@ -1,6 +1,6 @@
 /**
- * The live page of a cluster, served by a process that is none of its nodes: so it stays there
- * whichever of them ends.
+ * Serves the live page of a cluster from a process that is not one of the nodes. The page therefore
+ * stays available when any node stops.
  *
  * @module
  */
@@ -16,31 +16,35 @@ import { ClusterWatcher } from "./feeds/cluster_watcher.ts";
 import { PageGuard } from "./page_guard.ts";
 import { servePages } from "./page_server.ts";
 
-/** How the pages are served. */
 export interface ClusterPagesOptions {
-  /** Finds the cluster; it stays that of whoever gave it. */
+  /** The client for querying the cluster. The caller is responsible for closing it. */
   readonly client: RaftClient;
-  /** `HOST:PORT`; port 0 for any that is free. */
+  /** The listen address as `HOST:PORT`. Port 0 selects a free port. */
   readonly listen: Address;
-  /** Opens events and changed keys; nobody sees them unless given. */
+  /**
+   * The token that grants access to events and key changes. Without a token, both are hidden from
+   * all clients.
+   */
   readonly token?: string;
 }
 
-/** Pages that are served. */
+/** A running HTTP server for the cluster pages. */
 export interface ClusterPages {
-  /** Where they are. */
+  /** The address on which the server listens. */
   readonly address: Address;
-  /** What to open in a browser: with the token, which no server sees there. */
+  /**
+   * The URL to open in a browser. The token is in the URL fragment, which browsers do not send to
+   * servers.
+   */
   readonly link: string;
-  /** Serves them no more. */
   close(): Promise<void>;
 }
 
 /**
- * Serves `/`, `/learn` and `/live` of a cluster.
+ * Serves `/`, `/learn` and `/live` for a cluster.
  *
- * @throws {NetworkError} If the address cannot be listened on.
- * @throws {InvalidRequestError} If the token is so short that it opens nothing.
+ * @throws {NetworkError} If the server cannot listen on the address.
+ * @throws {InvalidRequestError} If the token is too short.
  */
 export async function openClusterPages(
   { network, clock }: Pick<Runtime, "network" | "clock">,

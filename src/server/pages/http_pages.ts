@@ -1,7 +1,9 @@
 /**
- * The port of `raft start --http`; its pages are in node_pages.ts and browser_pages.ts. Without the
- * flag nothing is loaded and nobody listens. With it they are there before the node opens its data:
- * one that reads for long says that it starts, and a port that is taken is told before anything is
+ * The HTTP server of `raft start --http`. The pages are in node_pages.ts and browser_pages.ts.
+ * Without the flag, those modules are not loaded and no port is opened.
+ *
+ * The server starts before the node opens its data directory. A node that takes long to load can
+ * therefore report that it is starting, and a port conflict is detected before any other work is
  * done.
  *
  * @module
@@ -21,45 +23,48 @@ import { NamedListener } from "../node/port/named_listener.ts";
 import type { ClusterWatcher } from "./feeds/cluster_watcher.ts";
 import type { Page, PageRequest } from "./page_server.ts";
 
-/** What the pages are of. */
+/** The node from which the pages get their data. */
 interface ShownNode {
   readonly nodeId: NodeId;
   readonly address: Address;
   readonly stopped: Promise<unknown>;
-  /** Asks the cluster. */
+  /** The client for querying the other members. */
   readonly client: RaftClient;
   readings(): NodeReadings;
   eventsSince(after: number): Promise<readonly ToldEvent[]>;
   mayReadEverything(certificate: PeerCertificate): boolean;
 }
 
-/** The pages of a node, which may have to start yet. */
+/** The HTTP server of a node. It can run before the node has started. */
 export interface HttpPages {
-  /** Where they are; null for nowhere. */
+  /** The listen address, or null if the HTTP server is disabled. */
   readonly address: Address | null;
-  /** Why no node runs yet, or again; null once one starts. A newcomer is ready meanwhile. */
+  /**
+   * Detaches the current node, if any, and sets the reason why no node is running. Pass null when a
+   * node begins to start. With `isNewcomer` (an uninitialized node), `/readyz` reports ready during
+   * the wait.
+   */
   waits(reason: string | null, options?: { readonly isNewcomer?: boolean }): void;
-  /** From now on they show this node. */
+  /** Attaches a started node, so that the pages show its data. */
   shows(node: ShownNode): void;
-  /** Listens no more. */
+  /** Stops the HTTP server. */
   close(): Promise<void>;
 }
 
-/** Where the pages are, and for whom. */
 export interface HttpPagesOptions {
   readonly listen: Address | undefined;
-  /** The file with the token for the pages that are not for everybody. */
+  /** The path of the file that contains the access token for the protected pages. */
   readonly tokenPath?: string | undefined;
-  /** What to encrypt them with. */
+  /** The TLS credentials. Without them, the server uses plain HTTP. */
   readonly tls?: Credentials | undefined;
-  /** Whether a token may be seen on its way. */
+  /** True to suppress the warning that the token is sent unencrypted. */
   readonly insecure: boolean;
   readonly network: Network;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
-/** For how long `/live` may go by a token that was replaced, in milliseconds. */
+/** How long `/live` caches the token file. A replaced token stays valid for up to this long. */
 const TOKEN_MS = 1_000;
 
 const nowhere: HttpPages = {
@@ -70,9 +75,9 @@ const nowhere: HttpPages = {
 };
 
 /**
- * Listens for requests of the pages, where it is told to.
+ * Starts the HTTP server. Returns a no-op object if `listen` is undefined.
  *
- * @throws {NetworkError} If the address cannot be listened on.
+ * @throws {NetworkError} If the server cannot listen on the address.
  */
 export async function openHttpPages(
   host: HostProcess,
@@ -85,7 +90,7 @@ export async function openHttpPages(
       fix: PLAIN_TOKEN_FIX,
     });
   }
-  // Files that cannot be used are told now, and not to whoever asks first.
+  // Read the TLS files here, so that a bad file fails at startup and not on the first request.
   await tls?.read();
   const { NodePages } = await import("./node_pages.ts");
   const { BrowserPages } = await import("./browser_pages.ts");
@@ -111,7 +116,7 @@ export async function openHttpPages(
   let watcher: ClusterWatcher | null = null;
   const browserPages = new BrowserPages({
     waiting: () => waiting,
-    // Each page that somebody looks at asks several times a second.
+    // Cache the token, because each open browser tab sends several requests per second.
     guard: new PageGuard(readToken && rememberFor(TOKEN_MS, { read: readToken, clock })),
     clock,
     view: async (isTrusted, seen) => await watcher?.view(isTrusted, seen) ?? null,
@@ -131,7 +136,7 @@ export async function openHttpPages(
   return {
     address,
     waits(reason, options) {
-      // Another node may follow the one that has stopped.
+      // Reset `hasStopped`, because a new node may be started in place of the stopped one.
       [waiting, node, hasStopped, isNewcomer] = [reason, null, false, options?.isNewcomer ?? false];
       watcher?.close();
       watcher = null;

@@ -1,15 +1,19 @@
 /**
- * The pages that a node shows of itself over HTTP: `/metrics`, `/health` and `/status`, and behind
- * a guard `/events`. Whatever tells more than these belongs behind it, too.
+ * The HTTP endpoints of a node. `/metrics`, `/health` and `/status` are public, and `/events` is
+ * protected by `PageGuard`. Any page that reveals more than the public ones must also be protected.
  *
  * The status code of `/health` is for load balancers: 200 if this node serves clients, otherwise
- * 503. A witness never serves clients. The body is the cluster's verdict as this node sees it.
+ * 503. A witness never serves clients. The body is the cluster's health as this node sees it.
  *
- * `/readyz` and `/livez` are for orchestrators, and do not require a leader: an ordered start would
- * deadlock, and a restart does not restore a quorum. A node is ready if it accepts connections, is
- * not stuck, and has its cluster's data (node/status/catch_up.ts). A node that waits for a first
- * bootstrap is ready, because there is no data yet. A node is alive from before it reads its disk
- * until it has stopped, also while it repairs its data directory.
+ * `/readyz` and `/livez` are for orchestrators. They do not require a leader, because starting the
+ * nodes one after another would deadlock, and because a restart does not restore a quorum.
+ *
+ * A node is ready if it accepts connections, is not stuck, and has its cluster's data (see
+ * node/status/catch_up.ts). A node that waits for the first bootstrap is ready, because there is no
+ * data yet.
+ *
+ * A node is live from before it reads its disk until it has stopped, even while it repairs its data
+ * directory.
  *
  * @module
  */
@@ -34,27 +38,31 @@ import {
 import { PageGuard } from "./page_guard.ts";
 import type { PageRequest } from "./page_server.ts";
 
-/** What the pages are made of. */
 export interface NodePagesOptions {
-  /** Keeps the pages that are not for everybody; nobody sees them unless given. */
+  /** Authorizes requests for the protected pages. Default: a guard without a token. */
   readonly guard?: PageGuard;
-  /** What the node remembers; nothing unless given. */
+  /** Returns the node's recent events. Default: no events. */
   readonly events?: () => Promise<readonly ToldEvent[]>;
-  /** Null while the node starts. */
+  /** Returns the node's status and metric values, or null while the node is starting. */
   readonly readings: () => NodeReadings | null;
-  /** What it waits for before that; nothing unless given. */
+  /**
+   * Returns the reason why the node has not started yet, or null if it is not waiting for anything.
+   */
   readonly waiting?: () => string | null;
-  /** True while it waits for a first bootstrap or a restore, and knows no existing cluster. */
+  /**
+   * Returns true while the node waits for the first bootstrap or a restore, and knows no existing
+   * cluster.
+   */
   readonly isNewcomer?: () => boolean;
-  /** Whether the node has stopped; never unless given. */
+  /** Returns true if the node has stopped. Default: always false. */
   readonly hasStopped?: () => boolean;
-  /** Null where nobody can tell. */
+  /** Returns the resource usage of the process, or null if it is not available. */
   readonly usage: () => ProcessUsage | null;
 }
 
 const NOBODY: PageRequest = { authorization: "" };
 
-/** What is said of a node before it is there. */
+/** The message shown while the node is still starting. */
 export const STARTING = "the node is starting: it is loading its data from disk";
 
 const RESTORING = "the node is restoring a snapshot from the leader";
@@ -65,14 +73,13 @@ export class NodePages {
   readonly #guard: PageGuard;
   readonly #metrics: MetricsPage;
 
-  /** Reads nothing before it is asked. */
   constructor(options: NodePagesOptions) {
     this.#options = options;
     this.#guard = options.guard ?? new PageGuard(null);
     this.#metrics = new MetricsPage(options);
   }
 
-  /** The page at `path`. */
+  /** Returns the response for `path`, or a 404 response if the path is unknown. */
   async answer(path: string, request: PageRequest = NOBODY): Promise<HttpAnswer> {
     switch (path) {
       case "/metrics":
@@ -132,7 +139,7 @@ export class NodePages {
     return { status: reason === null ? 200 : 503, contentType: TEXT_TYPE, body };
   }
 
-  /** The last events, each with what belongs to it. */
+  /** Returns the recent events as JSON, with each event's details merged into its object. */
   async #eventsPage(): Promise<HttpAnswer> {
     const events = await this.#options.events?.() ?? [];
     return json(200, {
@@ -160,7 +167,10 @@ function isServing({ status, raft }: NodeReadings): boolean {
     !raft.isStuck && !raft.isRestoring;
 }
 
-/** The verdict, and why this node serves no clients if the verdict does not show that. */
+/**
+ * Returns the body of `/health`. Adds this node's own reasons for not serving clients, which the
+ * cluster's health does not include.
+ */
 function healthDocument({ status, raft }: NodeReadings): VerdictFields {
   const fields = verdictFields(assessFromNode(status));
   const own = [...raft?.isRestoring ? [RESTORING] : [], ...isOfWitness(status) ? [WITNESS] : []];
@@ -172,7 +182,10 @@ function healthDocument({ status, raft }: NodeReadings): VerdictFields {
   };
 }
 
-/** The status of one node in the form of `raft status -o json`, which asks all of them. */
+/**
+ * Returns this node's status in the format of `raft status -o json`. Unlike that command, it
+ * queries no other nodes.
+ */
 function statusDocument(status: NodeReadings["status"]): Readonly<Record<string, unknown>> {
   const { nodeId, clusterName, clusterId, leaderId, leaderAddress, term, commitIndex } = status;
   const { machine } = status;
@@ -207,7 +220,10 @@ function statusDocument(status: NodeReadings["status"]): Readonly<Record<string,
   };
 }
 
-/** A server that follows does not know whether the witness is called. */
+/**
+ * Returns the witness fields of `/status`. Only the leader and the witness know whether the witness
+ * is active, so other nodes report "unknown" instead of idle.
+ */
 function witnessDocument(status: NodeReadings["status"]): JsonObject | null {
   const view = viewWitness([status]);
   const isKnown = view?.state !== "at_rest" || status.role === "leader" || isOfWitness(status);
@@ -231,7 +247,10 @@ interface MemberDocument {
   readonly spare?: true;
 }
 
-/** Of the others a node knows what its connection and, at a leader, their answers say. */
+/**
+ * Returns one member's entry for `/status`. For other members, a node knows only the connection
+ * state. The leader also knows their replication progress.
+ */
 function memberDocument(
   status: NodeReadings["status"],
   { id, address, voter, reachable, matchIndex, version }: StatusMember,

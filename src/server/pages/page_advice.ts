@@ -1,18 +1,20 @@
-/** Advice for access to the HTTP pages of a node. */
+/** Error messages and advice about access to a node's HTTP pages. */
 
-/** For a page of a node that nobody may see. */
+/** The response for a protected page if the node has neither a token nor TLS configured. */
 export const NO_TOKEN = "This page requires a token or an operator certificate: start the node " +
   "with --http-token FILE, or with --http-tls";
 
-/** For a page of a node that is asked for over TLS, and why the certificate does not open it. */
+/**
+ * The response for a protected page if the client's TLS certificate is missing or not sufficient.
+ */
 export function operatorWanted(reason: string): string {
   return `This page requires an operator certificate: ${reason}`;
 }
 
-/** For a page of a node that is asked for without the token. */
+/** The response for a protected page if the request has no valid token. */
 export const TOKEN_WANTED =
   "This page requires the token from --http-token, in the header Authorization: Bearer TOKEN";
 
-/** For a token that is sent without TLS. */
+/** Advice for the warning that the token is sent without TLS. */
 export const PLAIN_TOKEN_FIX = "enable HTTPS (--http-tls), listen on a loopback address, or pass " +
   "--insecure if the network is trusted";

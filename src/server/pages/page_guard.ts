@@ -1,8 +1,11 @@
 /**
- * The guard of the pages that tell more than names, addresses and numbers. Over TLS it lets in who
- * has the certificate of an operator, or one without a role; and everywhere whoever has the token,
- * as `Authorization: Bearer TOKEN`, or as the password that a browser asks for. The file is read
- * for each such page, so a new token counts at once.
+ * Authorizes requests for the pages that reveal more than names, addresses and numbers. A request
+ * is accepted if it has either of these:
+ *
+ * - A TLS client certificate with the role `operator`, or without a role.
+ * - The token, as `Authorization: Bearer TOKEN` or as the password of HTTP Basic authentication.
+ *
+ * The token file is read for each request, so a new token takes effect immediately.
  *
  * @module
  */
@@ -14,18 +17,21 @@ import { Sha256 } from "../../base/runtime/sha256.ts";
 import { callerOf } from "../node/clients/caller.ts";
 import type { PageRequest } from "./page_server.ts";
 
-/** A shorter one is guessed. */
+/** A shorter token would be too easy to guess. */
 const TOKEN_CHARACTERS_MIN = 16;
 
 export class PageGuard {
   readonly #readToken: (() => Promise<Uint8Array>) | null;
 
-  /** Without a token a certificate alone opens them. */
+  /** If `readToken` is null, only a client certificate grants access. */
   constructor(readToken: (() => Promise<Uint8Array>) | null) {
     this.#readToken = readToken;
   }
 
-  /** Says why the token is of no use, or null where it is. */
+  /**
+   * Returns the reason why the configured token is unusable. Returns null if it is valid or if no
+   * token is configured.
+   */
   async fault(): Promise<string | null> {
     if (this.#readToken === null) return null;
     const { length } = textOf(await this.#readToken());
@@ -34,12 +40,15 @@ export class PageGuard {
       `${TOKEN_CHARACTERS_MIN}`;
   }
 
-  /** Whether there is a token that opens the pages. */
+  /** True if a token is configured. */
   get takesToken(): boolean {
     return this.#readToken !== null;
   }
 
-  /** Answers in place of a page that is not for whoever asks; null where it is. */
+  /**
+   * Returns the 401 or 403 response for an unauthorized request, or null if the request is
+   * authorized.
+   */
   async refusal(request: PageRequest): Promise<HttpAnswer | null> {
     const { certificate } = request;
     const objection = certificate === undefined ? NO_TOKEN : objectionTo(certificate);
@@ -49,7 +58,7 @@ export class PageGuard {
     return { status: 401, contentType: TEXT_TYPE, body: `${reasons.join("\n")}\n` };
   }
 
-  /** Whether a request brings the token. */
+  /** True if the request carries the correct token. */
   async hasToken({ authorization }: PageRequest): Promise<boolean> {
     const given = tokenOf(authorization);
     if (this.#readToken === null || given === "") return false;
@@ -58,7 +67,10 @@ export class PageGuard {
   }
 }
 
-/** Reads a token for all who ask in this time, in milliseconds: those who ask again and again. */
+/**
+ * Wraps `read` so that its result is cached for `durationMs`. Used for pages that clients poll
+ * frequently.
+ */
 export function rememberFor(
   durationMs: number,
   { read, clock }: {
@@ -78,7 +90,7 @@ export function rememberFor(
   };
 }
 
-/** Why a certificate does not open the pages; null where it does. */
+/** Returns the reason why a certificate does not grant access, or null if it does. */
 function objectionTo(certificate: NonNullable<PageRequest["certificate"]>): string | null {
   if ("reason" in certificate) return operatorWanted(certificate.reason);
   const { name, role } = callerOf(certificate)!;
@@ -90,7 +102,9 @@ function textOf(bytes: Uint8Array): string {
   return new TextDecoder().decode(bytes).trim();
 }
 
-/** What a request gives as the token; empty where it gives none. */
+/**
+ * Extracts the token from a Bearer or Basic `Authorization` header. Returns "" if there is none.
+ */
 function tokenOf(authorization: string): string {
   const [, scheme = "", value = ""] = /^(\w+) +(\S+)$/.exec(authorization.trim()) ?? [];
   if (scheme.toLowerCase() === "bearer") return value;
@@ -103,7 +117,7 @@ function tokenOf(authorization: string): string {
   }
 }
 
-/** Takes as long wherever they differ: what is compared are digests. */
+/** Compares the digests of two strings in constant time, to prevent timing attacks. */
 function isSame(one: string, other: string): boolean {
   const [first, second] = [digestOf(one), digestOf(other)];
   let difference = 0;

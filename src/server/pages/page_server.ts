@@ -1,11 +1,13 @@
 /**
- * The server of pages: HTTP/1.1 as the gateways speak it, for GET and HEAD. Everybody is let in: a
- * certificate is judged when its connection begins and told with each request, and what it opens is
- * decided there.
+ * An HTTP/1.1 server for GET and HEAD requests, built on the same HTTP code as the gateways.
  *
- * Everything is bounded: connections, the bytes of a request, the time that it may take. Each page
- * that somebody looks at keeps a connection. Where there are too many, one that has been answered
- * makes room: its browser comes again by itself, and whoever asks for the health gets in.
+ * The server does not authorize clients. It verifies a client certificate when the connection
+ * opens, and passes the result with each request to the handler, which decides about access.
+ *
+ * The number of connections, the request size and the request time are all limited. Each open
+ * browser tab holds a connection. At the connection limit, the server closes a connection that has
+ * already received a response. The browser reconnects automatically, and health checks can still
+ * connect.
  *
  * @module
  */
@@ -33,34 +35,38 @@ import { expiryReason } from "../../core/transport/certificate_expiry.ts";
 import type { Credentials } from "../../core/transport/credentials.ts";
 import { securedNetwork } from "../../core/transport/secured_network.ts";
 
-/** What a request says besides its path. */
+/** The parts of an HTTP request, other than the path, that a handler needs. */
 export interface PageRequest {
-  /** The header of this name; empty where there is none. */
+  /** The `Authorization` header, or "" if it is missing. */
   readonly authorization: string;
-  /** What follows the `?` of its address; empty unless given. */
+  /** The query string, without the `?`. */
   readonly query?: string;
-  /** Who asks, or why a certificate does not tell; left out where nothing is encrypted. */
+  /**
+   * The verified client certificate, or the reason why there is no valid one. Absent without TLS.
+   */
   readonly certificate?: PeerCertificate | { readonly reason: string };
 }
 
-/** What is answered to it. */
+/** The HTTP response to a page request. */
 export interface Page extends HttpAnswer {
-  /** What else its head says. */
+  /** Additional response headers. */
   readonly headers?: Readonly<Record<string, string>>;
   /**
-   * Whoever asks for it does so again within seconds: an encrypted connection is kept for that. A
-   * plain one always is.
+   * True if clients poll this page every few seconds, so that a TLS connection should be kept
+   * alive. Plain connections are kept alive regardless of this flag.
    */
   readonly isAskedOften?: boolean;
 }
 
-/** What is served, and how. */
 export interface PageServerOptions {
   readonly network: Network;
   readonly clock: Clock;
-  /** Answers a GET of this path, which comes without its query; anything else is refused. */
+  /**
+   * Handles a GET or HEAD request. `path` excludes the query string. The server rejects other
+   * methods.
+   */
   readonly answer: (path: string, request: PageRequest) => Promise<Page>;
-  /** What to encrypt with; read again for each connection. Plain unless given. */
+  /** The TLS credentials, reloaded for each connection. Default: plain HTTP. */
   readonly tls?: Credentials | undefined;
 }
 
@@ -74,9 +80,9 @@ const WRONG_METHOD: Page = {
 };
 
 /**
- * Listens. What it returns ends with all its connections.
+ * Starts the server. Closing the returned listener also closes all its connections.
  *
- * @throws {NetworkError} If the address cannot be listened on.
+ * @throws {NetworkError} If the server cannot listen on the address.
  */
 export async function servePages(at: HostAndPort, options: PageServerOptions): Promise<Opened> {
   const { network, tls } = options;
@@ -101,8 +107,12 @@ export async function servePages(at: HostAndPort, options: PageServerOptions): P
 }
 
 /**
- * The one that was answered first, if possible of those that ask nothing now; else the first that
- * has asked nothing yet, or those who say nothing would keep everybody out.
+ * Picks the connection to close when the limit is reached. In order of preference:
+ *
+ * 1. The idle connection with the oldest response.
+ * 2. Any connection that has received a response.
+ * 3. The oldest connection that has not sent a request. Otherwise such connections could lock out
+ *    all other clients.
  */
 function firstToMakeRoom(connections: ReadonlySet<PageConnection>): PageConnection | undefined {
   const all = [...connections];
@@ -112,21 +122,29 @@ function firstToMakeRoom(connections: ReadonlySet<PageConnection>): PageConnecti
 }
 
 interface PageConnectionOptions extends PageServerOptions {
-  /** All of one listener, in the order of their last answers. Each enters and leaves by itself. */
+  /**
+   * All connections of the listener, least recently served first. Each connection adds and removes
+   * itself.
+   */
   readonly connections: Set<PageConnection>;
 }
 
-/** A connection, which is not kept for long where it asks nothing or reads nothing. */
+/**
+ * One client connection. It is closed after a timeout if the client sends no request or stops
+ * reading the response.
+ */
 class PageConnection implements ByteStreamHandler {
-  /** Whether it has had an answer. */
+  /** True if at least one response has been sent. */
   isAnswered = false;
-  /** Whether a page is being made for it. */
+  /** True while a response is being prepared. */
   isWaiting = false;
   readonly #stream: ByteStream;
   readonly #options: PageConnectionOptions;
-  /** Null until something has come: who is there is not known earlier. */
+  /**
+   * Created when the first bytes arrive, because the client certificate is not known before then.
+   */
   #http: Http1Connection | null = null;
-  /** Runs until it asks. */
+  /** The idle timer, which runs until the next request arrives. */
   #timer: TimerHandle | null = null;
   #forgetExpiry: () => void = () => {};
 
@@ -147,7 +165,7 @@ class PageConnection implements ByteStreamHandler {
     this.#http?.closed(error);
   }
 
-  /** Ends it at once. */
+  /** Closes the connection immediately. */
   cut(): void {
     this.#leave();
     this.#stream.destroy();
@@ -159,7 +177,8 @@ class PageConnection implements ByteStreamHandler {
       clock,
       handler: { http: (exchange) => void this.#answer(exchange) },
       headBytesMax: HTTP_REQUEST_BYTES_MAX,
-      // It counts until its stream has ended, as it takes a file so long.
+      // Nothing to do here. The connection counts towards the limit until its stream closes,
+      // because it holds a file descriptor until then.
       closed: () => {},
     });
     const { certificate } = this.#stream;
@@ -177,11 +196,12 @@ class PageConnection implements ByteStreamHandler {
     this.isWaiting = true;
     const page = await this.#pageFor(exchange);
     if (!connections.delete(this)) return;
-    // Now it is the last that would make room.
+    // Re-insert the connection at the end of the set, so that it is evicted last.
     connections.add(this);
     this.isWaiting = false;
     this.isAnswered = true;
-    // Before the answer, which lets in a request that was sent ahead.
+    // Start the idle timer before responding, because the response immediately lets a pipelined
+    // request proceed.
     this.#awaitRequest();
     if (!this.#isKept(exchange, page)) this.#http!.dismissSoon();
     exchange.addHeaders(this.#headersOf(page));
@@ -214,7 +234,7 @@ class PageConnection implements ByteStreamHandler {
   }
 
   #isKept(exchange: Http1Exchange, page: Page): boolean {
-    // Nobody reads what else the client has to say.
+    // Request bodies are not read, so do not reuse a connection after a request with a body.
     const hasBody = exchange.header("content-length") ?? exchange.header("transfer-encoding");
     if (hasBody !== null || page === WRONG_METHOD || !exchange.isKeptAlive) return false;
     return this.#options.tls === undefined || page.isAskedOften === true;
@@ -225,14 +245,17 @@ class PageConnection implements ByteStreamHandler {
       ...headers,
       "cache-control": "no-store",
       "x-content-type-options": "nosniff",
-      // A browser asks for a password then.
+      // This header makes a browser prompt for a password.
       ...status === 401 && { "www-authenticate": 'Basic realm="raft"' },
       date: new Date(this.#options.clock.wallMs()).toUTCString(),
       ...!this.#http!.isStopping && { "keep-alive": `timeout=${HTTP_REQUEST_MS_MAX / 1000}` },
     };
   }
 
-  /** It has so long to ask, and longer while it takes some of an answer that is not sent yet. */
+  /**
+   * Starts the timer that closes the connection if no request arrives. The deadline is extended
+   * while the client is still reading a buffered response.
+   */
   #awaitRequest(): void {
     const { clock } = this.#options;
     let unsentBytes = Infinity;

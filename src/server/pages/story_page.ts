@@ -1,13 +1,15 @@
 /**
- * The page of an incident, with its story in it: one text that needs no server.
+ * Builds the incident page: a single HTML file that embeds the incident timeline and needs no
+ * server.
  *
  * @module
  */
 import { page } from "./generated/incident_page.ts";
 
 /**
- * The story goes in as data, which no browser runs. Nothing in it can end its element, and it reads
- * the same in any encoding that a web server may name.
+ * Embeds the timeline in the page as JSON data, which browsers do not execute. `<` is escaped so
+ * that the data cannot close its script element. Non-ASCII characters are escaped so that the data
+ * is independent of the charset that a web server declares.
  */
 export function storyPage(story: object, emptyPage: string = page): string {
   const json = JSON.stringify(story).replace(

@@ -1,7 +1,8 @@
 /**
- * The last changes of keys, while somebody looks who may see them. A look reads the end of the
- * history that each node keeps, so it costs the same however many changes there were since the one
- * before: under load most are left out.
+ * Collects the latest key changes for the live page while an authorized viewer has the page open.
+ *
+ * Each poll reads only the end of the key history that every node retains. The cost of a poll
+ * therefore does not depend on the write rate. Under load, most changes are skipped.
  *
  * @module
  */
@@ -13,50 +14,49 @@ import type { Index } from "../../../base/types.ts";
 import type { KvChange } from "../../../core/wire/messages/kv_messages.ts";
 import type { LiveChange } from "../../../core/wire/messages/live_view.ts";
 
-/** How many are shown. */
+/** The maximum number of changes shown on the page. */
 const CHANGES_MAX = 20;
 
-/** How many revisions before the last one a look goes back at most. */
+/** The maximum number of recent revisions that one poll reads. */
 const REVISIONS_MAX = 20;
 
-/** How often it is looked at most, in milliseconds. */
+/** The minimum time between two polls. */
 const LOOK_MS = 1_000;
 
-/** The most changes that a look reads; one revision may have millions. */
+/** The maximum number of changes that one poll reads. A single revision can contain millions. */
 const READ_MAX = 50;
 
-/** The most bytes of them. */
+/** The maximum total size of the keys and values that one poll reads. */
 const READ_BYTES_MAX = 256 * 1024;
 
-/** How much of a key and a value is shown, in bytes. */
+/** Keys and values are truncated to this length for display. */
 const SHOWN_BYTES = 120;
 
-/** How long a look may take, in milliseconds. */
+/** The timeout for each request of a poll. */
 const TIMEOUT_MS = 1_000;
 
 export class ChangeFeed {
   readonly #store: KeyValueClient;
   readonly #clock: Clock;
   #changes: readonly LiveChange[] = [];
-  /** All changes up to here have been read, or are too many. */
+  /** All changes up to this revision have been read or skipped. */
   #readTo: Index = 0;
-  /** How many revisions a look reads: fewer where they are large. */
+  /** The number of revisions that the next poll reads. Halved if a poll reaches the byte limit. */
   #span = REVISIONS_MAX;
   #isLooking = false;
   #lookedMs = -Infinity;
 
-  /** Asks nobody yet. */
   constructor({ client, clock }: { client: Proposer; clock: Clock }) {
     this.#store = new KeyValueClient(client);
     this.#clock = clock;
   }
 
-  /** The last changes, newest last. */
+  /** The latest changes, oldest first. */
   get changes(): readonly LiveChange[] {
     return this.#changes;
   }
 
-  /** Reads what is new, where it is time to; never rejects. */
+  /** Reads new changes, unless a poll is running or the last poll was too recent. Never rejects. */
   async look(): Promise<void> {
     const nowMs = this.#clock.nowMs();
     if (this.#isLooking || nowMs - this.#lookedMs < LOOK_MS) return;
@@ -65,20 +65,23 @@ export class ChangeFeed {
     try {
       const options = { consistency: "stale", timeoutMs: TIMEOUT_MS } as const;
       const { revision, keptFrom } = await this.#store.history(options);
-      // A cluster that was restored begins anew.
+      // The revision can go backwards after the cluster is restored from a backup.
       if (revision < this.#readTo) this.#readTo = 0;
       if (revision > this.#readTo && revision >= keptFrom) {
         const from = Math.max(keptFrom, this.#readTo + 1, revision - this.#span + 1);
         this.#readTo = await this.#read(from, revision);
       }
     } catch {
-      // The next look may find a node that answers.
+      // Ignore the error. The next poll may reach a node that responds.
     } finally {
       this.#isLooking = false;
     }
   }
 
-  /** Reads these revisions, or as many as a look reads; returns the last one. */
+  /**
+   * Reads the revisions `from` to `to`, stopping early at the count or byte limit. Returns the last
+   * revision read.
+   */
   async #read(from: Index, to: Index): Promise<Index> {
     const watch = this.#store.watchPrefix("", {
       from,
@@ -86,7 +89,8 @@ export class ChangeFeed {
       timeoutMs: TIMEOUT_MS,
       keepsProcess: false,
     });
-    // Another node may not have the last of them yet.
+    // Limit the wait, because the watch may be served by a node that does not have revision `to`
+    // yet.
     const timer = this.#clock.setTimer(() => watch.close(), TIMEOUT_MS);
     const read: LiveChange[] = [];
     let bytes = 0;
@@ -102,7 +106,7 @@ export class ChangeFeed {
     const span = bytes >= READ_BYTES_MAX ? Math.ceil(this.#span / 2) : 2 * this.#span;
     this.#span = Math.min(REVISIONS_MAX, span);
     this.#changes = [...this.#changes, ...read].slice(-CHANGES_MAX);
-    // Of a revision with too many changes, the rest is left out.
+    // If a limit was reached in the middle of a revision, skip the rest of that revision.
     return Math.max(watch.revision, read.at(-1)?.revision ?? 0);
   }
 }
@@ -111,13 +115,16 @@ function liveChangeOf({ op, key, value, revision }: KvChange): LiveChange {
   return { revision, operation: op, key: textOf(key), value: op === "put" ? textOf(value) : null };
 }
 
-/** Bytes as text for people, cut where they are many. */
+/**
+ * Formats bytes for display as UTF-8, or as base64 if they are not valid UTF-8. Truncates long
+ * input.
+ */
 function textOf(bytes: Uint8Array): string {
   const isCut = bytes.length > SHOWN_BYTES;
   const shown = isCut ? bytes.subarray(0, SHOWN_BYTES) : bytes;
   const end = isCut ? "…" : "";
   try {
-    // As a part of a stream it may end within a character.
+    // Truncation can split a multi-byte character. Stream mode accepts such an incomplete ending.
     return new TextDecoder("utf-8", { fatal: true }).decode(shown, { stream: isCut }) + end;
   } catch {
     return `base64:${toBase64(shown)}${end}`;

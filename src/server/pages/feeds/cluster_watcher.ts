@@ -1,12 +1,13 @@
 /**
- * The watcher of a cluster: it asks while somebody looks at the page, and for nothing otherwise.
- * All who look share what is found, so many cost the cluster no more than one.
+ * Polls the members of a cluster for the live page, but only while a viewer has the page open. All
+ * viewers share the results, so additional viewers add no load to the cluster.
  *
- * Each member is asked by itself, again and again: one that hangs holds up nobody. It is silent
- * once its connection has ended, or from the moment on at which an answer is overdue, whether it
- * stands still or cannot be reached. Members also tell what happens to them as it happens, and all
- * are asked at once then: another leader is seen within milliseconds, however seldom they are asked
- * otherwise.
+ * Each member is polled independently, so a member that hangs does not delay the others. A member
+ * counts as unreachable after its connection closes or its response is overdue. This includes a
+ * paused process.
+ *
+ * Members also stream their events. Any event triggers an early poll of all members, so a leader
+ * change is shown within milliseconds regardless of the poll interval.
  *
  * @module
  */
@@ -32,45 +33,49 @@ import { ChangeFeed } from "./change_feed.ts";
 import { EventFeed } from "./event_feed.ts";
 import { liveWitnessOf, notesBesideWitness } from "./live_witness.ts";
 
-/** How often each member is asked, in milliseconds. */
+/** The normal interval between status requests to each member. */
 const LOOK_MS = 250;
 
-/** The same while more is written than eyes can follow, and each look takes time from that. */
+/**
+ * The poll interval under heavy write load. A viewer cannot follow that many writes anyway, and
+ * each poll takes time away from them.
+ */
 const BUSY_LOOK_MS = 500;
 
-/** How many entries from one look to the next are more than that. */
+/** The write load counts as heavy if at least this many entries are appended between two polls. */
 const BUSY_ENTRIES_MIN = 250;
 
-/** For how long members are asked after somebody has asked for the view, in milliseconds. */
+/** Polling continues for this long after the last request for a view. */
 const WATCHED_MS = 5_000;
 
-/** How soon they are asked again where something happens, in milliseconds. */
+/** The minimum time between the previous poll and a poll that an event triggers. */
 const NEWS_MS = 50;
 
-/** How long an answer may take, beyond two journeys there and back, in milliseconds. */
+/** A response is overdue after the poll interval, two round trips and this grace period. */
 const LATE_MS = 250;
 
-/** When a question is given up, in milliseconds. */
+/** The timeout of a status request. */
 const ANSWER_MS = 2_000;
 
-/** The failure of a node whose connection is open, but whose status is overdue. */
+/**
+ * The failure reported for a node whose connection is open but whose status response is overdue.
+ */
 const OVERDUE: ProbeFailure = { code: "no_response", detail: "request timed out" };
 
-/** What it is made of. */
 export interface ClusterWatcherOptions {
   readonly client: RaftClient;
   readonly clock: Clock;
-  /** The node that the page is of; null where it is of none. */
+  /** The node that serves the page, or null if a separate process serves it. */
   readonly servedBy: NodeId | null;
 }
 
-/** What is known from one address. */
+/** The polling state of one address. */
 interface Answerer {
   isAsked: boolean;
-  /** The last answer; null before the first. */
+  /** The last status received, or null before the first response. */
   status: NodeStatus | null;
   answeredMs: number;
-  /** When the next answer is overdue. */
+  /** The time at which the next response becomes overdue. */
   dueMs: number;
 }
 
@@ -80,27 +85,29 @@ export class ClusterWatcher {
   readonly #answerers = new Map<Address, Answerer>();
   readonly #events: EventFeed;
   readonly #changes: ChangeFeed;
-  /** Runs while somebody looks. */
+  /** The timer for the next poll. Null while there are no viewers. */
   #timer: TimerHandle | null = null;
   #lookedMs = 0;
-  /** From one look to the next now. */
+  /** The current poll interval. */
   #pauseMs = LOOK_MS;
-  /** How far the log went at the last look. */
+  /** The last log index seen at the previous poll. */
   #lastIndex = Infinity;
   #wantedMs = 0;
-  /** When somebody looked last who may see everything. */
+  /** The time of the last request from a viewer that may see events and keys. */
   #trustedMs = -Infinity;
-  /** Those who wait for the next view. */
+  /** Callbacks of the requests that are waiting for the next view. */
   #waiting: (() => void)[] = [];
   #toldMs = 0;
-  /** How many views there were. */
+  /** The sequence number of the current view. */
   #look = 0;
-  /** The last one before somebody looked again, which is too old for them. */
+  /**
+   * The number of the last view from before polling resumed. That view is stale and must not be
+   * returned.
+   */
   #formerLook = 0;
-  /** Drawn for the first who wants it. */
+  /** The current view. Built lazily on the first request. */
   #view: LiveView | null = null;
 
-  /** Asks nobody before somebody looks. */
   constructor(options: ClusterWatcherOptions) {
     this.#options = options;
     this.#seeds = options.client.observations.map(({ address }) => address);
@@ -109,11 +116,13 @@ export class ClusterWatcher {
   }
 
   /**
-   * The cluster now. Who looks first waits until all members have answered, or are silent.
+   * Returns the current view of the cluster. If polling was stopped, waits until every member has
+   * responded or is considered unreachable.
    *
-   * @param isTrusted Whether somebody looks who may see events and keys; nobody else sees them.
-   * @param seen The last look that whoever asks has seen: they wait for the next one, which is a
-   * moment away.
+   * @param isTrusted True if the viewer may see events and keys. Key changes are polled only for
+   *   such viewers.
+   * @param seen The number of the last view that the viewer received. If that view is still
+   *   current, the call waits for the next one.
    */
   async view(isTrusted: boolean, seen = 0): Promise<LiveView> {
     const { clock } = this.#options;
@@ -130,7 +139,7 @@ export class ClusterWatcher {
     return this.#view ??= this.#draw(clock.nowMs());
   }
 
-  /** Asks nobody any more, until somebody looks again. */
+  /** Stops polling. The next call to `view` starts it again. */
   close(): void {
     if (this.#timer !== null) this.#options.clock.clearTimer(this.#timer);
     this.#timer = null;
@@ -153,7 +162,7 @@ export class ClusterWatcher {
     if (!this.#isAwaited || isLate) this.#tell();
   }
 
-  /** Whether so much was written since the last look. */
+  /** True if at least `BUSY_ENTRIES_MIN` entries were appended since the last call. */
   #isBusy(): boolean {
     const lastIndex = this.#newestServer?.lastIndex ?? Infinity;
     const entries = lastIndex - this.#lastIndex;
@@ -167,7 +176,10 @@ export class ClusterWatcher {
     clock.unref?.(this.#timer);
   }
 
-  /** Something has happened to a member: this may be seen at the others, too. */
+  /**
+   * Moves the next poll forward after an event from one member, because the other members may have
+   * changed too.
+   */
   #lookSoon(): void {
     const { clock } = this.#options;
     if (this.#timer === null) return;
@@ -175,7 +187,7 @@ export class ClusterWatcher {
     this.#lookIn(Math.max(0, this.#lookedMs + NEWS_MS - clock.nowMs()));
   }
 
-  /** Asks everybody who is not being asked. */
+  /** Sends a status request to each address that has no request in flight. */
   #askAll(): void {
     const addresses = this.#addresses;
     for (const address of this.#answerers.keys()) {
@@ -202,18 +214,19 @@ export class ClusterWatcher {
       answerer.answeredMs = answeredMs;
       answerer.dueMs = answeredMs + this.#pauseMs + LATE_MS + 2 * (answeredMs - askedMs);
     } catch {
-      // Its silence says it, and the client knows why.
+      // Ignore the error. The member will be shown as unreachable, and the client records the
+      // cause.
     }
     answerer.isAsked = false;
     if (this.#timer === null) return;
-    // It may have named others, whose answers are waited for too.
+    // The response may list new members. Poll them too, so that the view waits for their responses.
     for (const address of this.#addresses) {
       if (!this.#answerers.has(address)) void this.#ask(address);
     }
     if (!this.#isAwaited) this.#tell();
   }
 
-  /** There is a new view. */
+  /** Invalidates the cached view, and wakes the requests that are waiting for a new one. */
   #tell(): void {
     this.#toldMs = this.#options.clock.nowMs();
     this.#look += 1;
@@ -223,7 +236,10 @@ export class ClusterWatcher {
     for (const resolve of waiting) resolve();
   }
 
-  /** Whether a member has yet to answer that is there, or may be. */
+  /**
+   * True if a response from a reachable member is pending. For the first view, this also includes
+   * members that have never responded.
+   */
   get #isAwaited(): boolean {
     return [...this.#addresses].some((address) => {
       const answerer = this.#answerers.get(address);
@@ -233,8 +249,9 @@ export class ClusterWatcher {
   }
 
   /**
-   * Whom to ask: the members, and what the client was given where it leads to none of them, or to
-   * one that cannot be reached at its own address.
+   * The addresses to poll: all members, plus some of the client's seed addresses. A seed is
+   * included if it is not known to lead to a member, or if that member is unreachable at its
+   * registered address.
    */
   get #addresses(): ReadonlySet<Address> {
     const members = this.#newest?.members ?? [];
@@ -247,7 +264,9 @@ export class ClusterWatcher {
     return addresses;
   }
 
-  /** Whether it is connected, and the last answer from there no older than it should be. */
+  /**
+   * True if the address is connected, has responded before, and its next response is not overdue.
+   */
   #isThere(address: Address): boolean {
     const { client, clock } = this.#options;
     const answerer = this.#answerers.get(address);
@@ -257,12 +276,14 @@ export class ClusterWatcher {
     return clock.nowMs() < answerer.dueMs;
   }
 
-  /** Of what nodes have said that with the newest configuration. */
+  /** The received status with the newest configuration. The higher term breaks a tie. */
   get #newest(): NodeStatus | null {
     return this.#newestOf(() => true);
   }
 
-  /** The same without a witness, whose log and program say nothing of those of the servers. */
+  /**
+   * Like `#newest`, but ignores the witness, whose log and version do not represent the servers.
+   */
   get #newestServer(): NodeStatus | null {
     return this.#newestOf((status) => !isOfWitness(status));
   }
@@ -277,7 +298,10 @@ export class ClusterWatcher {
     return newest;
   }
 
-  /** Whether the nodes run the key-value store: the version names any other state machine. */
+  /**
+   * True if the nodes run the key-value store. Any other state machine adds `+` and its name to the
+   * version string.
+   */
   get #hasStore(): boolean {
     return this.#newestServer?.version.includes("+") === false;
   }
@@ -336,7 +360,8 @@ export class ClusterWatcher {
     { id, address, voter: isVoter }: StatusMember,
     nowMs: number,
   ): Omit<LiveMember, "lag"> {
-    // What its heir says at its address is not its word.
+    // A replacement member can reuse this member's address. Do not show the replacement's status
+    // for this member.
     const isHeir = (nodeId = id): boolean =>
       nodeId !== id &&
       this.#newest!.members.some((one) => one.id === nodeId && one.address === address);
@@ -358,11 +383,14 @@ export class ClusterWatcher {
   }
 }
 
-/** How many entries a member is behind, as its leader knows it; null for one it does not lead. */
+/**
+ * Returns by how many entries a member is behind, according to the leader's status. Returns null if
+ * the lag is unknown.
+ */
 function lagOf(id: NodeId, { nodeId, lastIndex, members, witness }: NodeStatus): number | null {
   if (id === nodeId) return 0;
   const member = members.find((member) => member.id === id);
-  // A witness lacks nothing that it is not sent.
+  // An idle or unreachable witness receives no entries, so it has no meaningful lag.
   if (id === witness?.id && !(witness.isCalled && member?.reachable)) return null;
   if (member === undefined || knownMatchIndex(member) === null) return null;
   return Math.max(0, lastIndex - member.matchIndex);

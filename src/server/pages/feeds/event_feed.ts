@@ -1,6 +1,6 @@
 /**
- * The last events of a cluster, while somebody looks. They tell whoever watches it that it is time
- * to ask, and those who may see them what has happened.
+ * Collects the latest cluster events while the live page is open. A new event makes
+ * `ClusterWatcher` poll early. The events themselves are shown only to authorized viewers.
  *
  * @module
  */
@@ -14,10 +14,10 @@ import type { Clock } from "../../../base/runtime/runtime.ts";
 import type { Address } from "../../../base/types.ts";
 import type { LiveEvent } from "../../../core/wire/messages/live_view.ts";
 
-/** How many are shown. */
+/** The maximum number of events shown on the page. */
 const EVENTS_MAX = 100;
 
-/** What belongs to an event and is a node. */
+/** The event fields that contain a node id. */
 const NODE_FIELDS = ["leader", "node", "member", "peer"];
 
 export class EventFeed {
@@ -26,30 +26,30 @@ export class EventFeed {
   #stop: AbortController | null = null;
   #events: LiveEvent[] = [];
 
-  /** Asks nobody yet. */
   constructor({ client, clock, heard }: EventFollowerOptions) {
     this.#clock = clock;
     this.#follower = new EventFollower({ client, clock, heard });
   }
 
-  /** The last events, newest last. */
+  /** The latest events, oldest first. */
   get events(): readonly LiveEvent[] {
     const told = this.#follower.take(this.#clock.wallMs() - EVENT_HOLD_MS);
     if (told.length > 0) {
-      // What a node tells late has happened before what is there already.
+      // Sort again, because an event that arrives late can be older than events already in the
+      // list.
       const all = [...this.#events, ...told.map(liveEventOf)].sort((a, b) => a.atMs - b.atMs);
       this.#events = all.slice(-EVENTS_MAX);
     }
     return this.#events;
   }
 
-  /** From now on hears of what happens to the nodes there. */
+  /** Subscribes to the events of the nodes at these addresses. */
   follow(nodes: readonly Address[]): void {
     this.#stop ??= new AbortController();
     for (const address of nodes) void this.#follower.follow(address, this.#stop.signal);
   }
 
-  /** Asks nobody any more; what it knows it keeps. */
+  /** Cancels all subscriptions, but keeps the events received so far. */
   rest(): void {
     this.#stop?.abort();
     this.#stop = null;

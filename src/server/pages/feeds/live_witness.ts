@@ -1,5 +1,6 @@
 /**
- * The witness as the live page is told of it: in the words of `raft status` and `raft health`.
+ * Builds the witness information for the live page, with the same text as `raft status` and `raft
+ * health`.
  *
  * @module
  */
@@ -7,7 +8,10 @@ import { viewWitness } from "../../../client/administration/witness_view.ts";
 import type { LiveView } from "../../../core/wire/messages/live_view.ts";
 import type { NodeStatus } from "../../../core/wire/messages/node_status.ts";
 
-/** What these answers say of the witness, and its alarms; nothing where there is none. */
+/**
+ * Returns the witness state and its alarms, derived from the node statuses. The result is empty if
+ * the cluster has no witness.
+ */
 export function liveWitnessOf(
   statuses: readonly NodeStatus[],
 ): Pick<LiveView, "witness" | "alarms"> {
@@ -15,7 +19,7 @@ export function liveWitnessOf(
   if (view === null) return { alarms: [] };
   const { id, state, text: doing, storedBytes } = view;
   const oneCopy = view.alarms.find(({ name }) => name === "one_copy");
-  // One that is cut off keeps what it has stored.
+  // A disconnected witness keeps its entries, so show it as active if it has stored any.
   const isCalled = state === "unknown" ? !!storedBytes : state === "called" || state === "full";
   const risk = oneCopy?.message ?? view.risks[0] ?? null;
   return {
@@ -24,7 +28,7 @@ export function liveWitnessOf(
   };
 }
 
-/** The notes of a node but for those in which it repeats an alarm about the witness. */
+/** Returns the node's notes, except those that duplicate a witness alarm. */
 export function notesBesideWitness(status: NodeStatus): readonly string[] {
   const alarms = viewWitness([status])?.alarms ?? [];
   return status.notes.filter((note) => !alarms.some(({ message }) => message === note));
