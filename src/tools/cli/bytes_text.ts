@@ -1,5 +1,5 @@
 /**
- * Bytes as text and back: for arguments, results and the keys of messages.
+ * Converts between bytes and text for CLI arguments, output and error messages.
  *
  * @module
  */
@@ -10,28 +10,30 @@ import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from "../../base/limits.ts";
 import { toText, unescapeBytes } from "../../base/runtime/escaped_text.ts";
 import { fromBase64 as decodeBase64, toBase64 } from "../../base/runtime/base64.ts";
 
-/** How much of a text is shown that is not what it should be. */
+/** The maximum number of characters of invalid input to quote in an error message. */
 const SHOWN_MAX = 60;
 
-/** The bytes that a user has typed: UTF-8, or whatever else it was. */
+/** Returns the original bytes of a command-line argument, even if they are not valid UTF-8. */
 export function toBytes(text: string): Uint8Array {
   return unescapeBytes(text);
 }
 
-/** Whether `bytes` begins with `prefix`. */
 export function startsWithBytes(bytes: Uint8Array, prefix: Uint8Array): boolean {
   return prefix.every((byte, position) => bytes[position] === byte);
 }
 
-/** The bytes of base64; throws a {@linkcode UsageError} where it is none. */
+/** Decodes base64. Throws a {@linkcode UsageError} if the text is not valid base64. */
 export function fromBase64(text: string): Uint8Array {
-  // Some programs break it into lines.
+  // Remove whitespace, because some tools wrap base64 into lines.
   const bytes = decodeBase64(text.replace(/\s+/g, ""));
   if (typeof bytes !== "number") return bytes;
   throw new UsageError(`Cannot read "${text.slice(0, SHOWN_MAX)}" as base64`);
 }
 
-/** A value in a document: text, or base64 with `encoding`. */
+/**
+ * Returns the JSON output fields for a value. A value that is not text is base64-encoded and marked
+ * with `encoding`.
+ */
 export function valueFields(
   bytes: Uint8Array,
 ): { readonly value: string; readonly encoding?: "base64" } {
@@ -39,7 +41,10 @@ export function valueFields(
   return text === null ? { value: toBase64(bytes), encoding: "base64" } : { value: text };
 }
 
-/** A key in a document: text, or base64 with `keyEncoding`. */
+/**
+ * Returns the JSON output fields for a key. A key that is not text is base64-encoded and marked
+ * with `keyEncoding`.
+ */
 export function keyFields(
   bytes: Uint8Array,
 ): { readonly key: string; readonly keyEncoding?: "base64" } {
@@ -47,13 +52,16 @@ export function keyFields(
   return text === null ? { key: toBase64(bytes), keyEncoding: "base64" } : { key: text };
 }
 
-/** The same under another name than `key`, such as `prefix`. */
+/** Like `keyFields`, but uses the field name `name` (such as `prefix`) instead of `key`. */
 export function keyFieldsAs(name: string, bytes: Uint8Array): Readonly<Record<string, string>> {
   const { key, ...encoding } = keyFields(bytes);
   return { [name]: key, ...encoding };
 }
 
-/** A key in a line for people: control characters cannot play with the terminal. */
+/**
+ * Formats bytes for display. Control characters are escaped so that they cannot affect the
+ * terminal.
+ */
 export function printable(bytes: Uint8Array): string {
   const text = toText(bytes);
   if (text === null) return `base64:${toBase64(bytes)}`;
@@ -63,7 +71,7 @@ export function printable(bytes: Uint8Array): string {
   });
 }
 
-/** The bytes as a word of a command line that can be typed again as it stands. */
+/** Quotes bytes as a single shell argument that the user can copy and paste. */
 export function shellWord(bytes: Uint8Array): string {
   const text = toText(bytes);
   if (text !== null && /^[\w%+=:,./@][\w%+=:,./@-]*$/.test(text)) return text;
@@ -78,12 +86,18 @@ export function shellWord(bytes: Uint8Array): string {
   return `$'${characters.join("")}'`;
 }
 
-/** A path as one word of a command line. A leading dash is hidden, so it cannot be read as a flag. */
+/**
+ * Quotes a path as a single shell argument. A path that starts with a dash gets the prefix `./`, so
+ * that it is not parsed as a flag.
+ */
 export function shellPath(path: string): string {
   return shellWord(toBytes(path.startsWith("-") ? `./${path}` : path));
 }
 
-/** The bytes of a key; refused here if no node would take it. */
+/**
+ * Converts a key argument to bytes. Throws if the key is empty or too long, because every node
+ * would reject it.
+ */
 export function keyBytes(text: string): Uint8Array {
   if (text === "") {
     throw new UsageError("Cannot use an empty key", {
@@ -100,7 +114,7 @@ export function keyBytes(text: string): Uint8Array {
   return bytes;
 }
 
-/** Refuses a value that no node would take. */
+/** Returns the value unchanged, or throws if it exceeds the size limit that nodes enforce. */
 export function checkValue(value: Uint8Array): Uint8Array {
   if (value.length <= VALUE_BYTES_MAX) return value;
   throw new TooLargeError(

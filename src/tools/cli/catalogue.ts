@@ -1,26 +1,33 @@
 /**
- * Every command by its name, and the file that it is in.
+ * The list of all CLI commands and the files that define them.
  *
- * To add one, declare it in the file of its noun in `commands/`, or in a new file for a new noun,
- * and write its name behind that file below, under the heading where help is to list it. The
- * declaration is all there is to write: flags, arguments, help page, TAB completion and the three
- * forms of output follow from it. A `…_command.ts` exports its commands and nothing else; a noun
- * that has helpers has a folder.
+ * To add a command:
  *
- * A file is loaded when one of its commands is run: one that is not used costs nothing.
+ * 1. Declare it in `commands/`, in the file for its noun (such as `member` or `lease`). Create a
+ *    new file for a new noun.
+ * 2. Add its name to that file's entry below, under the heading where the help page should list it.
+ *
+ * Flag and argument parsing, the help page, tab completion and the three output formats are all
+ * derived from the declaration. A `…_command.ts` file exports only commands. A noun that needs
+ * helper files gets its own folder.
+ *
+ * Command files are loaded lazily, so unused commands add no startup time.
  *
  * @module
  */
 import type { Catalogue, Command } from "./command.ts";
 
-/** The commands of every day, which are all that the overview shows unless more is asked for. */
+/** The commonly used commands. By default the help overview lists only these. */
 const EVERY_DAY: ReadonlySet<string> = new Set([
   ...["start", "demo", "shell", "get", "put", "del", "undelete", "ls", "incr", "txn", "watch"],
   ...["export", "import", "lock", "once", "elect", "wait healthy", "status", "health"],
   ...["member ls", "member add", "member remove", "snapshot save", "snapshot restore", "doctor"],
 ]);
 
-/** The commands with these names, which are in one file and below one heading of the help page. */
+/**
+ * Creates the catalogue entries for commands that share one source file and one heading on the help
+ * page.
+ */
 function entries(
   heading: string,
   file: () => Promise<Readonly<Record<string, Command>>>,
@@ -34,7 +41,7 @@ function entries(
   }));
 }
 
-/** Every command, in the order of the help page. */
+/** All commands, in the order in which the help page lists them. */
 export const catalogue: Catalogue = [
   ...entries("GETTING STARTED", () => import("./commands/start/start_command.ts"), ["start"]),
   ...entries("GETTING STARTED", () => import("./commands/demo/demo_command.ts"), ["demo"]),

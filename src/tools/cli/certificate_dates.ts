@@ -1,9 +1,11 @@
 /**
- * The diagnosis of this side's certificate while it is not valid by the clock of this machine. A
- * board without a clock of its own boots in the past, and one that was off for long wakes with a
- * certificate that has expired. Time or a renewal mends both, and no supervisor starts a node again
- * that has ended with 8: so a node waits, and a client that reaches nobody says what the clock
- * shows.
+ * Handles a local certificate that is expired or not yet valid according to this host's clock.
+ *
+ * A device without a real-time clock boots with a date in the past. A device that was off for a
+ * long time can boot with an expired certificate. Clock synchronization or a certificate renewal
+ * fixes these cases without an operator, but supervisors do not restart a node that exited with
+ * code 8. A node therefore waits for a valid certificate instead of exiting. A client that cannot
+ * reach any node includes the local time in its error message.
  *
  * @module
  */
@@ -22,26 +24,25 @@ import { pause } from "../../base/runtime/pause.ts";
 import { onStopSignals } from "./terminal.ts";
 import { tlsFilesOf } from "./tls_flags.ts";
 
-/** Who waits. */
 export interface CertificateWaitOptions {
   readonly nodeId: NodeId;
   readonly logger: Logger;
-  /** Resolves when a parent lets go of the node. */
+  /** Resolves when the parent process releases the node, which ends the wait. */
   readonly released?: Promise<void> | undefined;
   readonly http: Pick<HttpPages, "waits">;
 }
 
-/** Why a node cannot start yet, and the ways out. */
+/** The reason why a certificate cannot be used yet, with suggested fixes. */
 interface Obstacle {
   readonly reason: string;
   readonly fix: readonly string[];
 }
 
 /**
- * Waits while dates alone speak against the certificate of a node. Whatever else is wrong with it
- * is left to the start, which refuses it.
+ * Waits while the node's certificate is unusable only because of its validity dates. Other
+ * certificate problems are left to the normal startup, which rejects them.
  *
- * @returns Whether the node is to start; false where it was stopped meanwhile.
+ * @returns True if the node should start, or false if it was stopped while waiting.
  */
 export async function awaitValidCertificate(
   context: CommandContext,
@@ -77,7 +78,8 @@ export async function awaitValidCertificate(
       waits(`startup is delayed until the node's certificate is valid: ${reason}`);
     }
     await pause(CERTIFICATE_WAIT_LOOK_MS, { clock, signal: stopping.signal });
-    // Who renews may bring the certificate now, and its key a minute later.
+    // Keep waiting on errors, because a renewal may replace the certificate first and its key a
+    // minute later.
     obstacle = await look().catch(({ message }: Error) => ({
       reason: message,
       fix: ["install a certificate, key and CA file that match each other"],
@@ -90,7 +92,10 @@ export async function awaitValidCertificate(
   return true;
 }
 
-/** What to tell a client that has reached nobody; null where its certificate is valid here. */
+/**
+ * Checks the dates of a client's certificate after the client failed to reach any node. Returns the
+ * problem to report, or null if the local clock shows no problem.
+ */
 export async function doubtClock(runtime: Runtime, files: TlsFiles): Promise<Obstacle | null> {
   const facts = await readFacts(runtime, { files, holder: "client" }).catch(() => null);
   const nowMs = runtime.clock.wallMs();
@@ -119,7 +124,10 @@ async function findObstacle(
   return { reason: objection.reason, fix };
 }
 
-/** Anew each time: which of two authorities counts depends on the time, too. */
+/**
+ * Reads the TLS files on every call, because the choice between two CA certificates also depends on
+ * the current time.
+ */
 async function readFacts(
   { clock, network, files: disk }: Runtime,
   { files, holder }: { readonly files: TlsFiles; readonly holder: "node" | "client" },

@@ -1,6 +1,6 @@
 /**
- * The interface of a cluster, as commands need it. The client library provides it; tests have
- * another.
+ * The interface through which CLI commands access a cluster. The client library implements it, and
+ * tests substitute a fake.
  *
  * @module
  */
@@ -12,10 +12,10 @@ import type { Runtime } from "../../base/runtime/runtime.ts";
 import { Credentials, type TlsFiles } from "../../core/transport/credentials.ts";
 import type { Address } from "../../base/types.ts";
 
-/** The key-value operations that commands use: they read page by page where there are many keys. */
+/** The key-value operations that CLI commands use. Commands read large key ranges page by page. */
 export type KeyValueAccess = Omit<KeyValueClient, "getText" | "getJson">;
 
-/** The operations of the client that commands use as they are. */
+/** The `RaftClient` methods that CLI commands use directly. */
 type ClientOperation =
   | "propose"
   | "query"
@@ -32,34 +32,39 @@ type ClientOperation =
   | "requestCounts"
   | "close";
 
-/** The cluster as commands see it. Rejects with the errors of the client library. */
+/**
+ * The cluster client for CLI commands. Its methods reject with the errors of the client library.
+ */
 export interface Cluster extends Pick<RaftClient, ClientOperation> {
-  /** The key-value state machine. */
   readonly keyValue: KeyValueAccess;
 }
 
-/** How a cluster is reached. */
+/** The settings for connecting to a cluster. */
 export interface Reach {
   readonly endpoints: readonly Address[];
-  /** The name of the cluster, where nodes of several share a port. */
+  /** The cluster name. It selects the cluster if nodes of several clusters share a port. */
   readonly clusterName?: string;
-  /** Whether a cluster with another name is refused. */
+  /** True if a connection to a cluster with a different name is rejected. */
   readonly isNameRequired?: boolean;
-  /** Encrypts; plain unless given. */
+  /** The TLS files. Without them, connections are not encrypted. */
   readonly tls?: TlsFiles | undefined;
 }
 
-/** A cluster, and the world that it is reached from. */
+/** The connection settings, and the runtime that provides the network and the clock. */
 export interface ConnectOptions extends Reach {
   readonly runtime: Runtime;
 }
 
-/** A cluster by the client library, with all that this one can. */
+/**
+ * Implements `Cluster` with the client library, and also exposes all other `RaftClient` methods.
+ */
 export class ConnectedCluster extends RaftClient implements Cluster {
-  /** See {@linkcode Cluster}. */
   readonly keyValue = new KeyValueClient(this);
 
-  /** Reports the outcome of this attempt, because `--request-id` may name a first attempt. */
+  /**
+   * Makes errors describe only this attempt, even with `--request-id`, because the CLI's exit codes
+   * describe the current attempt.
+   */
   override propose(command: Uint8Array, options: ProposeOptions = {}): Promise<ProposeOutcome> {
     if (options.commandId === undefined) return super.propose(command, options);
     const attempt = { ...options, [reportsAttemptOnly]: true };
@@ -67,11 +72,12 @@ export class ConnectedCluster extends RaftClient implements Cluster {
   }
 }
 
-/** Opens a cluster by the client library; nothing is dialed before the first request. */
+/** Creates a client for the cluster. The client connects lazily, on the first request. */
 export async function connectCluster(options: ConnectOptions): Promise<ConnectedCluster> {
   const { runtime, tls, ...where } = options;
   if (tls === undefined) return new ConnectedCluster(runtime, where);
-  // Files that cannot be used are no fault of a node: said before anything is dialed.
+  // Validate the TLS files before connecting, so that a local problem is not reported as a node
+  // failure.
   await new Credentials(tls, { ...runtime, holder: "client" }).read();
   return new ConnectedCluster(runtime, { ...where, tls });
 }

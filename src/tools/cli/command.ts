@@ -1,6 +1,7 @@
 /**
- * The definition of a command: data, a schema, and a function that returns an object. No command
- * prints its result by itself; output.ts does.
+ * The types that define a CLI command: its help text, a schema for its arguments and flags, and a
+ * function that returns a result object. Commands do not print their results themselves. output.ts
+ * does that.
  *
  * @module
  */
@@ -26,176 +27,203 @@ export interface Table {
   readonly rows: readonly (readonly string[])[];
 }
 
-/** What a command returns. */
 export interface CommandResult {
-  /** What `-o json` prints; its fields are a contract. */
+  /** The output for `-o json`. Its fields are a stable interface for scripts. */
   readonly document: JsonObject;
   /**
-   * What people read: text or bytes that are printed as they are, or sentences, each of which is
-   * broken at the edge of a terminal. Without it the fields of the document are listed.
+   * The output in text mode. A string or bytes are printed unchanged. An array holds sentences,
+   * which are wrapped to the terminal's width. Default: a list of the fields of `document`.
    */
   readonly text?: string | Uint8Array | readonly string[];
-  /** What somebody has asked for in a text that otherwise only confirms: `--quiet` prints this. */
+  /**
+   * The part of the output that the user explicitly requested, for a command that otherwise prints
+   * only a confirmation. With `--quiet`, only this text is printed.
+   */
   readonly askedText?: string;
-  /** What `-o table` prints; without it the fields of the document are listed. */
+  /** The output for `-o table`. Default: a list of the fields of `document`. */
   readonly table?: Table;
-  /** The exit code, 0 unless told: one of exit_codes.ts, or that of a program behind `--`. */
+  /**
+   * The exit code: a code from exit_codes.ts, or the exit code of the external command after `--`.
+   * Default: 0.
+   */
   readonly exit?: number;
-  /** True if the command has emitted all there is to print; only the exit code is left. */
+  /** True if the command has already printed all its output, so only the exit code is used. */
   readonly isPrinted?: boolean;
-  /** Said on stderr after the result. */
+  /** Notes that are printed to stderr after the result. */
   readonly notes?: readonly string[];
 }
 
-/** Lines to copy, each with what it does. */
+/** Maps each example command line to its description. */
 export type Examples = Readonly<Record<string, string>>;
 
 /** The values of the global flags. */
 export type GlobalValues = SettingValues<(typeof globalSettings)["shape"]>;
 
-/** What `raft version` and `raft start` say of the program. */
+/** The version information that `raft version` and `raft start` print. */
 export interface ProgramVersion {
   readonly version: string;
   readonly commit: string;
-  /** The library, for a state machine of the user's own that imports it. */
+  /** Loads the library module, for a custom state machine that imports it. */
   readonly library: () => Promise<object>;
 }
 
-/** A name of a command and how its declaration is loaded. */
+/** The name of a command and a function that loads its declaration. */
 export interface CatalogueEntry {
-  /** One word, or two such as `config show`. */
+  /** The command name: one word, or two words such as `config show`. */
   readonly name: string;
-  /** Where the help page lists it. */
+  /** The heading under which the help page lists the command. */
   readonly heading: string;
-  /** Whether only `raft help all` lists it. */
+  /** True if only `raft help all` lists the command. */
   readonly isRare?: boolean;
   readonly load: () => Promise<Command>;
 }
 
-/** Every command that there is. */
+/** The list of all available commands. */
 export type Catalogue = readonly CatalogueEntry[];
 
-/** How one command line ended, for the shell. */
+/** The outcome of one command that was run in `raft shell`. */
 export interface LineOutcome {
   readonly exit: number;
-  /** The result, or `{"error":…}`. */
+  /** The JSON result, or `{"error":…}` if the command failed. */
   readonly document: JsonObject;
 }
 
-/** Runs a command line inside this one, on the same connection: for the shell. */
+/** Runs a nested command on the current command's connection. Used by `raft shell`. */
 export type RunLine = (
   words: readonly string[],
   options: {
     readonly print: boolean;
-    /** Aborted where the person at the terminal stops the command. */
+    /** Aborted when the user interrupts the command. */
     readonly signal?: AbortSignal;
-    /** The commands that there are; those of this line unless given. */
+    /** The available commands. Default: the catalogue of the calling command. */
     readonly catalogue?: Catalogue;
-    /** Global flags by their names in code, which those of the line replace. */
+    /**
+     * Default values for global flags, keyed by their property names. Flags in `words` override
+     * them.
+     */
     readonly flags?: Readonly<Record<string, string>>;
   },
 ) => Promise<LineOutcome>;
 
-/** What a command has to work with. */
+/** The settings and services available to a running command. */
 export interface CommandContext {
   readonly host: HostProcess;
   readonly program: ProgramVersion;
   readonly globals: GlobalValues;
-  /** The file of `--config` or `RAFT_CONFIG`; null if there is none. */
+  /** The configuration file from `--config` or `RAFT_CONFIG`, or null if there is none. */
   readonly configurationFile: ConfigurationFile | null;
-  /** Every setting with its value and where that comes from: for `config show`. */
+  /** Every setting with its value and the source of that value. Used by `config show`. */
   readonly resolved: readonly ResolvedField[];
   readonly catalogue: Catalogue;
-  /** The style of text on standard output. */
+  /** The text styling (such as colours) for standard output. */
   readonly style: Style;
-  /** Whether results are printed as JSON. */
+  /** True if results are printed as JSON. */
   readonly isJson: boolean;
   /** True inside `raft shell`. */
   readonly isInShell: boolean;
   /**
-   * Aborted by Ctrl-C in a shell; what a command does not end by itself then is left behind.
-   * Outside of a shell Ctrl-C is a signal, which ends the process.
+   * Aborted by Ctrl-C inside `raft shell`. Work that the command does not cancel itself is
+   * abandoned. Outside the shell, Ctrl-C sends SIGINT, which terminates the process.
    */
   readonly signal: AbortSignal;
-  /** The runtime; detected by the first call. */
+  /** Returns the runtime, which is detected on the first call. */
   runtime(): Promise<Runtime>;
-  /** How the cluster is reached, for those that need connections of their own. */
+  /** The connection settings, for commands that open their own connections. */
   readonly reach: Reach;
-  /** The connection to the cluster; opened by the first use, closed after the command. */
+  /**
+   * Returns the cluster client. It is opened on first use and closed after the command finishes.
+   */
   cluster(): Promise<Cluster>;
-  /** Milliseconds until the deadline of the whole command, at least 0; loading does not count. */
+  /**
+   * Returns the milliseconds until the command's deadline, or 0 if it has passed. Time spent
+   * loading code does not count.
+   */
   remainingMs(): number;
-  /** Says something to the person at the terminal: a line on stderr, silent with `--quiet`. */
+  /** Prints an informational line to stderr. Suppressed by `--quiet`. */
   talk(line: string): void;
-  /** The same for what may cost data where nobody reads it: also with `--quiet`. */
+  /**
+   * Prints a warning to stderr, even with `--quiet`. Use it if missing the message could cause data
+   * loss.
+   */
   warn(line: string): void;
   /**
-   * What this command waits for by now, other than an answer of the cluster, and why that is not
-   * there yet: what is seen of the nodes unless given. A person at a terminal is told of it once it
-   * takes longer than a moment.
+   * Declares what the command is waiting for, if that is not simply a response from the cluster. On
+   * a terminal, a notice is shown if the wait takes more than a moment. `why` explains the delay,
+   * and defaults to the observed state of the nodes.
    */
   waitsFor(what: string, why?: string): void;
-  /** Says something with `--verbose` only. */
+  /** Prints a line only if `--verbose` is set. */
   detail(line: string): void;
-  /** Shows a line of progress that belongs to the result: on stdout, or stderr with `-o json`. */
+  /**
+   * Prints a progress line that is part of the result. It goes to stdout, or to stderr with `-o
+   * json`.
+   */
   show(line: string): void;
-  /** Prints one JSON document on a line of its own, for results that come one by one. */
+  /** Prints one JSON document on its own line, for streamed results. */
   emit(document: JsonObject): Promise<void>;
-  /** Prints one of several results; the command then returns `isPrinted`. */
+  /** Prints one of several results. The command must then return `isPrinted: true`. */
   print(result: CommandResult): Promise<void>;
-  /** Prints a result of many items one by one; the command then returns `isPrinted`. */
+  /**
+   * Returns a printer that streams a result with many items. The command must then return
+   * `isPrinted: true`.
+   */
   items(): ItemPrinter;
   /** Runs a command line on this command's connection. */
   runLine: RunLine;
 }
 
-/** The checked arguments and options of a command. */
+/** The validated arguments and options of a command. */
 export interface CommandInput<A extends SettingShape, O extends SettingShape> {
   readonly arguments: SettingValues<A>;
   readonly options: SettingValues<O>;
 }
 
-/** A command, as its file declares it. */
 export interface CommandDeclaration<A extends SettingShape, O extends SettingShape> {
-  /** One word, or two such as `config show`. */
+  /** The command name: one word, or two words such as `config show`. */
   readonly name: string;
-  /** One line for the overview. */
+  /** A one-line summary for the help overview. */
   readonly summary: string;
-  /** What there is to know, in short paragraphs. */
+  /** The text of the command's help page, in short paragraphs. */
   readonly description: string;
   readonly examples: Examples;
-  /** What follows the name, in order; nothing unless told. */
+  /** The positional arguments, in order. Default: none. */
   readonly arguments?: Settings<A>;
-  /** The flags of its own; none unless told. */
+  /** The command's own flags. Default: none. */
   readonly options?: Settings<O>;
-  /** Whether its text only says that all went well, so that `--quiet` leaves it out. */
+  /** True if the text output only confirms success, so `--quiet` suppresses it. */
   readonly confirms?: boolean;
-  /** Whether it changes the state of the cluster: an error then says what became of the write. */
+  /**
+   * True if the command changes the cluster's state. An error then reports whether the write was
+   * applied.
+   */
   readonly isWrite?: boolean;
   /**
-   * Whether it ends with the code of the program behind `--` where there is one: whatever else
-   * goes wrong then has a code that programs do not use.
+   * True if the command exits with the exit code of the external command after `--`, if one is
+   * given. The CLI's own failures then use exit codes that external commands normally do not use.
    */
   readonly returnsProgramCode?: boolean;
-  /** Whether a line of `raft shell` may be this command; true unless told. */
+  /** True if the command can run inside `raft shell`. Default: true. */
   readonly isForShell?: boolean;
-  /** Whether its output has no fields, so that `--field` is refused. */
+  /** True if the output has no fields, so `--field` is rejected. */
   readonly hasNoFields?: boolean;
-  /** Does it. Throws typed errors; see error_report.ts. */
+  /** Runs the command. Failures are thrown as typed errors, which error_report.ts formats. */
   run(context: CommandContext, input: CommandInput<A, O>): Promise<CommandResult>;
 }
 
-/** A command of any arguments and options. */
+/** A command declaration with its argument and option types erased. */
 export type Command =
   & Required<
     Pick<CommandDeclaration<SettingShape, SettingShape>, "arguments" | "options">
   >
   & CommandDeclaration<SettingShape, SettingShape>;
 
-/** Of a command that takes nothing. */
+/** The settings type of a command that has no arguments or no options. */
 type NoSettings = Readonly<Record<never, Setting<unknown>>>;
 
-/** Declares a command: checks its types where it is written, and forgets them afterwards. */
+/**
+ * Declares a command. The argument and option types are checked in the declaration and erased in
+ * the returned value.
+ */
 export function declareCommand<
   A extends SettingShape = NoSettings,
   O extends SettingShape = NoSettings,

@@ -1,21 +1,21 @@
 /**
- * Finds what `JSON.parse` discards in a JSON text: duplicate keys, and the exact digits of numbers.
+ * Reads information from a JSON text that `JSON.parse` discards: duplicate keys, and the exact
+ * digits of numbers.
  *
  * @module
  */
 import { tokenAt } from "./errors/json_fault.ts";
 
-/** A string, number, literal or punctuation mark as it is written. */
+/** The source text of a string, number, literal or punctuation mark. */
 export interface JsonToken {
   readonly text: string;
-  /** Counted from 1. */
+  /** The line number, starting at 1. */
   readonly line: number;
 }
 
-/** A key that occurs again in the same object. */
+/** A key that occurs more than once in the same object. */
 export interface DuplicateKey {
   readonly key: string;
-  /** The line of the previous occurrence. */
   readonly previousLine: number;
   readonly line: number;
 }
@@ -30,10 +30,10 @@ function* tokensOf(json: string): Generator<JsonToken, void> {
   }
 }
 
-/** The duplicate keys of a valid JSON text, at any depth. */
+/** Returns the duplicate keys of a valid JSON text, at any depth. */
 export function findDuplicateKeys(json: string): DuplicateKey[] {
   const duplicates: DuplicateKey[] = [];
-  // For each open object, the line of each of its keys.
+  // A stack with one map per open object. Each map holds the line numbers of that object's keys.
   const open: Map<string, number>[] = [];
   let previous: JsonToken | undefined;
   for (const token of tokensOf(json)) {
@@ -53,11 +53,11 @@ export function findDuplicateKeys(json: string): DuplicateKey[] {
 }
 
 /**
- * The value of a member of a valid JSON object as it is written, without white space. As in
- * `JSON.parse`, the last occurrence wins. Returns undefined if there is no such member.
+ * Returns the source text of a member's value in a valid JSON object, without white space. As in
+ * `JSON.parse`, the last occurrence of a key wins. Returns undefined if there is no such member.
  *
  * @param path The key in the outermost object, then the keys in nested objects. Case is ignored,
- * because Consul's HTTP API capitalizes keys.
+ *   because Consul's HTTP API capitalizes keys.
  */
 export function sourceOfMember(json: string, path: readonly string[]): string | undefined {
   const [key, ...nested] = path;
@@ -80,7 +80,10 @@ export function sourceOfMember(json: string, path: readonly string[]): string | 
   return source === undefined ? undefined : sourceOfMember(source, nested);
 }
 
-/** The first number that loses digits as a 64-bit float. The text need not be valid JSON. */
+/**
+ * Returns the first number that would lose digits as a 64-bit float. The text does not have to be
+ * valid JSON.
+ */
 export function findRoundedNumber(json: string): JsonToken | undefined {
   for (const token of tokensOf(json)) {
     if (!/^-?\d+(?:\.\d+)?(?:e[+-]?\d+)?$/i.test(token.text)) continue;

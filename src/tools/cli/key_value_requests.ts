@@ -1,5 +1,5 @@
 /**
- * The requests of commands to the key-value state machine, and their failures where it refuses.
+ * Shared flags, request options and error messages for the commands that use the key-value store.
  *
  * @module
  */
@@ -17,10 +17,10 @@ import type { CommandContext } from "./command.ts";
 import { CommandFailure, ExitCode } from "./errors/exit_codes.ts";
 import { typedAgain } from "./line/typed_again.ts";
 
-/** What people part the names in a key with. */
+/** Characters that commonly separate the segments of a key, as in `jobs/7`. */
 const SEPARATORS = "/:.";
 
-/** `--request-id ID` of every command that writes. */
+/** Declares the `--request-id ID` flag for write commands. */
 export function requestIdSetting(): Setting<string | undefined> {
   return optional(text({
     placeholder: "ID",
@@ -28,7 +28,7 @@ export function requestIdSetting(): Setting<string | undefined> {
   }));
 }
 
-/** `--revision N` of the commands that read what was. */
+/** Declares the `--revision N` flag for commands that can read a past revision. */
 export function revisionSetting(): Setting<number | undefined> {
   return optional(integer({
     placeholder: "N",
@@ -37,13 +37,16 @@ export function revisionSetting(): Setting<number | undefined> {
   }));
 }
 
-/** The lifetime option of a put: a TTL, a lease, or none. */
+/**
+ * Returns the `lifetime` option of a put, which is a TTL or a lease. Returns an empty object if
+ * neither is given.
+ */
 export function lifetimeFields(ttlMs?: number, leaseId?: number): { lifetime?: KvLifetime } {
   if (ttlMs !== undefined) return { lifetime: { type: "ttl", ttlMs } };
   return leaseId === undefined ? {} : { lifetime: { type: "lease", leaseId } };
 }
 
-/** How a command that writes is sent. */
+/** Returns the client options for a write: the remaining timeout and, if given, the request id. */
 export async function writeOptions(
   context: CommandContext,
   requestId: string | undefined,
@@ -54,8 +57,9 @@ export async function writeOptions(
 }
 
 /**
- * How one of many reads is sent that together make a result of any length. The command has no
- * deadline unless somebody has set one.
+ * Returns the client options for one page of a paginated read. The default timeout applies to each
+ * page separately, because the result can be of any size. A timeout that the user has set applies
+ * to the whole command.
  */
 export function pageOptions(context: CommandContext): QueryOptions {
   const timeout = context.resolved.find(({ field }) => field.key === "timeoutMs");
@@ -64,19 +68,20 @@ export function pageOptions(context: CommandContext): QueryOptions {
   return { ...options, timeoutMs: context.globals.timeoutMs };
 }
 
-/** How a command that reads is sent. */
+/** Returns the client options for a read: the remaining timeout and the consistency level. */
 export function readOptions(context: CommandContext): QueryOptions {
   const { level, maxAgeMs } = context.globals.consistency;
   return { timeoutMs: context.remainingMs(), consistency: level, maxAgeMs };
 }
 
 /**
- * Says how to mean all keys that begin with one that does not exist itself and is like the name of
- * a folder: it ends with a sign such as `/`, or others go on with one. No line where that is not
- * so, or cannot be found out.
+ * Returns a hint to use `key` as a prefix, if the key does not exist and looks like a directory
+ * name. A key looks like a directory name if it ends with a separator such as `/`, or if the first
+ * key with this prefix continues with a separator. Returns an empty list otherwise, or if the
+ * lookup fails.
  *
- * @param words The suggested command, as {@linkcode typedAgain} takes it.
- * @param isAwaited Whether it is said also where no key begins so yet.
+ * @param words The suggested command, in the form that {@linkcode typedAgain} accepts.
+ * @param isAwaited True to return the hint even if no key has this prefix yet.
  */
 export async function prefixHint(
   context: CommandContext,
@@ -102,7 +107,7 @@ export async function prefixHint(
   return [`key "${printable(key)}" not found${others}; to use it as a prefix: ${command}`];
 }
 
-/** What was asked of the key. */
+/** Describes the expected state of the key, for the error message of a failed condition. */
 function wanted(condition: KvCondition): string {
   switch (condition.type) {
     case "none":
@@ -118,7 +123,10 @@ function wanted(condition: KvCondition): string {
   }
 }
 
-/** Throws what the client threw, for a command with a condition: says what was found instead. */
+/**
+ * Converts a `ConditionFailedError` into a CLI error that shows the expected and the actual state
+ * of the key. Rethrows other errors unchanged.
+ */
 export function explainCondition(
   error: unknown,
   { context, key, condition }: {
@@ -141,7 +149,9 @@ export function explainCondition(
   });
 }
 
-/** Throws what the client threw, for a command that names a lease: says where there is none. */
+/**
+ * Converts a `LeaseNotFoundError` into a CLI error with advice. Rethrows other errors unchanged.
+ */
 export function explainLease(error: unknown): never {
   if (!(error instanceof LeaseNotFoundError)) throw error;
   throw new CommandFailure(`lease ${error.leaseId} does not exist`, {

@@ -1,6 +1,7 @@
 /**
- * A session that runs command lines: parse, resolve settings, run, render, exit code. One session
- * serves one command line, or all lines of a shell, which then share a connection.
+ * Runs command lines: parses the arguments, resolves the settings, runs the command, prints the
+ * result and determines the exit code. A session runs either one command line, or all the lines of
+ * `raft shell`, which then share their connections.
  *
  * @module
  */
@@ -56,34 +57,35 @@ import { styleFor, wrapMessage } from "./format/style.ts";
 import { WaitingNotice } from "./output/waiting_notice.ts";
 import { tlsFilesOf } from "./tls_flags.ts";
 
-/** What a session is made of. */
 export interface LineSessionOptions {
   readonly host: HostProcess;
   readonly catalogue: Catalogue;
   readonly program: ProgramVersion;
-  /** Finds the runtime; called at most once. */
+  /** Detects and loads the JavaScript runtime adapter. Called at most once. */
   readonly detect: () => Promise<Runtime>;
-  /** Opens a cluster; it connects when it is first asked. */
+  /** Creates a client for a cluster. The client connects lazily, on its first request. */
   readonly connect: (options: ConnectOptions) => Promise<Cluster>;
-  /** Says why this machine's clock may be wrong; null where nothing speaks for that. */
+  /**
+   * Checks the validity period of the client certificate against this host's clock. Returns the
+   * problem and its fixes, or null if there is no problem.
+   */
   readonly doubtClock: typeof doubtClock;
 }
 
-/** How one line is run. */
 export interface RunOptions {
-  /** Whether the result or the error is printed. */
+  /** True to print the result or the error. If false, they are only returned. */
   readonly print: boolean;
-  /** Whether it is a line of a shell. */
+  /** True if the command line runs inside `raft shell`. */
   readonly isInShell?: boolean;
-  /** Aborted where the person at the terminal stops this line. */
+  /** Aborted when the user interrupts this command, for example with Ctrl-C. */
   readonly signal?: AbortSignal;
-  /** Global flags of the shell around it, which the line's own flags replace. */
+  /** The global flags of the enclosing `raft shell`. Flags on this command line override them. */
   readonly inherited?: RawFlags;
-  /** The commands that there are, where they are not those of the session. */
+  /** The available commands. Default: the catalogue of the session. */
   readonly catalogue?: Catalogue;
 }
 
-/** A line on its way. */
+/** The state of a command line while it runs. */
 interface Line {
   readonly parsed: ParsedLine;
   readonly globals: GlobalValues;
@@ -92,17 +94,26 @@ interface Line {
   readonly options: RunOptions;
   readonly output: OutputOptions;
   readonly startMs: number;
-  /** Takes what a command prints by itself. */
+  /** Receives the output that the command prints while it runs. */
   readonly printed: OutputStream | CollectedOutput;
-  /** Nobody waits for it any more: what it still says is not for anybody. */
+  /**
+   * True if the command was interrupted and the session has stopped waiting for it. Its further
+   * messages are discarded.
+   */
   isAbandoned: boolean;
-  /** Tells a person at a terminal what it waits for; null before it has asked the cluster. */
+  /**
+   * Prints a "waiting for …" notice if the command is slow. Null until the command uses the
+   * cluster, and if standard error is not a terminal or `--quiet` is set.
+   */
   notice: WaitingNotice | null;
 }
 
 const formatFlags = /^(?:--json|(?:-o|--output)=?(text|json|table)?)$/;
 
-/** The output format that a line asks for, for errors that come before it is understood. */
+/**
+ * Finds the requested output format without parsing the command line, so that parse errors can also
+ * be printed as JSON.
+ */
 export function guessFormat(words: readonly string[], fallback: unknown): OutputOptions["format"] {
   let format = fallback === "json" ? "json" : "text";
   words.forEach((word, position) => {
@@ -114,25 +125,27 @@ export function guessFormat(words: readonly string[], fallback: unknown): Output
   return format === "json" ? "json" : "text";
 }
 
-/** Of a command that only a signal to its process stops. */
+/** An abort signal that never fires, for commands that only a process signal can stop. */
 const NEVER_STOPPED = new AbortController().signal;
 
-/** How long a command that was stopped may take to end by itself, twice, in milliseconds. */
+/**
+ * Time that an interrupted command gets to finish, in milliseconds. It applies once before the
+ * connections are closed, and once afterwards.
+ */
 const STOPPED_COMMAND_MS = 300;
 
-/** Runs command lines and keeps what they share. */
+/** Runs command lines, and holds the runtime and the cluster connections that they share. */
 export class LineSession {
   readonly #options: LineSessionOptions;
   readonly #clusters = new Map<string, Promise<Cluster>>();
   #runtime: Promise<Runtime> | null = null;
   #hasWarned = false;
 
-  /** Creates a session that has connected to nothing. */
   constructor(options: LineSessionOptions) {
     this.#options = options;
   }
 
-  /** Runs one line; never rejects. The exit code is in the outcome. */
+  /** Runs one command line, and returns its exit code and its JSON document. Never rejects. */
   async run(words: readonly string[], options: RunOptions): Promise<LineOutcome> {
     const { host } = this.#options;
     const { catalogue = this.#options.catalogue } = options;
@@ -181,7 +194,8 @@ export class LineSession {
     } catch (error) {
       const report = await this.#doubtClock(reportError(error, failed), { ...failed, tls });
       const renderer = this.#renderer(color);
-      // Before anything is printed: where nobody reads it, the process may be ended meanwhile.
+      // Set the exit code before printing, because the process may be terminated during the write
+      // if the output pipe is closed.
       if (options.isInShell !== true) host.setExitCode(report.exit);
       if (options.print) await renderError(renderer, report, output);
       return { exit: report.exit, document: errorDocument(report) };
@@ -190,22 +204,26 @@ export class LineSession {
     }
   }
 
-  /** Closes every connection. */
   async close(): Promise<void> {
     const clusters = [...this.#clusters.values()];
     this.#clusters.clear();
     await Promise.allSettled(clusters.map(async (cluster) => (await cluster).close()));
   }
 
-  /** Closes every connection for good: no further line follows. */
+  /** Closes all connections after the last command line, and lets the process exit. */
   async #end(): Promise<void> {
     const hasConnected = this.#clusters.size > 0;
     await this.close();
-    // What a client has begun, such as the look-up of a name, is nothing to wait for.
+    // Exit as soon as the output is flushed. Do not wait for background work of the client, such as
+    // a DNS lookup.
     if (hasConnected) this.#options.host.endOnceWritten();
   }
 
-  /** Where nobody answers, a wrong clock may keep the node of this machine waiting. */
+  /**
+   * Adds a clock hint to the report if no node responded and the client certificate is not valid at
+   * the current time. If this host's clock is wrong, a local node may also be waiting for its
+   * certificate to become valid.
+   */
   async #doubtClock(
     report: ErrorReport,
     { name = "", tls }: FailedCommand & { readonly tls: TlsFiles | undefined },
@@ -229,7 +247,7 @@ export class LineSession {
   async #readSources(parsed: ParsedLine, flags: RawFlags): Promise<SettingSources> {
     const { environment, files } = this.#options.host;
     const given = flags["config"] ?? readVariable(environment, "RAFT_CONFIG");
-    // The path of the file itself is expanded first, and only once.
+    // Expand the path of the configuration file first, and only once.
     const configFields = resolveFields(globalSettings, {
       flags: { config: given },
       environment,
@@ -244,10 +262,10 @@ export class LineSession {
     return { flags, environment, file, paths: new Map([...configPaths, ...paths]) };
   }
 
-  /** What the paths of a line mean that begin with `~`; most lines have none. */
+  /** Expands the settings whose paths start with `~`. Most command lines have none. */
   #findHomePaths(parsed: ParsedLine, sources: SettingSources): Promise<HomePaths> {
     const { command, optionFlags: flags } = parsed;
-    // That one shows what a node would take.
+    // `raft config show` prints the settings that `raft start` would use.
     const own = command?.name === "config show" ? startSettings : command?.options;
     const fields = [
       ...resolveFields(globalSettings, sources).filter(({ field }) => field.key !== "config"),
@@ -256,7 +274,10 @@ export class LineSession {
     return findHomePaths(fields, this.#surroundings());
   }
 
-  /** What the expansion of `~` needs. The runtime is loaded only if a path starts with `~`. */
+  /**
+   * Returns the dependencies for expanding `~`. The runtime is loaded only if a path starts with
+   * `~`.
+   */
   #surroundings(): Surroundings {
     return {
       files: {
@@ -280,8 +301,9 @@ export class LineSession {
     if (globals.quiet) return;
     const { environment, standardError } = this.#options.host;
     for (const warning of unknownVariables(environment)) this.#say(warning);
-    // Such a value works, and some scripts take any word on stderr for a failure.
-    // `raft start` logs its own warning about duplicate keys.
+    // Warn about duplicate keys and trailing carriage returns only on a terminal. Such values still
+    // work, and some scripts treat any output on stderr as a failure. `raft config show` always
+    // reports duplicate keys, and `raft start` logs its own warning about them.
     const showsDuplicates = command?.name === "config show" ||
       (standardError.isTerminal && command?.name !== "start");
     if (showsDuplicates && file !== null) {
@@ -294,7 +316,7 @@ export class LineSession {
   }
 
   #say(line: string): void {
-    // Talk that nobody can hear is no reason to fail.
+    // Ignore write errors, because a closed standard error must not make the command fail.
     const { standardError } = this.#options.host;
     const width = standardError.isTerminal ? standardError.columns : Infinity;
     standardError.write(`${wrapMessage(line, { width, indent: 2 })}\n`).catch(() => {});
@@ -338,7 +360,10 @@ export class LineSession {
     return isSilenced ? { ...result, text: askedText } : result;
   }
 
-  /** The result of a command, or how it ended soon after it was stopped. */
+  /**
+   * Waits for the result of a command. If `signal` is aborted, gives the command a short time to
+   * finish and then abandons it.
+   */
   async #untilStopped(
     line: Line,
     running: Promise<CommandResult>,
@@ -356,8 +381,8 @@ export class LineSession {
         ended.then(() => true),
         new Promise<boolean>((resolve) => clock.setTimer(() => resolve(false), delayMs)),
       ]);
-    // Some have something to tell, such as what was measured so far; others wait for the cluster,
-    // and end with their connection.
+    // Some commands finish promptly with a partial result, such as the measurements of a benchmark.
+    // Others are blocked on the cluster, and finish only after their connection is closed.
     if (!await endsWithin(STOPPED_COMMAND_MS)) void this.close();
     if (await endsWithin(STOPPED_COMMAND_MS)) {
       try {
@@ -373,13 +398,15 @@ export class LineSession {
   #createContext(line: Line, command: Command): CommandContext {
     const { host, program } = this.#options;
     const { globals, sources, catalogue, options, printed } = line;
-    // What it takes to load the client is not the cluster's time: a busy machine may need a second.
+    // Restart the timeout after the client code is loaded, because loading can take a second on a
+    // busy host.
     let { startMs } = line;
     let isLoaded = false;
     const reach = reachOf(globals, sources);
     const remainingMs = (): number => Math.max(0, startMs + globals.timeoutMs - host.nowMs());
     const connect = async (): Promise<Cluster> => {
-      // Whoever asks no cluster, as a node does, may have it in the configuration file.
+      // Reject a zero timeout only here. It is allowed in the configuration file of a command that
+      // does not connect as a client, such as `raft start`.
       if (globals.timeoutMs === 0) {
         throw new UsageError('--timeout: Cannot use "0" as a duration: expected at least 1ms');
       }
@@ -407,7 +434,7 @@ export class LineSession {
       isJson,
       isInShell: options.isInShell ?? false,
       signal: options.signal ?? NEVER_STOPPED,
-      // Few commands ask for it.
+      // Computed lazily, because few commands need it.
       get resolved() {
         return resolvedFields(line, command);
       },
@@ -430,7 +457,7 @@ export class LineSession {
       },
       emit: (document: JsonObject) => printed.write(formatJson(document, false)),
       runLine: (words, { flags, ...given }) => {
-        // From now on the lines speak for themselves.
+        // Cancel the notice of the enclosing command, because each nested command line has its own.
         line.notice?.end();
         const { config: _config, help: _help, field: _field, ...own } = sources.flags;
         const inherited = { ...own, ...flags };
@@ -455,15 +482,19 @@ export class LineSession {
   }
 }
 
-/** How a line reaches its cluster. */
+/** Returns the settings with which a command connects to its cluster. */
 function reachOf(globals: GlobalValues, { flags }: SettingSources): Reach {
   const { endpoints, cluster: clusterName = "" } = globals;
-  // A variable or a file may name the cluster for `raft start`, and is no word of this line.
+  // Require a matching cluster name only if it was given as a flag. A name from the environment or
+  // the configuration file may be intended for `raft start`.
   const isNameRequired = clusterName !== "" && flags["cluster"] !== undefined;
   return { endpoints, clusterName, isNameRequired, tls: tlsFilesOf(globals) };
 }
 
-/** An output whose reader has gone once the command is stopped: the rest need not be made. */
+/**
+ * Wraps an output stream so that it behaves like a closed pipe after `signal` is aborted. The
+ * command then stops producing output.
+ */
 function untilStopped(output: OutputStream, signal = NEVER_STOPPED): OutputStream {
   return {
     isTerminal: output.isTerminal,
@@ -475,7 +506,10 @@ function untilStopped(output: OutputStream, signal = NEVER_STOPPED): OutputStrea
   };
 }
 
-/** Prints what a command has returned; what it did is done, whatever becomes of that. */
+/**
+ * Prints the result of a command. A write error is reported with `applied: "yes"`, because the
+ * command has already taken effect.
+ */
 async function print(
   renderer: Renderer,
   result: CommandResult,
@@ -495,7 +529,7 @@ async function print(
   }
 }
 
-/** Every setting with its source: the global ones, and those of a node. */
+/** Returns the global settings and the settings of `raft start`, each with its source. */
 function resolvedFields(line: Line, command: Command): CommandContext["resolved"] {
   const { sources, parsed } = line;
   const globals = resolveFields(globalSettings, sources);
@@ -508,8 +542,8 @@ function resolvedFields(line: Line, command: Command): CommandContext["resolved"
 }
 
 /**
- * The results that a command prints one by one, gathered for a shell that prints one document for
- * each line.
+ * Collects the results that a command prints while it runs, so that `raft shell` can print a single
+ * JSON document per command.
  */
 class CollectedOutput implements OutputStream {
   readonly isTerminal = false;
@@ -518,20 +552,22 @@ class CollectedOutput implements OutputStream {
   readonly #decoder = new TextDecoder();
   #text = "";
 
-  /** Keeps it all. */
   write(bytes: Uint8Array | string): Promise<void> {
     this.#text += typeof bytes === "string" ? bytes : this.#decoder.decode(bytes);
     return Promise.resolve();
   }
 
-  /** The document of the command, with what was printed as `results`, if anything. */
+  /**
+   * Returns `document` with the collected output in the field `results`. If nothing was printed,
+   * returns `document` unchanged.
+   */
   addTo(document: JsonObject): JsonObject {
     const lines = this.#text.split("\n").filter((line) => line !== "");
     return lines.length === 0 ? document : { ...document, results: lines.map(parsePrinted) };
   }
 }
 
-/** A document of the command, or a line of text where that was asked for. */
+/** Parses a printed line as JSON. A line of plain text is returned unchanged. */
 function parsePrinted(line: string): Json {
   try {
     return JSON.parse(line);

@@ -1,5 +1,5 @@
 /**
- * The command line from its words to its exit code.
+ * The entry point of the CLI.
  *
  * @module
  */
@@ -10,11 +10,10 @@ import type { ProgramVersion } from "./command.ts";
 import { LineSession } from "./line_session.ts";
 
 /**
- * Runs the command line of this process. The process ends by itself when nothing is left to do, so
- * that a slow reader of a large result gets all of it.
+ * Runs the command line of this process and sets the exit code. Does not force the process to exit,
+ * so that a slow reader still receives all of a large result.
  *
- * @param host The process.
- * @param program What the program says of itself.
+ * @param program The version information of this binary.
  */
 export async function main(host: HostProcess, program: ProgramVersion): Promise<void> {
   if (host.arguments[0] === PARTNER_WORD) {

@@ -1,5 +1,5 @@
 /**
- * The contact with the person or supervisor that runs the process: signals, questions and input.
+ * Helpers for stop signals, confirmation prompts and standard input.
  *
  * @module
  */
@@ -11,17 +11,16 @@ import { escapeBytes } from "../../base/runtime/escaped_text.ts";
 import type { HostProcess, SignalName } from "../../base/runtime/process.ts";
 import type { CommandContext } from "./command.ts";
 
-/** The byte that ends a line. */
+/** The newline byte. */
 export const LINE_END = 10;
 
 /**
- * Reacts to SIGINT and SIGTERM: the first one calls `stop`, to end in good order, and every further
- * one ends the process at once. Ctrl-C in a shell is such a SIGINT, of which only the first counts.
+ * Installs handlers for SIGINT and SIGTERM. The first signal calls `stop` for a graceful shutdown.
+ * A second signal exits the process immediately. Inside `raft shell`, the first Ctrl-C calls `stop`
+ * with SIGINT, and does not exit the process.
  *
- * @param context Of the command.
- * @param stop Gets the signal.
- * @param clearAway Called before the process ends at once.
- * @returns A function that gives the signals back.
+ * @param clearAway Called just before the immediate exit.
+ * @returns A function that removes the handlers.
  */
 export function onStopSignals(
   { host, signal: stopped }: Pick<CommandContext, "host" | "signal">,
@@ -48,12 +47,15 @@ export function onStopSignals(
   };
 }
 
-/** The exit code of a process that a signal ended at once. */
+/**
+ * Returns the conventional exit code for a process that a signal has ended: 128 plus the signal
+ * number.
+ */
 export function signalExitCode(signal: SignalName): number {
   return signal === "SIGTERM" ? 143 : signal === "SIGHUP" ? 129 : 130;
 }
 
-/** Asks the person at the terminal; everything but y and yes is no. */
+/** Prompts the user with a yes/no question. Returns true only for "y" or "yes". */
 export async function askPerson(
   { standardInput, standardError }: HostProcess,
   question: string,
@@ -65,10 +67,9 @@ export async function askPerson(
 }
 
 /**
- * The lines of a stream of bytes, with their ends; a last one without an end counts. One that does
- * not end within `bytesMax` is the last, and is not all there.
- *
- * @param chunks The bytes, cut at any place.
+ * Splits a byte stream into lines, each including its newline. A final line without a newline is
+ * also yielded. If an unfinished line grows beyond `bytesMax`, yields the part read so far and
+ * stops.
  */
 export async function* splitLines(
   chunks: AsyncIterable<Uint8Array>,
@@ -91,10 +92,13 @@ export async function* splitLines(
   if (heldBytes > 0) yield joinBytes(held);
 }
 
-/** How a file begins that Windows has saved as "Unicode". */
+/** The byte order marks of UTF-16, which Windows editors call "Unicode". */
 const UTF_16_MARKS = ["\xff\xfe", "\xfe\xff"];
 
-/** The lines that somebody types; what is not UTF-8 is escaped, as in arguments of a program. */
+/**
+ * Yields lines of text without their line endings. Bytes that are not valid UTF-8 are escaped in
+ * the same way as in command-line arguments.
+ */
 export async function* readLines(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<string, void> {
   let isFirst = true;
   for await (const bytes of splitLines(chunks, IMPORT_LINE_BYTES_MAX)) {
@@ -107,13 +111,16 @@ export async function* readLines(chunks: AsyncIterable<Uint8Array>): AsyncGenera
       throw new UsageError("Cannot read the input: it is UTF-16", { fix: ["save it in UTF-8"] });
     }
     const line = escapeBytes(bytes).replace(/\r?\n?$/, "");
-    // Windows begins a file with a mark of its encoding.
+    // Remove the byte order mark that Windows editors write at the start of a file.
     yield isFirst ? line.replace(/^\ufeff/, "") : line;
     isFirst = false;
   }
 }
 
-/** All of them, for who has to know that they can be read before anything begins. */
+/**
+ * Reads all lines into memory, so that the caller can detect unreadable input before it does any
+ * work.
+ */
 export async function readAllLines(chunks: AsyncIterable<Uint8Array>): Promise<string[]> {
   const lines: string[] = [];
   for await (const line of readLines(chunks)) lines.push(line);
@@ -121,12 +128,11 @@ export async function readAllLines(chunks: AsyncIterable<Uint8Array>): Promise<s
 }
 
 /**
- * Standard input for a command that reads it. One that is closed is not an empty one: whoever
- * started the program had nothing to give.
+ * Returns standard input as a stream of chunks. A closed standard input is an error instead of
+ * empty input, because the parent process provided no input at all.
  *
- * @param host The process.
- * @param instead What else the user can do.
- * @throws {UsageError} If the program was started without it.
+ * @param instead The alternatives to suggest in the error.
+ * @throws {UsageError} If the process was started with standard input closed.
  */
 export function standardInputOf(
   { standardInput }: Pick<HostProcess, "standardInput">,
@@ -137,7 +143,7 @@ export function standardInputOf(
 }
 
 /**
- * Reads standard input to its end, or until there is more than `bytesMax`.
+ * Reads standard input to its end, or until more than `bytesMax` bytes have been read.
  *
  * @throws {UsageError} See {@linkcode standardInputOf}.
  */
@@ -157,9 +163,9 @@ export async function readStandardInput(
 }
 
 /**
- * Runs `work`, with all the cleaning up; on SIGINT or SIGTERM calls `stop`, which must make it
- * fail soon, and ends the process, unless it is a shell, with the code of the signal once it has.
- * A second signal ends it at once.
+ * Runs `work`, and lets it clean up if it is interrupted. On SIGINT or SIGTERM, calls `stop`, which
+ * must make `work` fail soon. After `work` has failed, the process exits with the signal's exit
+ * code, except inside `raft shell`. A second signal exits immediately.
  */
 export async function interruptible<Result>(
   context: CommandContext,

@@ -1,12 +1,15 @@
 /**
- * The certificates that the global flags name.
+ * Converts the global `--tls-…` flags into certificate file locations.
  *
  * @module
  */
 import type { TlsFiles } from "../../core/transport/credentials.ts";
 import type { GlobalValues } from "./command.ts";
 
-/** The files to prove this side with; undefined where none are named: nothing is encrypted. */
+/**
+ * Returns the TLS files that the flags specify. Returns undefined if no TLS flag is set, which
+ * means that connections are not encrypted.
+ */
 export function tlsFilesOf(
   { tlsDir, tlsCa, tlsCert, tlsKey }: Pick<GlobalValues, "tlsDir" | "tlsCa" | "tlsCert" | "tlsKey">,
 ): TlsFiles | undefined {
@@ -19,7 +22,7 @@ export function tlsFilesOf(
   return Object.keys(files).length === 0 ? undefined : files;
 }
 
-/** Where those that this side trusts are; null where nothing says that. */
+/** Returns the path of the file with the trusted CA certificates, or null if none is configured. */
 export function authoritiesFileOf({ directory, caFile }: TlsFiles = {}): string | null {
   return caFile ?? (directory === undefined ? null : `${directory}/ca.crt`);
 }

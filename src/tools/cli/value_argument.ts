@@ -1,5 +1,6 @@
 /**
- * The bytes that an argument means: the text itself, `-` for standard input, `@FILE` for a file.
+ * Reads a value argument, which is literal text, `-` for standard input, or `@FILE` for the
+ * contents of a file.
  *
  * @module
  */
@@ -13,20 +14,22 @@ import { fileFailureOf } from "./errors/file_failure.ts";
 import { expandValueFile } from "./settings/home_paths.ts";
 import { readStandardInput } from "./terminal.ts";
 
-/** How a value is read. */
 export interface ReadValueOptions {
-  /** The command and what stands before the value, such as `put KEY`: for messages. */
+  /** The command and the arguments before the value, such as `put KEY`. Used in error messages. */
   readonly command: string;
-  /** Whether it is the text itself in any case. */
+  /** True to treat `-` and `@FILE` as literal text (`--literal`). */
   readonly isLiteral: boolean;
-  /** Where standard input is read no further, as it is too much anyway. */
+  /**
+   * Size in bytes after which reading from standard input stops, because the value is already too
+   * large. Default: `VALUE_BYTES_MAX`.
+   */
   readonly bytesMax?: number;
 }
 
-/** What helps whoever did not mean a file. */
+/** Advice for a user whose value starts with `@` but is not a file name. */
 const NO_FILE = "to use the text as the value and not as a file name, add --literal";
 
-/** Standard input to its end; stops reading where it is too much anyway. */
+/** Reads the value from standard input. Stops early if the value exceeds `bytesMax`. */
 async function readInput(
   context: CommandContext,
   { command, bytesMax = VALUE_BYTES_MAX }: ReadValueOptions,
@@ -69,11 +72,8 @@ async function readFile(context: CommandContext, path: string, command: string) 
 }
 
 /**
- * The bytes that an argument means. Nothing is added or taken away.
- *
- * @param context The command.
- * @param value What the user wrote.
- * @param options How to take it.
+ * Returns the bytes of a value argument. The bytes are not modified, so a trailing newline is
+ * neither added nor removed.
  */
 export async function readValue(
   context: CommandContext,

@@ -1,37 +1,41 @@
 /**
- * The programs behind `-- CMD`: signals reach them with all that they start, and nothing else.
+ * Runs the command given after `--` as a child process. Signals are forwarded to the child and its
+ * descendants, and to no other process.
  *
  * @module
  */
 import type { HostProcess, ProcessGroup, SignalName } from "../../../base/runtime/process.ts";
 import { FileError } from "../../../base/runtime/runtime.ts";
 
-/** How to start a {@linkcode Child}. */
+/** Options for starting a child process. */
 export interface ChildOptions {
-  /** The program and its arguments. */
+  /** The executable and its arguments. */
   readonly command: readonly string[];
-  /** What is added to the environment of this process, or taken away where it is undefined. */
+  /** Variables to add to the inherited environment. A value of undefined removes the variable. */
   readonly environment: Readonly<Record<string, string | undefined>>;
-  /** What it reads: the standard input of this process, or these bytes and then the end. */
+  /**
+   * The child's standard input: either inherited from this process, or these bytes followed by EOF.
+   */
   readonly input: "inherit" | Uint8Array;
 }
 
 const NOT_EXECUTABLE = 126;
 const NOT_FOUND = 127;
 
-/** Signals by which somebody wants a program to end. */
+/** Signals that request a process to terminate. */
 export const ENDING_SIGNALS: readonly SignalName[] = ["SIGINT", "SIGTERM", "SIGHUP", "SIGQUIT"];
 
-/** What is passed on to the child, as it is. */
+/** Signals that are always forwarded to the child unchanged. */
 const FORWARDED = ["SIGTERM", "SIGHUP", "SIGUSR1", "SIGUSR2"] as const;
 
-/** What a terminal sends, to all that belong to it. */
+/** Signals that a terminal sends to every process in its foreground process group. */
 const FROM_TERMINAL = ["SIGINT", "SIGQUIT", "SIGWINCH", "SIGCONT"] as const;
 
 /**
- * Passes the signals of this process on until the returned function is called.
+ * Forwards this process's signals to the child until the returned function is called.
  *
- * @param isAtTerminal Whether the child hears by itself what its terminal sends.
+ * @param isAtTerminal True if the child receives terminal signals directly, so they must not be
+ *   forwarded.
  */
 export function forwardSignals(
   host: HostProcess,
@@ -43,8 +47,9 @@ export function forwardSignals(
     releases.push(host.onSignal(name, () => isAtTerminal ? undefined : send(name)));
   }
   if (!isAtTerminal) {
-    // Ctrl-Z where standard input comes from elsewhere: a group without a terminal does not stop by
-    // SIGTSTP. What lets this process go on is a SIGCONT, which is passed on.
+    // Handle Ctrl-Z when standard input is not the terminal. SIGTSTP does not stop a process group
+    // that has no terminal, so send SIGSTOP. The SIGCONT that later resumes this process is
+    // forwarded to the child.
     releases.push(host.onSignal("SIGTSTP", () => {
       send("SIGSTOP");
       host.suspend();
@@ -54,14 +59,15 @@ export function forwardSignals(
 }
 
 /**
- * Starts a program. While it runs, it gets the signals that this process gets; on a terminal Ctrl-C
- * and Ctrl-Z do what they always do.
+ * Starts a child process and forwards signals to it while it runs. On a terminal, Ctrl-C and Ctrl-Z
+ * work as usual.
  *
- * `ended` never rejects. It resolves to 126 if the program cannot be executed, and to 127 if the
- * program does not exist, as in a shell.
+ * A failure to start the child does not reject `ended`. As in a shell, `ended` resolves to 126 if
+ * the command cannot be executed, and to 127 if it does not exist.
  */
 export function startChild(host: HostProcess, options: ChildOptions): ProcessGroup {
-  // Before it runs: a signal that ends this process alone would leave it behind.
+  // Install the signal handlers before starting the child. Otherwise a signal could terminate this
+  // process and leave the child running.
   const isAtTerminal = options.input === "inherit" && host.isAtTerminal;
   const release = forwardSignals(host, (name) => group.signal(name), isAtTerminal);
   const group = host.startGroup(options);

@@ -1,5 +1,7 @@
 /**
- * The partner of a guard: runs a program, and ends it in time. See guarded_child.ts.
+ * The supervisor ("partner") process for a command that runs under a lease. It starts the command
+ * and stops it before the lease expires. The main CLI process (the "guard") renews the lease. See
+ * guarded_child.ts.
  *
  * @module
  */
@@ -21,21 +23,32 @@ import {
   type StartMessage,
 } from "./partner_messages.ts";
 
-/** The shares of a lease's time that are left when a program is asked to end, and is killed. */
+/**
+ * The child gets SIGTERM when `END_SHARE` of the lease's TTL remains, and SIGKILL when `KILL_SHARE`
+ * remains.
+ */
 const END_SHARE = 1 / 3;
 const KILL_SHARE = 1 / 10;
 
-/** How often the time is looked at: as a share of the lease's, and at least, in milliseconds. */
+/**
+ * The interval between lease checks, as a fraction of the TTL. `LOOK_MS_MAX` is its upper limit.
+ */
 const LOOK_SHARE = 1 / 50;
 const LOOK_MS_MAX = 250;
 
-/** How long news that has arrived may take to be read, in milliseconds. */
+/**
+ * How long to wait for pending renewal messages to be read before treating the lease as expiring.
+ */
 const NEWS_MS = 5;
 
-/** How long what a program has started may take to end with it, in milliseconds. */
+/**
+ * How long the child's descendants may keep running after the child exits before they are reported.
+ */
 const LEFTOVERS_MS = 1_000;
 
-/** When it is first looked who runs as another user, and how seldom later, in milliseconds. */
+/**
+ * The initial and the maximum interval between scans for child processes that run as another user.
+ */
 const REACH_FIRST_MS = 200;
 const REACH_MS_MAX = 60_000;
 
@@ -52,14 +65,17 @@ class GuardPartner {
   #child: ProcessGroup | null = null;
   #what = "";
   #startedAtMs = 0;
-  /** When to look next who runs as another user. */
+  /** The time of the next scan for processes that run as another user. */
   #reachAtMs = Infinity;
-  /** Those of whom it was said that they cannot be stopped. */
+  /** The process ids that were already reported as impossible to stop. */
   readonly #unstopped = new Set<number>();
   #isAsked = false;
-  /** Whether the lease seemed to end at the last look. */
+  /** True if the last check found the lease close to expiry, and a second check must confirm it. */
   #isDoubtful = false;
-  /** When the program itself ended. */
+  /**
+   * The time at which the child exited, or null if it has not. Its descendants may still be
+   * running.
+   */
   #endedAtMs: number | null = null;
   #hasTold = false;
   #timer: TimerHandle = null;
@@ -68,15 +84,19 @@ class GuardPartner {
     this.#host = host;
     this.#clock = clock;
     this.#line = host.partnerLine();
-    // Who ends what has ended means what it left behind.
+    // After the child has exited, a termination signal applies to its remaining descendants. Before
+    // that, the signal must not terminate the supervisor.
     for (const name of ENDING_SIGNALS) {
       host.onSignal(name, () => this.#endedAtMs === null ? undefined : this.#signal(name));
     }
-    // Where a terminal stops all that belong to it, this one must go on.
+    // The supervisor must keep running when the terminal suspends its process group.
     for (const name of ["SIGTSTP", "SIGTTIN", "SIGTTOU"] as const) host.onSignal(name, () => {});
   }
 
-  /** Listens to the guard; once that is gone, the program is asked to end. */
+  /**
+   * Processes messages from the main CLI process. If that process exits, the child is told to
+   * terminate.
+   */
   async run(): Promise<void> {
     sendMessage(this.#line, { type: "ready" });
     for await (const message of readMessages(this.#line)) {
@@ -90,13 +110,15 @@ class GuardPartner {
 
   #renewed(message: LeaseMessage): void {
     this.#lease = message;
-    // It may be over; or this is old news, and there is more behind it.
+    // Require a new confirmation before stopping the child. This message may be stale, with a newer
+    // renewal queued after it.
     this.#isDoubtful = false;
     if (this.#child !== null) this.#look();
   }
 
   async #start({ what, command, environment }: StartMessage): Promise<void> {
-    // It would have to end at once.
+    // Do not start the child if the lease is so close to expiry that it would be stopped
+    // immediately.
     if (this.#leftShare() <= END_SHARE) return this.#host.exitNow(0);
     const child = startChild(this.#host, { command, environment, input: "inherit" });
     this.#child = child;
@@ -112,12 +134,15 @@ class GuardPartner {
   }
 
   #signal(name: SignalName): void {
-    // Who wants to end a program that has ended means what it left behind.
+    // If the child has already exited, a termination signal kills its remaining descendants.
     const isMeantForRest = this.#endedAtMs !== null && ENDING_SIGNALS.includes(name);
     this.#child?.signal(isMeantForRest ? "SIGKILL" : name);
   }
 
-  /** Says who takes no signal; by itself, as the guard may be gone. */
+  /**
+   * Prints an error for processes that cannot be signalled. Writes directly to stderr, because the
+   * main CLI process may have exited.
+   */
   #tellUnstopped(): void {
     const found = this.#child?.outOfReach().filter(({ pid }) => !this.#unstopped.has(pid)) ?? [];
     if (found.length === 0) return;
@@ -133,13 +158,16 @@ class GuardPartner {
     this.#host.standardError.write(`${lines.join("\n")}\n`).catch(() => {});
   }
 
-  /** Warns of who could not be stopped while that does no harm; to look takes time, so seldom. */
+  /**
+   * Scans for processes that run as another user and therefore cannot be stopped, so that the user
+   * is warned before the lease is lost. The scan is expensive, so its interval doubles each time.
+   */
   #lookAtReach(): void {
     const nowMs = this.#host.nowMs();
     if (nowMs < this.#reachAtMs) return;
     this.#reachAtMs = nowMs + Math.min(nowMs - this.#startedAtMs, REACH_MS_MAX);
     if (this.#isAsked) {
-      // A script starts one after the other: the first few say it all.
+      // A script may start many such processes in sequence. Stop after reporting the first few.
       this.#reachAtMs = this.#unstopped.size < 3 ? nowMs + REACH_FIRST_MS : Infinity;
       return this.#tellUnstopped();
     }
@@ -153,24 +181,29 @@ class GuardPartner {
     if (this.#isAsked) return;
     this.#isAsked = true;
     sendMessage(this.#line, { type: "cutShort" });
-    // First: who is known by its parent is not any more once that has ended.
+    // Scan before sending SIGTERM. Some descendants can be found only through their parent, so they
+    // cannot be found after it exits.
     this.#reachAtMs = 0;
     this.#lookAtReach();
     this.#child?.signal("SIGTERM");
-    // One that was stopped hears it only when it goes on.
+    // A suspended process handles SIGTERM only after it is resumed.
     this.#child?.signal("SIGCONT");
   }
 
-  /** The share of the lease's time that is left at least. */
+  /** Returns a lower bound on the remaining lease time, as a fraction of the TTL. */
   #leftShare(): number {
     return (this.#lease.endsAtMs - this.#host.uptimeMs()) / this.#lease.ttlMs;
   }
 
-  /** Ends what must not go on, and this process once nobody works any more. */
+  /**
+   * The periodic check. Stops the child if the lease is about to expire, and exits the supervisor
+   * after the child and all its descendants have exited.
+   */
   #look(): void {
     const leftShare = this.#leftShare();
     let pauseMs = Math.min(LOOK_MS_MAX, this.#lease.ttlMs * LOOK_SHARE);
-    // Where this process stood still, news of renewals may wait to be read.
+    // If this process was paused, renewal messages may still be unread. Check a second time before
+    // stopping the child.
     const isSure = leftShare > END_SHARE || this.#isAsked || this.#isDoubtful;
     this.#isDoubtful = !isSure;
     if (!isSure) pauseMs = NEWS_MS;
@@ -192,7 +225,10 @@ class GuardPartner {
   }
 }
 
-/** Runs the program that the guard names, until nobody of it works any more. */
+/**
+ * Runs the supervisor process. It starts the command that the main CLI process sends, and exits
+ * after the command and all its descendants have exited.
+ */
 export async function runGuardPartner(
   host: HostProcess,
   clock: Clock = new SystemClock(),

@@ -1,10 +1,13 @@
 /**
- * A program that must not go on without a lease.
+ * Runs a command that must not outlive a lease, as `raft lock -- CMD` does.
  *
- * This process renews the lease; a partner beside it runs the program, and is told after each
- * renewal how long the lease lives at least. Where it hears of none in time it ends the program
- * with all that it has started. So it does not matter whether the cluster is out of reach or this
- * process stands still; and where this process is killed, the line between the two breaks.
+ * The main CLI process (the "guard") renews the lease. A separate supervisor process (the
+ * "partner") runs the command. After each renewal, the guard sends the supervisor the earliest time
+ * at which the lease can expire. If no renewal arrives in time, the supervisor stops the command
+ * and all its descendants.
+ *
+ * The command is therefore stopped both if the cluster is unreachable and if the guard is paused.
+ * If the guard is killed, the supervisor sees their connection close and also stops the command.
  *
  * @module
  */
@@ -19,52 +22,67 @@ import { PARTNER_WORD, readMessages, sendMessage } from "./partner_messages.ts";
  */
 const STOP_TTL_MS_MAX = 10_000;
 
-/** A lease, which is renewed meanwhile. */
+/** The timing of a lease that is being kept alive. */
 export interface LeaseTime {
   readonly ttlMs: number;
-  /** How long it lives at least, whenever that is read. */
+  /** A lower bound on the remaining lifetime of the lease, at the moment this property is read. */
   readonly remainingMs: number;
 }
 
-/** How to start a {@linkcode GuardedChild}. */
 export interface GuardedChildOptions {
-  /** The program and its arguments. */
+  /** The executable and its arguments. */
   readonly command: readonly string[];
-  /** What is added to the environment of this process. */
+  /** Variables to add to the inherited environment. */
   readonly environment: Readonly<Record<string, string>>;
   readonly lease: LeaseTime;
-  /** What hangs on the lease, such as `lock "backup"`. */
+  /** The name of the resource that the lease protects, for messages, such as `lock "backup"`. */
   readonly what: string;
-  /** Called once where something of the program runs as another user, and takes no signal. */
+  /**
+   * Called once if a process of the command runs as another user and therefore cannot be signalled.
+   */
   readonly onOutOfReach: (who: string) => void;
-  /** Called where the program has ended and something that it started works on. */
+  /** Called if the command has exited but some of its descendants are still running. */
   readonly onLeftovers: () => void;
 }
 
-/** A program that ends in time. */
+/** A running command that is stopped before its lease expires. */
 export interface GuardedChild {
   /**
-   * Resolves once neither the program nor anything that it started in its session works: to its
-   * code as in {@linkcode Child.ended}, or null where somebody has killed the partner, and so all.
+   * Resolves after the command and all its descendants in the same session have exited. The value
+   * is the command's exit code. It is null if the supervisor process was killed, in which case the
+   * command is killed too.
    */
   readonly ended: Promise<number | null>;
-  /** Whether it had to end because the lease did, also where that was renewed too late to tell. */
+  /**
+   * True if the supervisor stopped the command because the lease was about to expire. This includes
+   * a renewal that succeeded but reached the supervisor too late.
+   */
   readonly isCutShort: boolean;
-  /** Tells of a renewal. */
+  /** Notifies the supervisor that the lease was renewed. */
   renewed(lease: LeaseTime): void;
-  /** Sends it SIGTERM now, and SIGKILL after at most 2.4 seconds, however long the lease lives. */
+  /**
+   * Sends SIGTERM to the command now and SIGKILL within 2.4 seconds, regardless of the remaining
+   * lease time.
+   */
   stop(): void;
-  /** Kills it: somebody else may be at work already. */
+  /**
+   * Kills the command immediately. Use this if the lease is gone, because another holder may
+   * already be running.
+   */
   kill(): void;
 }
 
-/** Starts a program behind `--`; it reads the standard input of this process. */
+/**
+ * Starts the command given after `--` under a supervisor process. The command inherits standard
+ * input.
+ */
 export function startGuardedChild(host: HostProcess, options: GuardedChildOptions): GuardedChild {
   const { command, environment, lease, what, onOutOfReach, onLeftovers } = options;
   const partner = host.startPartner([PARTNER_WORD]);
   const { line } = partner;
   const renewed = (lease: LeaseTime): void => {
-    // In this order: where this process stands still in between, the time becomes shorter.
+    // Read the clock before `remainingMs`. If this process is paused between the two reads, the
+    // deadline is then too early, which is safe.
     const nowMs = host.uptimeMs();
     sendMessage(line, { type: "lease", ttlMs: lease.ttlMs, endsAtMs: nowMs + lease.remainingMs });
   };
@@ -86,7 +104,7 @@ export function startGuardedChild(host: HostProcess, options: GuardedChildOption
     let code: number | null = null;
     for await (const message of readMessages(line)) {
       if (message.type === "ready") {
-        // Nothing was begun yet, and nobody wants it any more.
+        // A termination signal arrived before the command was started, so do not start it.
         if (stoppedBy !== null) break;
         isStarted = true;
         renewed(lease);
@@ -102,7 +120,8 @@ export function startGuardedChild(host: HostProcess, options: GuardedChildOption
     await partner.ended;
     releases.forEach((release) => release());
     if (code !== null) return code;
-    // A partner that was killed has left it to nobody.
+    // The supervisor exited without reporting an exit code. Kill the command, because it would
+    // otherwise run unsupervised.
     host.killGroup(group);
     return stoppedBy === null ? null : signalExitCode(stoppedBy);
   };

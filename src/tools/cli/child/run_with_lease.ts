@@ -1,6 +1,6 @@
 /**
- * The work that lasts as long as a lease lives: running the program behind `--`, or only holding
- * what hangs on the lease until somebody ends that.
+ * Holds a resource that is attached to a lease, such as a lock. The resource is held either while
+ * the command after `--` runs, or until the user ends the CLI process.
  *
  * @module
  */
@@ -14,17 +14,20 @@ import { CommandFailure, ExitCode } from "../errors/exit_codes.ts";
 import { onStopSignals } from "../terminal.ts";
 import { type GuardedChildOptions, startGuardedChild } from "./guarded_child.ts";
 
-/** What hangs on a lease. */
+/** A resource, such as a lock, and the lease that keeps it held. */
 export interface Held {
-  /** What it is called, such as `lock "backup"`. */
+  /** The name of the resource for messages, such as `lock "backup"`. */
   readonly what: string;
   readonly lease: KeptLease;
 }
 
-/** The program behind `--`. */
+/** The external command given after `--`. */
 export type Program = Pick<GuardedChildOptions, "command" | "environment">;
 
-/** Whether it is gone already, and not only out of reach. */
+/**
+ * True if the cluster confirmed that the lease no longer exists. False if the cluster is only
+ * unreachable.
+ */
 function isGone({ lost }: KeptLease): boolean {
   return lost.aborted && lost.reason instanceof LeaseNotFoundError;
 }
@@ -49,9 +52,10 @@ function lostFailure({ what, lease }: Held, exit: ExitCode): CommandFailure {
 }
 
 /**
- * Runs a program, and returns its code once neither it nor what it has started works any more.
+ * Runs a command under the lease. Returns its exit code after the command and all its descendants
+ * have exited.
  *
- * @throws {CommandFailure} If what it needs was lost; then it was ended.
+ * @throws {CommandFailure} If the lease was lost. The command has been stopped in that case.
  */
 export async function runWithLease(
   { host, talk, isInShell }: CommandContext,
@@ -74,7 +78,8 @@ export async function runWithLease(
       talk(`the command exited, but its child processes are still running: ${what} is still held`),
   });
   const release = lease.onRenewal(child.renewed);
-  // Where the cluster is only out of reach, there is time to end in good order.
+  // If the cluster is only unreachable, do nothing here. The lease is still valid, and the
+  // supervisor process stops the command gracefully before it expires.
   const react = (): void => {
     if (isGone(lease)) child.kill();
     else if (isPermanentRefusal(lost.reason)) child.stop();
@@ -83,7 +88,8 @@ export async function runWithLease(
   react();
   const code = await child.ended;
   release();
-  // Where this process stood still, its timers may be later than the partner was.
+  // If this process was paused, `lost` may not have fired yet although the supervisor has already
+  // stopped the command.
   const isLate = child.isCutShort || lease.remainingMs * 3 <= lease.ttlMs;
   if (lost.aborted || isLate) throw lostFailure(held, ExitCode.lost);
   if (code === null) {
@@ -94,9 +100,9 @@ export async function runWithLease(
 }
 
 /**
- * Waits until a signal or the end of a pipe says that it is enough.
+ * Holds the lease until a stop signal arrives or a pipe on standard input is closed.
  *
- * @throws {CommandFailure} If it was lost before.
+ * @throws {CommandFailure} If the lease is lost first.
  */
 export async function holdLease(context: CommandContext, held: Held): Promise<void> {
   const { standardInput } = context.host;

@@ -1,5 +1,6 @@
 /**
- * Gathers the evidence for a health verdict: the status of every member, and a linearizable read.
+ * Checks the health of a cluster by requesting the status of every member (a "survey") and then
+ * performing a linearizable read.
  *
  * @module
  */
@@ -21,28 +22,40 @@ export const HEALTH_EXITS: Readonly<Record<HealthVerdict["status"], ExitCode>> =
   "unknown": ExitCode.unreachable,
 };
 
-/** The verdict, and the evidence for it. */
+/** The health verdict and the data on which it is based. */
 export interface HealthCheck {
   readonly verdict: HealthVerdict;
   /** Null if no node responded. */
   readonly view: ClusterView | null;
-  /** If no node responded: the failure at each address. */
+  /** The error for each address if no node responded. Otherwise empty. */
   readonly failures: readonly string[];
 }
 
-/** Any response of any state machine proves that a majority still confirms the leader. */
+/**
+ * An empty query. It works with every state machine, because any response proves that a quorum
+ * still confirms the leader.
+ */
 const PROBE = new Uint8Array();
 
-/** The share of the remaining time that a survey may use. The read needs the rest. */
+/**
+ * The fraction of the remaining time that the status requests may use. The rest is reserved for the
+ * linearizable read.
+ */
 const SURVEY_SHARE = 0.75;
 
-/** Shortens a survey, so that a member that never responds leaves time for the read. */
+/**
+ * Shortens the wait for status responses, so that an unresponsive member does not use up the time
+ * for the linearizable read.
+ */
 export function leavingTimeForRead(times: StatusOfAllOptions): StatusOfAllOptions {
   const shareMs = Math.ceil(times.timeoutMs! * SURVEY_SHARE);
   return { ...times, patienceMs: Math.min(times.patienceMs ?? Infinity, shareMs) };
 }
 
-/** Throws only if every endpoint refuses this client. If none responds, the status is unknown. */
+/**
+ * Checks the health of the cluster. If no node responds, the status is `unknown`. Throws if no node
+ * responds and the client was denied access.
+ */
 export async function checkHealth(
   context: CommandContext,
   times: StatusOfAllOptions = leavingTimeForRead(surveyTimes(context)),
@@ -60,14 +73,17 @@ export async function checkHealth(
   return { verdict: await confirmVerdict(context, { view, probes, times }), view, failures: [] };
 }
 
-/** A survey and its time limits. */
+/** The result of requesting every member's status, and the timeouts that were used. */
 interface Survey {
   readonly view: ClusterView;
   readonly probes: readonly MemberStatus[];
   readonly times: StatusOfAllOptions;
 }
 
-/** The verdict for a survey. If the survey shows a leader, a linearizable read checks it. */
+/**
+ * Returns the health verdict for the members' statuses. If they show a quorum, a linearizable read
+ * confirms it.
+ */
 export async function confirmVerdict(
   context: CommandContext,
   { view: { state }, probes, times }: Survey,
@@ -82,7 +98,8 @@ export async function confirmVerdict(
     await cluster.query(PROBE, { timeoutMs, consistency: "linearizable" });
   } catch (error) {
     if (!(error instanceof RaftError)) throw error;
-    // A node rejects a query only after a majority has confirmed the leader.
+    // A rejection also counts as success, because a node rejects a query only after a quorum has
+    // confirmed the leader.
     const isRejected = error instanceof InvalidRequestError || error instanceof DeniedError;
     if (!isRejected) return assessCluster(state, error.message);
   }

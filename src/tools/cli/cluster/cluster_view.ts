@@ -1,6 +1,6 @@
 /**
- * The data of the tables and documents that describe a cluster, derived from a survey of its
- * members. The health verdict comes from src/client/health.
+ * Combines the status responses of all members into the data that the CLI prints about a cluster.
+ * The health verdict is computed in src/client/health.
  *
  * @module
  */
@@ -40,76 +40,103 @@ import { CommandFailure, ExitCode } from "../errors/exit_codes.ts";
 import { describeFailure, unanswered } from "../errors/unanswered.ts";
 import { type MachineView, viewMachine } from "./machine_view.ts";
 
-/** What a member does, as far as anybody knows. */
+/** The Raft role of a member, or `unknown` if it did not respond. */
 export type MemberRole = NodeStatus["role"] | "unknown";
 
-/** A member in the picture. */
+/** The state of one member, as the CLI displays it. */
 export interface MemberView {
   readonly id: NodeId;
   readonly address: Address;
   readonly role: MemberRole;
   readonly voter: boolean;
-  /** A learner that becomes a voter once it has caught up. */
+  /** True for a learner that becomes a voter after it has caught up. */
   readonly promotion: boolean;
-  /** A learner that may be given a vote where one is lacking. */
+  /**
+   * True for a spare: a standby learner that can be promoted automatically if the cluster lacks a
+   * voter.
+   */
   readonly isSpare: boolean;
-  /** Whether it is in the configuration; a node that waits to be taken in is not. */
+  /** True if the node is in the configuration. False for a node that is waiting to be added. */
   readonly isMember: boolean;
-  /** It has the place of a voter, and no vote before the cluster has taken it in (again). */
+  /**
+   * True if the node is configured as a voter but cannot vote until the cluster has admitted or
+   * readmitted it.
+   */
   readonly isWaiting: boolean;
-  /** Whether it answered this client, and the leader, if there is one, has a connection to it. */
+  /**
+   * True if the member responded to this client and, if there is a leader, the leader is connected
+   * to it.
+   */
   readonly reachable: boolean;
-  /** The evidence that it is running. */
+  /** The evidence that the member is running, such as a response to this client. */
   readonly presence: Presence;
-  /** The last entry that is known to be in its log; null where nobody knows. */
+  /** The last index that is known to be in the member's log. Null if unknown. */
   readonly matchIndex: number | null;
-  /** How many entries it is behind the leader; null where nobody knows. */
+  /** The number of entries by which the member is behind the leader. Null if unknown. */
   readonly lag: number | null;
-  /** How many committed entries it has not applied; null if unknown, and for a witness. */
+  /**
+   * The number of committed entries that the member has not applied. Null if unknown, and for a
+   * witness.
+   */
   readonly applyLag: number | null;
-  /** The last entry that its newest snapshot covers, 0 for none; null where nobody knows. */
+  /**
+   * The last index that the member's latest snapshot covers, or 0 without a snapshot. Null if
+   * unknown, and for a witness.
+   */
   readonly snapshotIndex: number | null;
   readonly version: string;
 }
 
-/** The cluster. */
+/** The state of the cluster, as the CLI displays it. */
 export interface ClusterView {
-  /** The input of the health verdict. */
+  /** The data from which the health verdict is computed. */
   readonly state: ClusterState;
   readonly cluster: string;
   readonly clusterId: string;
-  /** The leader, also if only its followers responded. */
+  /**
+   * The leader, or null if there is none. It is also set if only the leader's followers responded.
+   */
   readonly leader: { readonly id: NodeId; readonly address: Address } | null;
   readonly term: number;
   readonly commitIndex: number;
-  /** The index of the configuration in effect. */
+  /** The log index of the current configuration. */
   readonly configurationIndex: number;
-  /** A change of the voters is under way. */
+  /** True while a change of the voters is in progress (joint consensus). */
   readonly joint: boolean;
-  /** The member that the leader is handing leadership to, or null. */
+  /** The target of the leadership transfer in progress, or null if there is none. */
   readonly transferTarget: NodeId | null;
   readonly members: readonly MemberView[];
   /** The alarms of all nodes, without duplicates. */
   readonly alarms: readonly Alarm[];
-  /** The same for people, with one for each entry of `stuck` at the end. */
+  /**
+   * The alarms as readable messages. The list ends with one message for each element of `stuck`.
+   */
   readonly alarmMessages: readonly string[];
-  /** The witness; its alarms are among the messages, and not among `alarms`. Null for none. */
+  /**
+   * The witness, or null if there is none. Its alarms appear in `alarmMessages` but not in
+   * `alarms`.
+   */
   readonly witness: WitnessView | null;
-  /** The entries at which nodes are stuck. */
+  /** The log entries that nodes cannot apply because their state machine threw an exception. */
   readonly stuck: readonly StuckEntry[];
-  /** The notes that do not affect the verdict, each with the nodes that report it. */
+  /**
+   * Warnings that do not affect the health verdict. Each message names the nodes that report it.
+   */
   readonly warnings: readonly string[];
-  /** The versions of the state machine; null if it declares none. */
+  /** The state machine's versions, or null if it declares none. */
   readonly machine: MachineView | null;
   readonly voterCount: number;
-  /** The format of the data, and which members keep the cluster from the next one, and why. */
+  /**
+   * The cluster's data format version. `formatWaits` lists the members that block the next upgrade,
+   * with reasons.
+   */
   readonly format: number;
   readonly formatWaits: readonly FormatWait[];
-  /** The learners that gave their vote away for a while. */
+  /** The ids of the drained members, which have temporarily given up their vote. */
   readonly drained: readonly NodeId[];
 }
 
-/** The failure where no member answers. */
+/** Builds the error for the case that no endpoint returned a status. */
 function nobodyAnswered(statuses: readonly MemberStatus[]): CommandFailure {
   const denied = statuses.some(({ error }) => error instanceof DeniedError);
   const why = statuses.map(({ address, failure }) => `${address}  ${describeFailure(failure)}`);
@@ -125,7 +152,9 @@ function nobodyAnswered(statuses: readonly MemberStatus[]): CommandFailure {
   );
 }
 
-/** The last entry in a member's log, according to the leader if that responded. */
+/**
+ * Returns the last index in a member's log. Uses the leader's information if the leader responded.
+ */
 function matchIndexOf(member: MemberState, { leader }: ClusterState): number | null {
   if (leader === null || member.id === leader.nodeId) return member.own?.lastIndex ?? null;
   return knownMatchIndex(member);
@@ -156,7 +185,7 @@ function viewMember(member: MemberState, state: ClusterState): MemberView {
   };
 }
 
-/** A node that responded, but is not in the configuration. */
+/** Builds the view of a node that responded but is not in the configuration. */
 function viewStranger(status: NodeStatus, address: Address): MemberView {
   return {
     id: status.nodeId,
@@ -177,7 +206,10 @@ function viewStranger(status: NodeStatus, address: Address): MemberView {
   };
 }
 
-/** Throws a {@linkcode CommandFailure} if no node responded. */
+/**
+ * Builds the cluster view from the members' status responses. Throws a {@linkcode CommandFailure}
+ * if no node responded.
+ */
 export function viewCluster(probes: readonly MemberStatus[]): ClusterView {
   const state = readSurvey(probes);
   if (state === null) throw nobodyAnswered(probes);
@@ -204,7 +236,7 @@ export function viewCluster(probes: readonly MemberStatus[]): ClusterView {
     ...viewAlarms(state),
     warnings: uniqueWarnings(statuses),
     machine: viewMachine(reference, statuses),
-    // The oldest version reports no format, and has the first one.
+    // Nodes of the oldest release do not report a format. They use the first format.
     format: reference.configurationIndex === 0 ? 0 : Math.max(reference.format, FORMAT_MIN),
     formatWaits: reference.formatWaits,
     drained: reference.drained,
@@ -226,7 +258,10 @@ function viewAlarms(
   return { alarms, alarmMessages: [...ofWitness, ...alarmMessages(statuses)], stuck, witness };
 }
 
-/** The way out that several warnings end with is told once, behind them. */
+/**
+ * Merges identical warnings from different nodes. If warnings end with the fix `OTHER_CODE_FIX`,
+ * that fix is listed only once, at the end.
+ */
 function uniqueWarnings(answers: readonly NodeStatus[]): string[] {
   const sorted = [...answers].sort((a, b) => a.nodeId - b.nodeId);
   const all = [...new Set(sorted.flatMap(({ warnings = [] }) => warnings))];
@@ -238,12 +273,12 @@ function uniqueWarnings(answers: readonly NodeStatus[]): string[] {
   return hasFix ? [...told, OTHER_CODE_FIX] : told;
 }
 
-/** Whether a node is stuck at an entry. */
+/** True if the node is stuck at a log entry that it cannot apply. */
 export function isStuck({ stuck }: Pick<ClusterView, "stuck">, id: NodeId): boolean {
   return stuck.some(({ nodes }) => nodes.includes(id));
 }
 
-/** What a member does, in a few words: `follower`, `witness, at rest`. */
+/** Returns the role of a member for display, such as `follower`, `spare` or `witness, idle`. */
 export function roleOf(
   { witness }: Pick<ClusterView, "witness">,
   { id, role, isSpare }: Pick<MemberView, "id" | "role" | "isSpare">,
@@ -253,7 +288,10 @@ export function roleOf(
   return `witness, ${role === "leader" ? "transferring leadership" : witness.text}`;
 }
 
-/** Whether a member votes, in a word: `soon` for one that will once it has caught up or come in. */
+/**
+ * Returns the value of the `VOTER` column. `soon` means that the member will vote after it has
+ * caught up or has been admitted.
+ */
 export function voteOf(
   { voter, isWaiting, promotion }: Pick<MemberView, "voter" | "isWaiting" | "promotion">,
 ): string {
@@ -261,7 +299,10 @@ export function voteOf(
   return voter ? "yes" : "no";
 }
 
-/** What the leader is doing to the members or to its leadership, a sentence each. */
+/**
+ * Returns one sentence for each pending format upgrade, drained member, voter change and leadership
+ * transfer.
+ */
 export function changesUnderWay(view: ClusterView): string[] {
   const { joint, transferTarget, format, formatWaits, drained } = view;
   return [

@@ -1,5 +1,6 @@
 /**
- * The last revision of a cluster, as any client may learn it.
+ * Reads the current revision of the key-value store with a query that every client is allowed to
+ * make.
  *
  * @module
  */
@@ -9,11 +10,15 @@ import { decodeKvResult, encodeKvQuery } from "../../../core/wire/messages/kv_co
 import type { CommandContext } from "../command.ts";
 import { readOptions } from "../key_value_requests.ts";
 
-/** The revision of the last command and the last index; both 0 with another state machine. */
+/**
+ * Returns the store's latest revision and the log index of the read. Both are 0 if the cluster runs
+ * a different state machine.
+ */
 export async function lastRevision(
   context: CommandContext,
 ): Promise<{ readonly revision: Index; readonly index: Index }> {
-  // Everybody may ask for a lease that is not there, and is told that revision.
+  // Query a lease that does not exist. Access rules allow this for every client, and the response
+  // includes the current revision.
   const query = encodeKvQuery({ type: "lease", leaseId: 0, after: new Uint8Array(0), limit: 0 });
   const cluster = await context.cluster();
   try {

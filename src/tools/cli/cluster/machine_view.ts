@@ -1,5 +1,5 @@
 /**
- * The versions of a cluster's state machine, out of what its members say of theirs.
+ * Summarizes the state machine versions of a cluster from the status that each member reports.
  *
  * @module
  */
@@ -11,25 +11,31 @@ import type {
   NodeStatus,
 } from "../../../core/wire/messages/node_status.ts";
 
-/** The versions at one member. */
+/** The state machine versions that one member reports. */
 export type MemberMachine = Omit<MachineStatus, "waits">;
 
 export interface MachineView {
-  /** The version in force. */
+  /** The version that the cluster currently uses. */
   readonly version: MachineVersion;
-  /** The members that keep the cluster from the next one, where any member has that. */
+  /**
+   * The members that block the upgrade to the next version. Empty if no member supports a newer
+   * version.
+   */
   readonly waits: readonly FormatWait[];
-  /** The oldest one that a log or snapshot of a member needs; null where one does not answer. */
+  /**
+   * The oldest version that any member's log or snapshot still requires. Null if a member did not
+   * respond.
+   */
   readonly needed: MachineVersion | null;
-  /** The members that are known to need an older one than that in force. */
+  /** The members that are known to require a version older than the current one. */
   readonly neededBy: readonly NodeId[];
-  /** The members that do not answer. */
+  /** The members that did not respond. */
   readonly unknown: readonly NodeId[];
-  /** What each of the others says. */
+  /** The versions reported by each member that responded. */
   readonly members: ReadonlyMap<NodeId, MemberMachine>;
 }
 
-/** What holds of a machine that says no versions. */
+/** The versions assumed for a state machine that declares none. */
 const SILENT: MemberMachine = {
   version: MACHINE_VERSION_MIN,
   oldest: MACHINE_VERSION_MIN,
@@ -37,13 +43,17 @@ const SILENT: MemberMachine = {
   needed: MACHINE_VERSION_MIN,
 };
 
-/** The versions, with the members that `chosen` knows; null where nobody says any. */
+/**
+ * Summarizes the versions of the servers in the configuration of `chosen`. Returns null if no node
+ * reports versions.
+ */
 export function viewMachine(chosen: NodeStatus, all: readonly NodeStatus[]): MachineView | null {
   const servers = chosen.members.filter(({ id }) => id !== chosen.witness?.id);
   const answers = all.filter(({ nodeId, configurationIndex }) =>
     configurationIndex > 0 && servers.some(({ id }) => id === nodeId)
   ).sort((a, b) => a.nodeId - b.nodeId);
-  // A leader of an older program knows nothing of them.
+  // Fall back to another member, because a leader on an older release does not report state machine
+  // versions.
   const teller = [chosen, ...answers].find(({ machine }) => machine !== undefined);
   if (teller?.machine === undefined) return null;
   const members = new Map(answers.map(({ nodeId, machine }): [NodeId, MemberMachine] => {
@@ -63,7 +73,7 @@ export function viewMachine(chosen: NodeStatus, all: readonly NodeStatus[]): Mac
   };
 }
 
-/** Whom the next version waits for, a sentence each. */
+/** Returns one sentence for each member that blocks the upgrade to the next version. */
 export function waitNotes({ version, waits }: MachineView): string[] {
   return waits.map(({ id, reason, code }) => {
     const removal = code === "unreachable"
@@ -75,7 +85,10 @@ export function waitNotes({ version, waits }: MachineView): string[] {
   });
 }
 
-/** Which older rules the program must keep, a sentence each; none before the first raise. */
+/**
+ * Returns notes on which older state machine versions the application must still support. Returns
+ * no notes before the first upgrade.
+ */
 export function needNotes({ version, neededBy, unknown, members }: MachineView): string[] {
   if (version === MACHINE_VERSION_MIN) return [];
   const notes: string[] = [];
@@ -101,7 +114,10 @@ export function needNotes({ version, neededBy, unknown, members }: MachineView):
   ];
 }
 
-/** The command that ends the need of a member's log and snapshot for older rules. */
+/**
+ * Returns the commands that take a new snapshot on these members, after which they no longer
+ * require older state machine versions.
+ */
 export function endNeedFix(ids: readonly NodeId[]): string {
   return ids.map((id) => `raft snapshot trigger ${id}`).join("; ");
 }

@@ -1,6 +1,7 @@
 /**
- * Changes of the members and transfers of leadership: what cannot be meant is refused before
- * anything is sent, and what the cluster refuses is told with its numbers.
+ * Membership changes and leadership transfers for the CLI. Invalid requests are rejected before
+ * they are sent. If the cluster rejects a request, the error is extended with details and suggested
+ * fixes.
  *
  * @module
  */
@@ -23,19 +24,19 @@ import { CommandFailure, ExitCode } from "../errors/exit_codes.ts";
 import { typedAgain } from "../line/typed_again.ts";
 import { ownStatusOf } from "./own_status.ts";
 
-/** The longest pause between two dials of a leader, and a little more, in milliseconds. */
+/** Slightly longer than the leader's maximum delay between attempts to reconnect to a peer. */
 const REDIAL_MS = 1_200;
 
-/** The pause between two looks at the members, in milliseconds. */
+/** The polling interval for the member list. */
 const LOOK_PAUSE_MS = 100;
 
-/** The members as their leader knows them now. */
+/** Fetches the current membership from the leader. */
 export async function membersOf(context: CommandContext): Promise<Membership> {
   const cluster = await context.cluster();
   return await cluster.members({ timeoutMs: context.remainingMs() });
 }
 
-/** A change of one member; the address for those that have one. */
+/** Builds a change for one member. Only some actions need `address`. */
 export function memberChange(
   action: MemberAction,
   id: NodeId,
@@ -44,7 +45,7 @@ export function memberChange(
   return { action, id, address, instanceId: "" };
 }
 
-/** The member with this id; exit code 3 where there is none. */
+/** Returns the member with this id. Throws an error with exit code 3 if there is no such member. */
 export function requireMember({ members }: Membership, id: NodeId): ClusterMember {
   const member = members.find((other) => other.id === id);
   if (member !== undefined) return member;
@@ -55,7 +56,7 @@ export function requireMember({ members }: Membership, id: NodeId): ClusterMembe
   });
 }
 
-/** Refuses an address at which the others could not reach node `id`. */
+/** Throws if the other members could not reach node `id` at this address. */
 export function checkAddress({ members }: Membership, id: NodeId, address: Address): void {
   const { port } = parseAddress(address);
   if (isWildcard(address) || port === 0) {
@@ -95,18 +96,18 @@ export function checkAddress({ members }: Membership, id: NodeId, address: Addre
   }
 }
 
-/** A node that is to become a member. */
+/** A node to add to the cluster. */
 export interface NewMember {
   readonly membership: Membership;
   readonly id: NodeId;
   readonly address: Address;
-  /** The member whose place it takes. */
+  /** The id of the member that the new node replaces. */
   readonly leaving?: NodeId;
-  /** The other flags of the line. */
+  /** The other flags of the user's command, to repeat in suggested commands. */
   readonly flags?: string;
 }
 
-/** Refuses to add a node that is a member at another address. */
+/** Throws if the node is already a member at a different address, or if its address is unusable. */
 export function checkNewMember(
   context: CommandContext,
   { membership, id, address, leaving, flags = "" }: NewMember,
@@ -114,7 +115,8 @@ export function checkNewMember(
   const known = membership.members.find((other) => other.id === id);
   if (known !== undefined && known.address !== address) {
     const free = freeId(membership.members.map((other) => other.id));
-    // Who mistakes one id may have mistaken the other: a node that is up is not advised away.
+    // Suggest `replace` only if the member to replace is down. A user who mistyped one id may have
+    // mistyped both, and we must not advise removing a running node.
     const isDown = membership.members.some((other) => other.id === leaving && !other.reachable);
     const verb = isDown ? `replace ${leaving}` : "add";
     throw new CommandFailure(
@@ -135,21 +137,24 @@ export function checkNewMember(
   checkAddress({ ...membership, members }, id, address);
 }
 
-/** What to change, and what to type where that is refused as unsafe. */
+/** The membership changes to request, with the context needed to explain a rejection. */
 export interface ChangeRequest {
   readonly membership: Membership;
   readonly changes: readonly MemberChange[];
   readonly force?: boolean;
-  /** Who is demoted is drained. */
+  /** True if the demoted member should be marked as drained. */
   readonly isDrain?: boolean;
-  /** The command that overrides a refusal for the sake of the quorum, where there is one. */
+  /**
+   * The command to suggest for overriding a rejection that protects the quorum. Undefined if it
+   * cannot be overridden.
+   */
   readonly forceCommand?: string;
 }
 
 /**
- * Changes the members, and explains what the cluster refuses.
+ * Applies membership changes. If the cluster rejects them, throws an error with an explanation.
  *
- * @returns The index of the configuration that holds the change.
+ * @returns The log index of the configuration that contains the change.
  */
 export async function changeMembers(
   context: CommandContext,
@@ -181,7 +186,10 @@ function answerLost(
   });
 }
 
-/** What people are told of an error with which a change has ended. */
+/**
+ * Converts the error of a membership change into an error with an explanation and suggested fixes.
+ * Other errors are returned unchanged.
+ */
 export function explainChange(error: unknown, request: ChangeRequest): unknown {
   if (error instanceof UnknownOutcomeError) {
     return answerLost(error, "the membership change may have been applied", [
@@ -194,7 +202,7 @@ export function explainChange(error: unknown, request: ChangeRequest): unknown {
   if (forceCommand !== undefined && changes.some(({ action }) => action === "setAddress")) {
     return notReached(error, forceCommand);
   }
-  // It comes without a vote, so no quorum is at stake.
+  // A witness joins without a vote, so adding it cannot endanger the quorum.
   const down = changes[0]?.action === "addWitness" ? [] : votersDown(request);
   if (down.length > 0) return quorumWouldBeLost(error, down, forceCommand);
   return new CommandFailure(error.message, {
@@ -205,7 +213,10 @@ export function explainChange(error: unknown, request: ChangeRequest): unknown {
   });
 }
 
-/** A member that is to be reached elsewhere would not be, or too few others are. */
+/**
+ * Builds the error for a rejected address change. Either the member is unreachable at the new
+ * address, or too few other members are reachable.
+ */
 function notReached({ message, why, cause }: RefusedError, forceCommand: string): CommandFailure {
   return new CommandFailure(message, {
     exit: ExitCode.refused,
@@ -220,8 +231,8 @@ function notReached({ message, why, cause }: RefusedError, forceCommand: string)
 }
 
 /**
- * Refuses to take the vote of `id` where the other voters that are up would be no quorum. Who is
- * away has a moment to come: one that was started just now is dialed by the leader within that.
+ * Throws if the available voters would not form a quorum without the vote of node `id`. Retries
+ * briefly first, because the leader may not have reconnected yet to a node that has just started.
  */
 export async function requireQuorumWithout(
   context: CommandContext,
@@ -238,7 +249,10 @@ export async function requireQuorumWithout(
   }
 }
 
-/** Adds the state of the witness's disk, which the leader does not know, unless `id` is the witness. */
+/**
+ * Adds the witness's disk fault to the membership, because the leader does not know about it.
+ * Skipped if `id` is the witness.
+ */
 async function withWitnessDisk(
   context: CommandContext,
   membership: Membership,
@@ -251,7 +265,9 @@ async function withWitnessDisk(
   return { ...membership, witness: { ...witness, diskFault } };
 }
 
-/** Why the vote of `id` is not to be taken, or null. */
+/**
+ * Returns an error if removing the vote of node `id` would lose the quorum, or null if it is safe.
+ */
 function quorumWithout(membership: Membership, id: NodeId): CommandFailure | null {
   const others = membership.members.filter((member) => member.voter && member.id !== id);
   const { witness } = membership;
@@ -278,7 +294,10 @@ function quorumWithout(membership: Membership, id: NodeId): CommandFailure | nul
   });
 }
 
-/** Says who is missing, and how to do it all the same. */
+/**
+ * Builds an error that lists the unavailable voters and, if possible, the command that forces the
+ * change.
+ */
 function quorumWouldBeLost(
   error: RefusedError,
   down: readonly ClusterMember[],
@@ -306,7 +325,7 @@ function quorumWouldBeLost(
   });
 }
 
-/** The voters that there would be after the change and that are not there now. */
+/** Returns the unreachable voters that would still be voters after the change. */
 function votersDown({ membership, changes }: ChangeRequest): readonly ClusterMember[] {
   const leaving = changes.filter(({ action }) => action === "remove" || action === "demote");
   return membership.members.filter(({ id, voter, reachable }) =>
@@ -314,7 +333,10 @@ function votersDown({ membership, changes }: ChangeRequest): readonly ClusterMem
   );
 }
 
-/** Hands leadership to `target`, or to the voter that is furthest, and explains what goes wrong. */
+/**
+ * Transfers leadership to `target`, or by default to the most up-to-date voter. Throws an error
+ * with an explanation if that fails.
+ */
 export async function moveLeadership(
   context: CommandContext,
   membership: Membership,
@@ -379,7 +401,7 @@ function explainTransfer(error: unknown): unknown {
   });
 }
 
-/** What it means beside a witness that node `id` has lost its vote, a sentence each. */
+/** Returns notes on how removing the vote of node `id` affects a cluster that has a witness. */
 export function witnessNotes({ members, witness }: Membership, id: NodeId): string[] {
   if (witness === undefined || !members.some((one) => one.id === id && one.voter)) return [];
   const servers = members.filter((one) => one.voter && one.id !== id && one.id !== witness.id);

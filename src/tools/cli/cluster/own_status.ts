@@ -1,5 +1,5 @@
 /**
- * The status that one member reports about itself, for facts that its leader does not know.
+ * Fetches the status directly from one member, for information that the leader does not have.
  *
  * @module
  */
@@ -9,7 +9,9 @@ import type { NodeStatus } from "../../../core/wire/messages/node_status.ts";
 import type { CommandContext } from "../command.ts";
 import { PATIENCE_MS } from "./survey_times.ts";
 
-/** Null if the member is down, or if this client cannot reach it. */
+/**
+ * Returns the member's own status, or null if the member is down or this client cannot reach it.
+ */
 export async function ownStatusOf(
   context: CommandContext,
   { id, address, reachable }: ClusterMember,

@@ -1,5 +1,5 @@
 /**
- * The timeouts for asking every member for its status.
+ * The timeouts for a survey, which requests the status of every member.
  *
  * @module
  */
@@ -7,12 +7,15 @@ import type { StatusOfAllOptions } from "../../../client/raft_client.ts";
 import type { CommandContext } from "../command.ts";
 
 /**
- * How long a silent member is waited for where others answer and nobody said `--timeout`, in
- * milliseconds: one that is dead must not hold up the picture of the rest.
+ * How long to wait for an unresponsive member if other members have responded and `--timeout` was
+ * not specified. A dead member must not delay the output for the others.
  */
 export const PATIENCE_MS = 1_500;
 
-/** The time for one question to every member. */
+/**
+ * Returns the timeouts for a single survey. An explicit `--timeout` gives every member the full
+ * time.
+ */
 export function surveyTimes(context: CommandContext): StatusOfAllOptions {
   const timeoutMs = context.remainingMs();
   const timeout = context.resolved.find(({ field }) => field.flag === "timeout");
@@ -20,12 +23,18 @@ export function surveyTimes(context: CommandContext): StatusOfAllOptions {
   return isGiven ? { timeoutMs } : { timeoutMs, patienceMs: PATIENCE_MS };
 }
 
-/** The same for a question that is asked again and again: who is silent now may answer then. */
+/**
+ * Returns the timeouts for a survey in a polling loop. The wait for each member is always short,
+ * because the next poll tries again.
+ */
 export function lookTimes(context: CommandContext): StatusOfAllOptions {
   return { timeoutMs: context.remainingMs(), patienceMs: PATIENCE_MS };
 }
 
-/** The same where there is no end: each look has the time of a command. */
+/**
+ * Returns the timeouts for a survey that repeats without an overall deadline. Each survey gets the
+ * full `--timeout`.
+ */
 export function repeatTimes({ globals }: CommandContext): StatusOfAllOptions {
   return { timeoutMs: globals.timeoutMs, patienceMs: PATIENCE_MS };
 }

@@ -1,5 +1,5 @@
 /**
- * Access rules for the keys: `raft access …`.
+ * The `raft access` commands, which manage the access rules for keys.
  *
  * @module
  */
@@ -17,7 +17,7 @@ const NAME = {
   summary: "The common name of a certificate; * for all clients",
 };
 
-/** Said with the first rule, and where there is none. */
+/** `CLOSED` is printed when the first rule is added. `OPEN` is printed if there are no rules. */
 const CLOSED =
   "access control is now on: clients other than operators can do only what a rule allows";
 const OPEN =
@@ -41,7 +41,10 @@ function resultOf({ rules, revision }: KvAccessResult): CommandResult {
   };
 }
 
-/** Changes the rules as they are, also where somebody else does so at the same time. */
+/**
+ * Updates the rules with read-modify-write, and retries if another client changed them
+ * concurrently.
+ */
 async function change(
   context: CommandContext,
   edit: (rules: readonly KvAccessRule[]) => readonly KvAccessRule[],
@@ -62,7 +65,6 @@ async function change(
   }
 }
 
-/** `raft access ls` */
 export const accessList = declareCommand({
   name: "access ls",
   summary: "List the access rules for keys",
@@ -79,7 +81,6 @@ export const accessList = declareCommand({
   },
 });
 
-/** `raft access allow NAME read|write PREFIX` */
 export const accessAllow = declareCommand({
   name: "access allow",
   confirms: true,
@@ -108,7 +109,6 @@ export const accessAllow = declareCommand({
   },
 });
 
-/** `raft access forbid NAME [PREFIX]` */
 export const accessForbid = declareCommand({
   name: "access forbid",
   confirms: true,

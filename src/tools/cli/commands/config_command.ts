@@ -1,5 +1,6 @@
 /**
- * The settings of the command line: `raft config …`.
+ * The `raft config` commands, which show the effective settings, validate a configuration file and
+ * print its schema.
  *
  * @module
  */
@@ -18,7 +19,7 @@ import {
 import type { JsonObject } from "../format/json.ts";
 import { readStandardInput } from "../terminal.ts";
 
-/** Where a value comes from, by name. */
+/** Describes the source of a setting's value, such as the flag or the environment variable. */
 function sourceOf({ field, source }: ResolvedField, path: string | undefined): string {
   switch (source) {
     case "flag":
@@ -36,12 +37,12 @@ function sourceOf({ field, source }: ResolvedField, path: string | undefined): s
 
 function valueOf({ raw, source, field }: ResolvedField): string | null {
   if (source === "unset") return field.isSwitch ? "false" : null;
-  // Credentials in a URL are refused, and are secret all the same.
+  // Mask credentials in a URL. Such a URL is rejected when it is used, but the credentials are
+  // still secret.
   if (field.placeholder?.endsWith("URL")) return String(raw).replace(/:\/\/.*@/s, "://***@");
   return typeof raw === "object" ? JSON.stringify(raw) : String(raw);
 }
 
-/** `raft config show` */
 export const configShow = declareCommand({
   name: "config show",
   summary: "Show the settings in effect",
@@ -66,7 +67,8 @@ export const configShow = declareCommand({
         source: sourceOf(one, path),
         variable: one.field.environment,
       }));
-    // Every command takes --cluster, and raft start has one of its own: they are set as one.
+    // Remove duplicates. `--cluster` is both a global flag and a flag of `raft start`, but it is a
+    // single setting.
     const rows = [...new Map(shown.map((row) => [row.name, row])).values()];
     const width = Math.max(...rows.map(({ name }) => name.length));
     const valueWidth = Math.max(...rows.map(({ value }) => (value ?? "-").length));
@@ -93,7 +95,6 @@ export const configShow = declareCommand({
   },
 });
 
-/** `raft config check FILE` */
 export const configCheck = declareCommand({
   name: "config check",
   confirms: true,
@@ -139,7 +140,6 @@ export const configCheck = declareCommand({
   },
 });
 
-/** `raft config schema` */
 export const configSchema = declareCommand({
   name: "config schema",
   summary: "Print the JSON schema of a configuration file",

@@ -1,5 +1,5 @@
 /**
- * `raft events`: what has happened in the cluster, as its members remember it.
+ * `raft events`: collects the recent events of all members and prints them in time order.
  *
  * @module
  */
@@ -18,16 +18,19 @@ import { type CommandContext, declareCommand } from "../command.ts";
 import { pause } from "../../../base/runtime/pause.ts";
 import { timeLeftMs } from "../output/repeated_view.ts";
 
-/** How often it is looked for members that were not asked before, in milliseconds. */
+/** Interval between checks for new or restarted members during `--follow`. */
 const LOOK_MS = 2_000;
 
-/** Asks the members, and prints what they tell. */
+/** Fetches events from the members and prints them. */
 class Reporter {
   readonly #context: CommandContext;
   readonly #cluster: Pick<RaftClient, "events" | "statusOfAll">;
   readonly #clock: Clock;
   readonly #follower: EventFollower;
-  /** What the members said where nobody takes this client any more; null while somebody may. */
+  /**
+   * The failed probes, after no member responded and at least one denied access to this client.
+   * Null otherwise.
+   */
   #refusals: readonly MemberStatus[] | null = null;
 
   constructor(
@@ -40,7 +43,7 @@ class Reporter {
     this.#follower = new EventFollower({ client: cluster, clock });
   }
 
-  /** Hears what has happened so far. */
+  /** Fetches the events that the nodes have recorded so far. */
   async hearPast(nodes: readonly Address[]): Promise<void> {
     const { signal } = this.#context;
     const times = { waitMs: 0, timeoutMs: this.#context.remainingMs(), signal };
@@ -51,18 +54,20 @@ class Reporter {
     );
   }
 
-  /** Prints what was heard. */
   async printPast(): Promise<void> {
     await this.#print(Infinity);
   }
 
-  /** Asks the nodes for what happens from now on; resolves when the questions are on their way. */
+  /** Subscribes to new events of the nodes. Resolves after the requests have been issued. */
   async listen(nodes: readonly Address[]): Promise<void> {
     for (const endpoint of nodes) void this.#follower.follow(endpoint, this.#context.signal);
     await nextTurn(this.#clock);
   }
 
-  /** Prints what happens from now on, until the person has enough or the reader is gone. */
+  /**
+   * Prints new events until the user interrupts, the timeout expires, the output pipe closes, or
+   * the cluster denies access.
+   */
   async follow(): Promise<void> {
     const { signal } = this.#context;
     let lookedMs = this.#clock.nowMs();
@@ -76,11 +81,11 @@ class Reporter {
       void this.#look();
     }
     release();
-    // This says why.
+    // `viewCluster` throws an error that explains why access was denied.
     if (this.#refusals !== null) viewCluster(this.#refusals);
   }
 
-  /** Finds members that came, or came back. */
+  /** Probes the cluster, and subscribes to the events of new or restarted members. */
   async #look(): Promise<void> {
     const times = { ...lookTimes(this.#context), timeoutMs: LOOK_MS };
     const statuses = await this.#cluster.statusOfAll(times);
@@ -96,7 +101,10 @@ class Reporter {
     this.#context.talk(`note: cannot get events from ${endpoint}: ${error.message}`);
   }
 
-  /** Prints what happened up to this time; false where nobody reads any more. */
+  /**
+   * Prints the buffered events up to the wall clock time `untilMs`. Returns false if the output
+   * pipe is closed.
+   */
   async #print(untilMs: number): Promise<boolean> {
     const { style } = this.#context;
     const printer = this.#context.items();
@@ -112,7 +120,6 @@ class Reporter {
   }
 }
 
-/** `raft events` */
 export const events = declareCommand({
   name: "events",
   summary: "Show recent events: leaders, members, snapshots, alarms",
@@ -132,12 +139,13 @@ export const events = declareCommand({
     const cluster = await context.cluster();
     const { clock } = await context.runtime();
     const statuses = await cluster.statusOfAll(surveyTimes(context));
-    // Where nobody answers this says so.
+    // Throws if no node responded.
     viewCluster(statuses);
     const nodes = statuses.flatMap(({ address, status }) => status === null ? [] : [address]);
     const reporter = new Reporter(context, { cluster, clock });
     await reporter.hearPast(nodes);
-    // First: whoever reads the past may stop a node at once, which then tells nobody of it later.
+    // Subscribe before printing the past events. A script that reads the output may stop a node
+    // immediately, and that node's last events would otherwise be lost.
     if (follow) await reporter.listen(nodes);
     await reporter.printPast();
     if (follow) await reporter.follow();

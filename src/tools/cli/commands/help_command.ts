@@ -1,5 +1,5 @@
 /**
- * The commands about the program itself: `help`, `error`, `completion` and `version`.
+ * The commands that describe the CLI itself: `help`, `error`, `completion`, `man` and `version`.
  *
  * @module
  */
@@ -20,7 +20,6 @@ import { helpPage, loadCommands } from "../line/help.ts";
 import { manPage } from "../line/man_page.ts";
 import { wrapMessage } from "../format/style.ts";
 
-/** `raft help` */
 export const help = declareCommand({
   name: "help",
   summary: "Print this page, or help for a command or topic",
@@ -42,7 +41,7 @@ export const help = declareCommand({
 const FIRST_SIGNAL_CODE = 128;
 const CODE_MAX = 255;
 
-/** The code that is meant: a number, or a name such as `no_quorum`. */
+/** Parses an exit code, given as a number or as a name such as `no_quorum`. */
 function codeOf(word: string): number {
   const named = namedExitCodes.find(({ name }) => name === word.toLowerCase());
   if (named !== undefined) return named.code;
@@ -58,7 +57,9 @@ function codeOf(word: string): number {
   });
 }
 
-/** What a code means, also the ones of programs that were started. */
+/**
+ * Returns the explanation of an exit code, including the codes above 128 that result from signals.
+ */
 function meaningOf(code: number): ExitCodeMeaning {
   const named = namedExitCodes.find((one) => one.code === code);
   if (named !== undefined) return named;
@@ -72,7 +73,6 @@ function meaningOf(code: number): ExitCodeMeaning {
   throw new UsageError(`raft never exits with code ${code}`, { fix: [`expected one of ${known}`] });
 }
 
-/** `raft error CODE` */
 export const error = declareCommand({
   name: "error",
   summary: "Explain an exit code and what to do",
@@ -100,7 +100,6 @@ export const error = declareCommand({
   },
 });
 
-/** `raft completion bash|zsh|fish` */
 export const completion = declareCommand({
   name: "completion",
   summary: "Print a script for TAB completion in your shell",
@@ -117,7 +116,6 @@ export const completion = declareCommand({
   },
 });
 
-/** `raft man` */
 export const man = declareCommand({
   name: "man",
   summary: "Print the man page",
@@ -132,7 +130,6 @@ export const man = declareCommand({
   },
 });
 
-/** `raft version` */
 export const version = declareCommand({
   name: "version",
   summary: "Print version, commit, protocol, data format and runtime",

@@ -1,5 +1,5 @@
 /**
- * The history of the keys: `raft history …`.
+ * `raft history …`: shows, limits and compacts the history of key changes that the cluster retains.
  *
  * @module
  */
@@ -25,7 +25,6 @@ function resultOf(history: KvHistoryResult): CommandResult {
   };
 }
 
-/** `raft history` */
 export const history = declareCommand({
   name: "history",
   summary: "Show how much key history is retained",
@@ -42,7 +41,6 @@ export const history = declareCommand({
   },
 });
 
-/** `raft history keep` */
 export const historyKeep = declareCommand({
   name: "history keep",
   confirms: true,
@@ -87,7 +85,6 @@ export const historyKeep = declareCommand({
   },
 });
 
-/** `raft history compact REVISION` */
 export const historyCompact = declareCommand({
   name: "history compact",
   confirms: true,

@@ -45,7 +45,6 @@ import {
 import { typedAgain } from "../line/typed_again.ts";
 import { readValue } from "../value_argument.ts";
 
-/** `raft get KEY` */
 export const get = declareCommand({
   name: "get",
   summary: "Read a key",
@@ -132,7 +131,7 @@ const putOptions = settings({
 
 type PutOptions = SettingValues<(typeof putOptions)["shape"]>;
 
-/** The one condition that the flags ask for. */
+/** Converts the `--if-…` flags to a condition. Throws if more than one is set. */
 function conditionOf({ ifRevision, ifValue, ifAbsent, ifPresent }: PutOptions): KvCondition {
   const conditions: KvCondition[] = [];
   if (ifRevision !== undefined) conditions.push({ type: "revision", revision: ifRevision });
@@ -147,7 +146,9 @@ function conditionOf({ ifRevision, ifValue, ifAbsent, ifPresent }: PutOptions): 
   return conditions[0] ?? NO_CONDITION;
 }
 
-/** Until when the flags let the key live; forever unless one is given. */
+/**
+ * Converts `--ttl` or `--lease` to the key's lifetime. Without either flag, the key never expires.
+ */
 function lifetimeOf({ ttl, lease }: PutOptions): { readonly lifetime?: KvLifetime } {
   if (ttl !== undefined && lease !== undefined) {
     throw new UsageError("Cannot use --ttl and --lease together", {
@@ -160,7 +161,6 @@ function lifetimeOf({ ttl, lease }: PutOptions): { readonly lifetime?: KvLifetim
   return lifetimeFields(ttl, lease);
 }
 
-/** `raft put KEY VALUE` */
 export const put = declareCommand({
   name: "put",
   confirms: true,
@@ -229,7 +229,10 @@ export const put = declareCommand({
   },
 });
 
-/** A key that holds no number, or a sum that is too large, is the caller's condition. */
+/**
+ * Rethrows a rejected increment with the exit code for a failed condition. The store rejects an
+ * increment if the value is not an integer or the sum is too large.
+ */
 function explainSum(error: unknown, key: Uint8Array): never {
   if (!(error instanceof InvalidRequestError)) throw error;
   throw new CommandFailure(`Cannot increment "${printable(key)}": ${error.message}`, {
@@ -239,7 +242,6 @@ function explainSum(error: unknown, key: Uint8Array): never {
   });
 }
 
-/** `raft incr KEY [BY]` */
 export const incr = declareCommand({
   name: "incr",
   isWrite: true,

@@ -1,5 +1,5 @@
 /**
- * `raft learn`: the page to learn from, as a file.
+ * `raft learn`: writes the interactive Raft tutorial to an HTML file.
  *
  * @module
  */
@@ -8,7 +8,6 @@ import { declareCommand } from "../command.ts";
 
 const FILE = "raft-learn.html";
 
-/** `raft learn [FILE]` */
 export const learn = declareCommand({
   name: "learn",
   confirms: true,

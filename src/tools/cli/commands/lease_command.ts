@@ -1,5 +1,6 @@
 /**
- * Leases: `raft lease …`. Keys that are put with one go away with it.
+ * `raft lease …`: grants, renews, revokes and lists leases. When a lease ends, the keys attached to
+ * it are deleted.
  *
  * @module
  */
@@ -21,10 +22,8 @@ import {
 } from "../key_value_requests.ts";
 import { typedAgain } from "../line/typed_again.ts";
 
-/** The argument of what is done to one lease. */
 const theLease = settings({ id: integer({ placeholder: "ID", summary: "The lease id", min: 1 }) });
 
-/** `raft lease grant DUR` */
 export const leaseGrant = declareCommand({
   name: "lease grant",
   isWrite: true,
@@ -59,7 +58,6 @@ export const leaseGrant = declareCommand({
   },
 });
 
-/** `raft lease keep ID [-- CMD…]` */
 export const leaseKeep = declareCommand({
   name: "lease keep",
   confirms: true,
@@ -97,7 +95,6 @@ export const leaseKeep = declareCommand({
   },
 });
 
-/** `raft lease revoke ID` */
 export const leaseRevoke = declareCommand({
   name: "lease revoke",
   confirms: true,
@@ -119,7 +116,10 @@ export const leaseRevoke = declareCommand({
   },
 });
 
-/** Reads a lease and its keys, `limit` of them or all; a node answers a page at a time. */
+/**
+ * Reads a lease and its keys, page by page. Reads at most `limit` keys, or all keys if `limit` is
+ * undefined.
+ */
 async function read(
   context: CommandContext,
   id: number,
@@ -132,7 +132,7 @@ async function read(
     const page = await keyValue.lease(id, {
       ...pageOptions(context),
       after,
-      // 0 is as many as a node gives at a time.
+      // A limit of 0 requests the server's maximum page size.
       limit: limit === undefined ? 0 : limit - items.length,
     });
     items.push(...page.items);
@@ -141,7 +141,6 @@ async function read(
   }
 }
 
-/** `raft lease show ID` */
 export const leaseShow = declareCommand({
   name: "lease show",
   summary: "Show a lease and its keys",
@@ -185,7 +184,6 @@ export const leaseShow = declareCommand({
   },
 });
 
-/** `raft lease ls` */
 export const leaseLs = declareCommand({
   name: "lease ls",
   summary: "List leases",

@@ -1,5 +1,6 @@
 /**
- * `raft leave`: a node hands over, and gives its place up.
+ * `raft leave`: removes a node from the cluster gracefully. If the node is the leader, it transfers
+ * leadership first.
  *
  * @module
  */
@@ -18,7 +19,10 @@ import {
 import { type CommandContext, declareCommand } from "../command.ts";
 import { typedAgain } from "../line/typed_again.ts";
 
-/** The node at the only endpoint; refuses where that may be another one the next time. */
+/**
+ * Returns the id of the node at the endpoint. Throws if there are several endpoints or the endpoint
+ * may route to several nodes, because the wrong node could be removed.
+ */
 async function nodeAtEndpoint(context: CommandContext): Promise<NodeId> {
   const { endpoints } = context.reach;
   const listIds = `list the node ids: ${typedAgain(context, ["member ls"])}`;
@@ -42,7 +46,10 @@ async function nodeAtEndpoint(context: CommandContext): Promise<NodeId> {
   );
 }
 
-/** Whether an endpoint is this machine, or that of a member: no name of all, and no balancer. */
+/**
+ * True if `endpoint` resolves only to loopback, or only to the IP addresses of the member at
+ * `address`. False for a load balancer, or for a DNS name that covers several nodes.
+ */
 async function leadsOnlyTo(
   context: CommandContext,
   { endpoint, address }: { readonly endpoint: Address; readonly address: Address },
@@ -57,7 +64,6 @@ async function leadsOnlyTo(
   return there.every((host) => own.includes(host));
 }
 
-/** `raft leave [ID]` */
 export const leave = declareCommand({
   name: "leave",
   confirms: true,

@@ -1,5 +1,6 @@
 /**
- * `raft ls`: keys in their order, read a page at a time by `list` of key_value_client.ts.
+ * `raft ls`: lists keys in byte order. The keys are fetched page by page with `list` in
+ * key_value_client.ts.
  *
  * @module
  */
@@ -14,21 +15,21 @@ import type { JsonObject } from "../format/json.ts";
 interface ListFlags {
   readonly prefix: string;
   readonly after: string | undefined;
-  /** Undefined for all there are. */
+  /** The maximum number of keys to list, or undefined for no limit. */
   readonly limit: number | undefined;
   readonly values: boolean;
-  /** As of which revision; undefined for the newest. */
+  /** The revision to read at, or undefined for the latest revision. */
   readonly revision: number | undefined;
 }
 
-/** What one answer of a node holds. */
+/** The response to one list request. */
 interface Page {
   readonly items: readonly KvItem[];
   readonly more: boolean;
   readonly revision: number;
 }
 
-/** Reads until there are `limit` items or no more; a node answers a page at a time. */
+/** Fetches pages until `limit` items have been read or no keys remain. */
 async function* readPages(context: CommandContext, flags: ListFlags): AsyncGenerator<Page, void> {
   const { keyValue } = await context.cluster();
   const prefix = toBytes(flags.prefix);
@@ -38,7 +39,7 @@ async function* readPages(context: CommandContext, flags: ListFlags): AsyncGener
     const page = await keyValue.list(prefix, {
       ...pageOptions(context),
       after,
-      // 0 is as many as a node gives at a time.
+      // A limit of 0 lets the node use its maximum page size.
       limit: flags.limit === undefined ? 0 : flags.limit - count,
       withValues: flags.values,
       ...(flags.revision === undefined ? {} : { revision: flags.revision }),
@@ -51,16 +52,22 @@ async function* readPages(context: CommandContext, flags: ListFlags): AsyncGener
   }
 }
 
-/** What is known of a list beside its items. */
+/**
+ * Tracks the state of a listing across pages, and formats its text output. Does not store the
+ * items.
+ */
 class Listing {
   readonly #flags: ListFlags;
   more = false;
   last: KvItem | undefined;
-  /** Every write up to here is in the list. */
+  /** The lowest revision of any page. The listing includes every write up to this revision. */
   revision = Infinity;
-  /** Some of the writes up to here may be, too: others wrote between two pages. */
+  /**
+   * The highest revision of any page. Greater than `revision` if other clients wrote between two
+   * pages. The listing may include only some of those writes.
+   */
   revisionEnd = 0;
-  /** The column of the values moves to the right where a key needs it. */
+  /** The width of the key column. Grows if a later page has a longer key. */
   #width = 0;
 
   constructor(flags: ListFlags) {
@@ -74,7 +81,6 @@ class Listing {
     this.revisionEnd = Math.max(this.revisionEnd, revision);
   }
 
-  /** What people read of these items. */
   lines(items: readonly KvItem[]): string[] {
     const names = items.map(({ key }) => printable(key));
     if (!this.#flags.values) return names;
@@ -84,7 +90,10 @@ class Listing {
     );
   }
 
-  /** What people should know of the list. */
+  /**
+   * Returns the notes for stderr: a warning if keys changed during the listing, and the command for
+   * the next page.
+   */
   notes(context: CommandContext): string[] {
     const { prefix, limit, values, revision } = this.#flags;
     const notes: string[] = [];
@@ -118,7 +127,7 @@ function itemOf(item: KvItem, values: boolean): JsonObject {
   };
 }
 
-/** Prints lines page by page: there may be more keys than fit into memory. */
+/** Prints each page as it arrives, because the full listing may not fit in memory. */
 async function printLines(context: CommandContext, flags: ListFlags): Promise<CommandResult> {
   const listing = new Listing(flags);
   const sink = context.items();
@@ -134,7 +143,7 @@ async function printLines(context: CommandContext, flags: ListFlags): Promise<Co
   return { document: {}, isPrinted: true };
 }
 
-/** One document with all items, or a table of them. */
+/** Reads all pages into memory, and returns them as one result. */
 async function collect(context: CommandContext, flags: ListFlags): Promise<CommandResult> {
   const listing = new Listing(flags);
   const items: KvItem[] = [];
@@ -164,7 +173,6 @@ async function collect(context: CommandContext, flags: ListFlags): Promise<Comma
   };
 }
 
-/** `raft ls [PREFIX]` */
 export const ls = declareCommand({
   name: "ls",
   summary: "List keys",
@@ -197,7 +205,8 @@ export const ls = declareCommand({
   run(context, { arguments: { prefix }, options }) {
     const flags = { ...options, prefix: prefix ?? "" };
     const { output, field } = context.globals;
-    // A shell may want the document, whatever is printed.
+    // In `raft shell`, always collect the items, because the shell may need the JSON document even
+    // if the output is text.
     const isText = !context.isJson && output === "text" && field === undefined &&
       !context.isInShell;
     return isText ? printLines(context, flags) : collect(context, flags);

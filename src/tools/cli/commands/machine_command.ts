@@ -1,6 +1,6 @@
 /**
- * The commands for any state machine: `propose` has a command applied, `query` has a question
- * answered. Both are bytes, and so are the answers.
+ * The commands for custom state machines: `raft propose` submits a command, and `raft query` runs a
+ * read-only query. Requests and results are opaque bytes.
  *
  * @module
  */
@@ -14,13 +14,16 @@ import { declareCommand } from "../command.ts";
 import { readOptions, requestIdSetting, writeOptions } from "../key_value_requests.ts";
 import { readValue } from "../value_argument.ts";
 
-/** What a machine answered, in a document: text, or base64 with `encoding`. */
+/**
+ * Returns the JSON fields for a result of the state machine. A result that is not valid UTF-8 is
+ * encoded as base64.
+ */
 function resultFields(bytes: Uint8Array) {
   const text = toText(bytes);
   return text === null ? { result: toBase64(bytes), encoding: "base64" } : { result: text };
 }
 
-/** Whether the key-value store says that it does not understand. */
+/** True if the result is the "invalid command" response of the built-in key-value store. */
 function isKeyValueRefusal(answer: Uint8Array): boolean {
   try {
     return decodeKvResult(answer).type === "invalid";
@@ -29,7 +32,10 @@ function isKeyValueRefusal(answer: Uint8Array): boolean {
   }
 }
 
-/** Its answer is bytes that only its own commands can read. */
+/**
+ * Throws a usage error if the result shows that the cluster runs the key-value store. The raw
+ * result would be unreadable to the user.
+ */
 function checkMachine(answer: Uint8Array): void {
   if (!isKeyValueRefusal(answer)) return;
   throw new UsageError(
@@ -43,7 +49,6 @@ function checkMachine(answer: Uint8Array): void {
   );
 }
 
-/** The argument of both. */
 function bytesArgument(summary: string) {
   return settings({ bytes: data({ placeholder: "BYTES", summary }) });
 }
@@ -52,7 +57,6 @@ const literal = toggle({
   summary: "Use BYTES literally, even if it is - or begins with @",
 });
 
-/** `raft propose BYTES` */
 export const propose = declareCommand({
   name: "propose",
   isWrite: true,
@@ -85,7 +89,6 @@ export const propose = declareCommand({
   },
 });
 
-/** `raft query BYTES` */
 export const query = declareCommand({
   name: "query",
   summary: "Send a read-only query to a custom state machine",

@@ -1,6 +1,6 @@
 /**
- * The commands for members, voters and leadership: `raft member …`, `transfer`, `drain` and
- * `undrain`.
+ * The commands that change membership and leadership: `raft member …`, `raft transfer`, `raft
+ * drain` and `raft undrain`.
  *
  * @module
  */
@@ -38,12 +38,14 @@ const COLUMNS = ["id", "address", "voter"];
 const WITNESS_NOW =
   "now the witness; it votes once it is running, if the number of voting servers is even";
 
-/** The argument of what is done to one member. */
 const theMember = settings({
   id: integer({ placeholder: "ID", summary: "The member id", min: 1 }),
 });
 
-/** Gives a member its vote or takes it; the document says from which configuration on. */
+/**
+ * Promotes or demotes a member. The returned document contains the log index of the resulting
+ * configuration.
+ */
 async function changeVote(
   context: CommandContext,
   { action, id, membership }: { action: "promote" | "demote"; id: NodeId; membership: Membership },
@@ -54,7 +56,10 @@ async function changeVote(
   return { wasVoter, document: { id, configurationIndex } };
 }
 
-/** The command that starts the new node `id` at `address`; `flags` are its own. */
+/**
+ * Returns the `raft start` command line for a newly added node. `flags` holds extra flags for that
+ * node, such as ` --witness`.
+ */
 function startNext(
   { clusterName, members }: Membership,
   { id, address, flags = "" }: { id: NodeId; address: Address; flags?: string },
@@ -64,7 +69,6 @@ function startNext(
     (clusterName === CLUSTER_DEFAULT ? "" : ` --cluster ${clusterName}`);
 }
 
-/** `raft member ls` */
 export const memberLs = declareCommand({
   name: "member ls",
   summary: "List the members of the cluster",
@@ -114,7 +118,6 @@ export const memberLs = declareCommand({
   },
 });
 
-/** `raft member add ID HOST:PORT` */
 export const memberAdd = declareCommand({
   name: "member add",
   confirms: true,
@@ -170,7 +173,6 @@ export const memberAdd = declareCommand({
   },
 });
 
-/** `raft member promote ID` */
 export const memberPromote = declareCommand({
   name: "member promote",
   confirms: true,
@@ -195,7 +197,6 @@ export const memberPromote = declareCommand({
   },
 });
 
-/** `raft member demote ID` */
 export const memberDemote = declareCommand({
   name: "member demote",
   confirms: true,
@@ -217,7 +218,6 @@ export const memberDemote = declareCommand({
   },
 });
 
-/** `raft member remove ID` */
 export const memberRemove = declareCommand({
   name: "member remove",
   confirms: true,
@@ -254,7 +254,6 @@ export const memberRemove = declareCommand({
   },
 });
 
-/** `raft member replace OLD NEW HOST:PORT` */
 export const memberReplace = declareCommand({
   name: "member replace",
   confirms: true,
@@ -297,7 +296,8 @@ export const memberReplace = declareCommand({
       memberChange("remove", old),
       memberChange(isWitness ? "addWitness" : "add", id, address),
     ];
-    // A configuration has one witness, also a joint one.
+    // Remove the old witness in a separate change first, because a configuration can have only one
+    // witness, even during joint consensus.
     if (isWitness) await changeMembers(context, { membership, changes: changes.splice(0, 1) });
     const configurationIndex = await changeMembers(context, { membership, changes });
     const next = startNext(others, { id, address, flags: isWitness ? " --witness" : "" });
@@ -315,7 +315,6 @@ export const memberReplace = declareCommand({
   },
 });
 
-/** `raft member set ID --address HOST:PORT` */
 export const memberSet = declareCommand({
   name: "member set",
   confirms: true,
@@ -358,7 +357,6 @@ export const memberSet = declareCommand({
   },
 });
 
-/** `raft transfer [ID]` */
 export const transfer = declareCommand({
   name: "transfer",
   confirms: true,
@@ -389,7 +387,6 @@ export const transfer = declareCommand({
   },
 });
 
-/** `raft drain ID` */
 export const drain = declareCommand({
   name: "drain",
   confirms: true,
@@ -413,7 +410,7 @@ export const drain = declareCommand({
     const voters = membership.members.filter((member) => member.voter);
     const keepsVote = voter &&
       (isWitness || voters.length === 3 && voters.some(({ id }) => id === membership.witness?.id));
-    // Before leadership moves: a refusal leaves everything as it was.
+    // Check the quorum before transferring leadership, so that a rejected drain changes nothing.
     if (keepsVote || membership.leaderId === id && voter && voters.length > 1) {
       await requireQuorumWithout(context, membership, id);
     }
@@ -443,7 +440,6 @@ export const drain = declareCommand({
   },
 });
 
-/** `raft undrain ID` */
 export const undrain = declareCommand({
   name: "undrain",
   confirms: true,

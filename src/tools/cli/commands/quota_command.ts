@@ -1,5 +1,5 @@
 /**
- * The size limit of the store: `raft quota`.
+ * `raft quota` and `raft quota set`: show and set the size limit of the key-value store.
  *
  * @module
  */
@@ -20,7 +20,6 @@ function resultOf({ usedBytes, quotaBytes, isFull, revision }: KvQuotaResult): C
   };
 }
 
-/** `raft quota` */
 export const quota = declareCommand({
   name: "quota",
   summary: "Show the size of the store and its quota",
@@ -36,7 +35,6 @@ export const quota = declareCommand({
   },
 });
 
-/** `raft quota set SIZE|none` */
 export const quotaSet = declareCommand({
   name: "quota set",
   confirms: true,
@@ -58,7 +56,8 @@ export const quotaSet = declareCommand({
   options: settings({ requestId: requestIdSetting() }),
   async run(context, { arguments: { size }, options: { requestId } }) {
     const { keyValue } = await context.cluster();
-    // A state machine of somebody's own answers that it has none, and gets no such command.
+    // Read the quota first. The read fails if the cluster runs a custom state machine, so the
+    // key-value command is never proposed to such a cluster.
     await keyValue.quota({ timeoutMs: context.remainingMs() });
     return resultOf(await keyValue.setQuota(size, await writeOptions(context, requestId)));
   },

@@ -1,5 +1,6 @@
 /**
- * The recovery of a cluster or a node from what is left of it: `raft recover …`, offline.
+ * `raft recover plan`, `apply` and `rejoin`: recover a cluster or a node from surviving data
+ * directories. These commands work on local files and do not contact the cluster.
  *
  * @module
  */
@@ -34,7 +35,6 @@ import { type Progress, withProgress } from "../output/progress_bar.ts";
 import { alignColumns } from "../format/style.ts";
 import { aboveSetting } from "./snapshot/restored_result.ts";
 
-/** Reads one directory after the other. */
 async function readAll(context: CommandContext, paths: readonly string[]): Promise<Survivor[]> {
   const runtime = await context.runtime();
   const survivors: Survivor[] = [];
@@ -46,7 +46,10 @@ async function readAll(context: CommandContext, paths: readonly string[]): Promi
   return survivors;
 }
 
-/** Refuses what cannot be compared. */
+/**
+ * Throws unless there is at least one directory, all directories belong to the same cluster, and
+ * each belongs to a different node.
+ */
 function checkTogether(survivors: readonly Survivor[]): void {
   const [first] = survivors;
   if (first === undefined) {
@@ -89,7 +92,7 @@ function mixedClusters(first: Survivor, { path, identity }: Survivor): UsageErro
   );
 }
 
-/** What speaks against a directory, in words; empty where nothing does. */
+/** Returns the reasons against recovering from this directory, as messages for the user. */
 function faultsOf({ problems, excluded, isInUse, identity }: Survivor): string[] {
   return [
     ...problems,
@@ -134,7 +137,10 @@ const SAME_COMMAND = "use the same start command as before";
 
 const COLUMNS = ["ID", "DIR", "TERM", "VOTE", "LAST ENTRY", "SNAPSHOT", "VOTERS", "STATE"];
 
-/** The command that carries the plan out, or those that need no recovery. */
+/**
+ * Returns the commands to suggest: `raft recover apply`, or one `raft start` per usable voter if
+ * the survivors still form a quorum.
+ */
 function nextCommands(survivors: readonly Survivor[], plan: RecoveryPlan): string[] {
   const { keep } = plan;
   if (keep === null) return [];
@@ -212,7 +218,6 @@ function documentOf(survivor: Survivor, plan: RecoveryPlan): JsonObject {
   };
 }
 
-/** `raft recover plan DIR…` */
 export const recoverPlan = declareCommand({
   name: "recover plan",
   summary: "Compare surviving data directories after quorum loss",
@@ -241,7 +246,8 @@ export const recoverPlan = declareCommand({
     const rows = survivors.map((survivor) => rowOf(survivor, plan));
     const commands = nextCommands(survivors, plan);
     const addresses = plan.keep?.identity.members.map(({ address }) => address).filter(Boolean);
-    // One directory of a healthy cluster looks like the only one that is left.
+    // Directories alone cannot show that the quorum is lost: one directory of a healthy cluster
+    // gives the same plan.
     if (!plan.hasQuorum && addresses !== undefined && !context.isJson) {
       context.talk(
         `first check whether the cluster is still running: raft status -e ${addresses.join(",")}`,
@@ -275,7 +281,7 @@ export const recoverPlan = declareCommand({
   },
 });
 
-/** What became of the directory, for people. */
+/** Returns the text output of `raft recover apply`: the result and the next steps. */
 function describe(outcome: RecoverOutcome, { id, data }: { id: number; data: string }): string[] {
   const { clusterId, clusterName, formerClusterId, lastIndex, lastTerm } = outcome;
   const { lockedOut, revision, wasDone } = outcome;
@@ -299,7 +305,6 @@ function describe(outcome: RecoverOutcome, { id, data }: { id: number; data: str
   ];
 }
 
-/** `raft recover apply` */
 export const recoverApply = declareCommand({
   name: "recover apply",
   confirms: true,
@@ -352,7 +357,10 @@ export const recoverApply = declareCommand({
   },
 });
 
-/** What was kept, for people. */
+/**
+ * Describes which snapshot and log entries were reused from the damaged directory, and where the
+ * damage starts.
+ */
 function describeKept({ snapshotIndex, lastIndex, damage, reason }: SoundParts): string {
   const parts = [
     ...(snapshotIndex > 0 ? [`snapshot at index ${snapshotIndex}`] : []),
@@ -371,7 +379,6 @@ function fieldsOf({ snapshotIndex, lastIndex, damage, reason }: SoundParts): Jso
   return { snapshotIndex, lastIndex, damagedSegment, damagedOffset, reason };
 }
 
-/** `raft recover rejoin` */
 export const recoverRejoin = declareCommand({
   name: "recover rejoin",
   confirms: true,

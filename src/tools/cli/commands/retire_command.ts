@@ -1,5 +1,5 @@
 /**
- * The end of a fork: `raft recover retire`.
+ * `raft recover retire`: resolves a split brain by permanently stopping one of the two clusters.
  *
  * @module
  */
@@ -30,7 +30,6 @@ function describeResult({ id, address, error, backupFailure }: RetiredMember): s
   return `node ${id} at ${address} is retired${backups}`;
 }
 
-/** `raft recover retire CLUSTER_ID` */
 export const recoverRetire = declareCommand({
   name: "recover retire",
   summary: "Permanently stop one of two clusters with the same name",

@@ -1,5 +1,6 @@
 /**
- * `raft simulate`: runs whole clusters on virtual time, and makes a failure that it finds small.
+ * `raft simulate`: runs simulated clusters in virtual time with fault injection, and minimizes any
+ * failing run.
  *
  * @module
  */
@@ -46,7 +47,7 @@ const SEEDS_MAX = 1_000_000;
 const NODES_MAX = 9;
 const CLIENTS_MAX = 64;
 const DURATION_MS_DEFAULT = 30_000;
-/** At most so many runs are spent on making a failure small. */
+/** The maximum number of extra runs used to minimize one failure. */
 const SHRINK_RUNS_MAX = 200;
 
 const options = settings({
@@ -115,9 +116,9 @@ const options = settings({
 
 type SimulateOptions = SettingValues<(typeof options)["shape"]>;
 
-/** What became of a seed, of either kind. */
+/** The result of running one seed, in any simulation mode. */
 interface SeedOutcome extends FleetOutcome {
-  /** The last operations before a failure, a line each. */
+  /** The last client operations before a failure, one per line. */
   readonly operations?: readonly string[];
 }
 
@@ -125,7 +126,10 @@ function conflict(flag: string, mode: string, why: string): UsageError {
   return new UsageError(`Cannot use --${flag} with ${mode}: ${why}`, { fix: [`omit --${flag}`] });
 }
 
-/** Refuses what a deployment would not heed: its seed decides all, also how long it takes. */
+/**
+ * Rejects flags that conflict with `--deployments` or `--disasters`. In those modes the seed
+ * determines the whole scenario, including its duration.
+ */
 function checkDeployments(values: SimulateOptions): void {
   if (values.hasty && !values.deployments) {
     throw new UsageError("Cannot use --hasty without --deployments", {
@@ -144,7 +148,10 @@ function checkDeployments(values: SimulateOptions): void {
   throw conflict(flag, mode, "in this mode the seed determines the whole scenario");
 }
 
-/** Refuses every other flag of its own: an incident has happened as it has. */
+/**
+ * Rejects all other `raft simulate` flags together with `--incident`, because the recording
+ * determines the whole run.
+ */
 function checkIncident({ incident: _, seeds, durationMs, ...others }: SimulateOptions): void {
   const given = { ...others, seeds: seeds !== 1, for: durationMs !== DURATION_MS_DEFAULT };
   const [flag] = Object.entries(given).find(([, value]) => (value ?? false) !== false) ?? [];
@@ -183,7 +190,7 @@ function runOptions(values: SimulateOptions, seed: number): SimulationOptions & 
   };
 }
 
-/** Null where it was stopped. */
+/** Runs one seed in the selected mode. Returns null if the run was interrupted. */
 async function runOne(
   values: SimulateOptions,
   { seed, ...hooks }: SimulationHooks & { readonly seed: number },
@@ -211,7 +218,6 @@ function seedLine({ result }: SeedOutcome): string {
     counted(result.operations, "operation");
 }
 
-/** What people read of a seed that failed. */
 function failureLines({ result, lines }: SeedOutcome): string[] {
   return [
     `seed ${result.seed} failed: ${result.violation}`,
@@ -252,7 +258,7 @@ function resultOf(outcomes: readonly SeedOutcome[], isStopped: boolean): Command
   return { document, text: lines.join("\n"), exit };
 }
 
-/** A trace that says so where it could not be written. */
+/** An open trace file. `close` throws if any write to the file failed. */
 interface Trace {
   readonly tracer: Tracer;
   close(): Promise<void>;
@@ -315,7 +321,6 @@ async function run(context: CommandContext, values: SimulateOptions): Promise<Co
   return resultOf(outcomes, isStopped);
 }
 
-/** `raft simulate` */
 export const simulate = declareCommand({
   name: "simulate",
   summary: "Test simulated clusters with fault injection",

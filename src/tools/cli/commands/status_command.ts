@@ -1,6 +1,5 @@
 /**
- * The commands that show the state of the cluster, from one picture of it: `status`, `health` and
- * `leader`.
+ * `raft status`, `raft health` and `raft leader`: show the current state of the cluster.
  *
  * @module
  */
@@ -59,7 +58,10 @@ const COLUMNS = [
   "version",
 ];
 
-/** What the state machine of a member can act as, and what its data need. */
+/**
+ * Returns a member's MACHINE and NEEDS cells: the state machine versions that it supports, and the
+ * oldest version that its data requires.
+ */
 function machineCells(machine: MemberMachine | undefined): string[] {
   if (machine === undefined) return ["-", "-"];
   const { oldest, newest, needed } = machine;
@@ -96,7 +98,7 @@ function rowOf(member: MemberView, view: ClusterView): string[] {
   ];
 }
 
-/** A member with the fields of the contract first. */
+/** Returns a member as JSON. The fields that are guaranteed to scripts come first. */
 function documentOf(member: MemberView, { machine, witness }: ClusterView) {
   const { id, address, role, voter, reachable, matchIndex, lag, version } = member;
   const { promotion, snapshotIndex, applyLag, presence } = member;
@@ -115,7 +117,7 @@ function documentOf(member: MemberView, { machine, witness }: ClusterView) {
   };
 }
 
-/** The scheduled backups, according to the node that knows the newest one. */
+/** Returns the status of scheduled backups from the node that reports the most recent backup. */
 function backupOf({ state }: ClusterView): BackupStatus | undefined {
   const known = state.statuses.flatMap(({ backup }) => backup ?? []);
   return known.toSorted((a, b) => (a.ageMs ?? Infinity) - (b.ageMs ?? Infinity) || 0)[0];
@@ -126,7 +128,10 @@ function backupText({ ageMs, everyMs }: BackupStatus): string {
   return `last backup: ${age} (every ${formatDuration(everyMs)})`;
 }
 
-/** The steps that nodes report for an address of another cluster. They are not findings. */
+/**
+ * Returns the advice from nodes that were started with the address of another cluster. This advice
+ * is not part of the health findings.
+ */
 function otherClusterSteps({ state }: ClusterView): string[] {
   return state.statuses.flatMap((status) =>
     notesOf(status).filter(({ code }) => code === "other_cluster_fix")
@@ -134,7 +139,9 @@ function otherClusterSteps({ state }: ClusterView): string[] {
   );
 }
 
-/** The findings that the field `notes` contains, in addition to those from nodes' notes. */
+/**
+ * The codes of the health findings that are also listed in the `notes` field of the JSON output.
+ */
 const NOTED: readonly FindingCode[] = [
   "client_denied",
   "unreachable_from_client",
@@ -144,11 +151,14 @@ const NOTED: readonly FindingCode[] = [
   ...NOTE_CODES.filter((code) => code !== "one_copy" && code !== "witness_filling"),
 ];
 
-/** The page for people: the cluster, a line for each member, then the verdict. */
+/**
+ * Returns the text output of `raft status`: a cluster summary, the table of members, then the
+ * health result and notes.
+ */
 function pageOf(view: ClusterView, verdict: HealthVerdict, style: Style): string[] {
   const { cluster, clusterId, leader, term, commitIndex, machine } = view;
-  // The first line shows a missing leader, alarms have their own lines, and `changesUnderWay`
-  // shows a membership change.
+  // Skip findings that are shown elsewhere: a missing leader in the header, alarms on their own
+  // lines, and a membership change by `changesUnderWay`.
   const findings = verdict.findings.filter(({ code, message }) =>
     code !== "no_leader" && !(code === "membership_change" && view.joint) &&
     !view.alarmMessages.includes(message)
@@ -181,7 +191,6 @@ function pageOf(view: ClusterView, verdict: HealthVerdict, style: Style): string
   ];
 }
 
-/** `raft status` */
 export const status = declareCommand({
   name: "status",
   summary: "Show the members, the leader and replication progress",
@@ -217,13 +226,14 @@ export const status = declareCommand({
   },
 });
 
-/** The cluster as it is now. */
+/** Requests the status of all members once, and returns the result of `raft status`. */
 async function lookAtStatus(context: CommandContext, times: StatusOfAllOptions) {
   const cluster = await context.cluster();
   const probes = await cluster.statusOfAll(times);
   const view = viewCluster(probes);
   const { state, stuck, machine, witness } = view;
-  // A voter that is connected but does not respond may be paused. Only a read shows a quorum then.
+  // A voter that is connected to the cluster but did not respond may be paused. In that case,
+  // confirm the quorum with a read.
   const verdict = state.members.some(({ voter, presence }) => voter && presence === "connected")
     ? await confirmVerdict(context, { view, probes, times })
     : assessCluster(state);
@@ -276,7 +286,10 @@ function colored(status: HealthVerdict["status"], style: Style): string {
   return status === "degraded" ? style.yellow(status) : style.red(status);
 }
 
-/** What the clock of this machine may have to do with it that nobody answers. */
+/**
+ * Returns a reason and advice if the client certificate is not valid at the local time. A wrong
+ * local clock may then explain why no node responds.
+ */
 async function clockDoubts({ globals, runtime }: CommandContext): Promise<readonly string[]> {
   const files = tlsFilesOf(globals);
   if (files === undefined) return [];
@@ -284,7 +297,6 @@ async function clockDoubts({ globals, runtime }: CommandContext): Promise<readon
   return doubt === null ? [] : [doubt.reason, ...doubt.fix];
 }
 
-/** `raft health` */
 export const health = declareCommand({
   name: "health",
   summary: "Check cluster health; the exit code shows the result",
@@ -315,14 +327,13 @@ export const health = declareCommand({
         ...isHealthy || status === "unknown" ? [] : [capacityText(verdict)],
         ...fix.map((step) => `fix: ${step}`),
       ],
-      // Scripts compare the output for a healthy cluster with the single word.
+      // Print the fault tolerance on stderr, because scripts expect stdout to be exactly `healthy`.
       notes: isHealthy && !context.isJson ? [capacityText(verdict)] : [],
       exit: HEALTH_EXITS[status],
     };
   },
 });
 
-/** `raft leader` */
 export const leader = declareCommand({
   name: "leader",
   summary: "Show the current leader",

@@ -1,5 +1,5 @@
 /**
- * `raft top`: how much the cluster does, and how its members keep up.
+ * `raft top`: shows the live throughput, lag and latency of each member.
  *
  * @module
  */
@@ -16,17 +16,20 @@ import { alignColumns, type Style } from "../format/style.ts";
 
 const COLUMNS = ["id", "address", "role", "applied/s", "lag", "round trip", "leader contact", "up"];
 
-/** How far a node was when it was last looked at. */
+/** A node's applied index at one point in time. */
 interface Look {
   readonly atMs: number;
   readonly appliedIndex: number;
 }
 
-/** A member with what it does. */
+/** The measurements of one member, shown as one table row. */
 interface MemberLoad extends Pick<MemberView, "id" | "address" | "role" | "reachable" | "lag"> {
-  /** Left out for any other. */
+  /** Present only if the member is a spare (a standby node without a vote). */
   readonly spare?: true;
-  /** Entries a second since the last look; null at the first, and where it did not answer. */
+  /**
+   * Entries applied per second since the previous sample. Null on the first sample, if the member
+   * did not respond, and for a witness.
+   */
   readonly appliedPerSecond: number | null;
   readonly roundTripMs: number | null;
   readonly leaderContactAgeMs: number | null;
@@ -56,11 +59,11 @@ function rowOf(member: MemberLoad, view: ClusterView): string[] {
   ];
 }
 
-/** Looks again and again, and knows how it was before. */
+/** Keeps the previous sample of each member, in order to compute rates between refreshes. */
 class Observer {
   #looks = new Map<NodeId, Look>();
 
-  /** What has changed since the last look. */
+  /** Records a new sample from `statuses`, and returns the output for this refresh. */
   see(statuses: readonly MemberStatus[], atMs: number, style: Style): CommandResult {
     const view = viewCluster(statuses);
     const looks = new Map<NodeId, Look>();
@@ -109,12 +112,11 @@ class Observer {
 
 function rateOf(before: Look | undefined, now: Look | undefined): number | null {
   if (before === undefined || now === undefined || now.atMs <= before.atMs) return null;
-  // A node that has begun anew applies its log again.
+  // The applied index can decrease, because a restarted node replays its log.
   const entries = Math.max(0, now.appliedIndex - before.appliedIndex);
   return Math.round(entries * 1000 / (now.atMs - before.atMs));
 }
 
-/** `raft top` */
 export const top = declareCommand({
   name: "top",
   summary: "Show live throughput, lag and latency of each member",

@@ -1,5 +1,6 @@
 /**
- * Advice for where a node refuses a client, or is refused by it.
+ * Advice for "denied" errors, in which a node rejects the client or the client rejects the node's
+ * certificate.
  *
  * @module
  */
@@ -41,18 +42,22 @@ const WAYS_OUT: readonly (readonly [code: ReasonCode, fix: readonly string[]])[]
   ]],
 ];
 
-/** For a reason that nobody here knows. */
+/** The fallback advice for a reason code that is not listed above. */
 const CHECK = "check the endpoint, node id, cluster name and certificate (--tls-dir)";
 
-/** The way out of a refusal, by the reasons that were given. */
+/** Returns the steps that fix a denied connection, given its reason codes. */
 export function denialAdvice(reasons: readonly (ReasonCode | undefined)[]): readonly string[] {
   const known = WAYS_OUT.find(([code]) => reasons.includes(code));
   const fix = known?.[1] ?? [CHECK];
-  // A handshake goes by the clock of the system, whichever one the runtime has.
+  // Use the system clock, because the TLS handshake checks certificate dates against it even if the
+  // runtime has a different clock.
   return reasons.some(isAboutDates) ? [...fix, clockFix(new SystemClock().wallMs())] : fix;
 }
 
-/** The advice for a denied request, by the reasons of the error and of every endpoint. */
+/**
+ * Returns the advice for a denied request, based on the reason codes of the error and of every
+ * endpoint.
+ */
 export function denialAdviceFor(error: DeniedError): readonly string[] {
   const observations = requestReportOf(error)?.observations ?? [];
   const reasons = observations.map(({ failure }) => failure?.reasonCode);

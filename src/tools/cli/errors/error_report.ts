@@ -1,6 +1,6 @@
 /**
- * The report of whatever was thrown, for people and scripts: what happened, why, how to mend it,
- * and the exit code.
+ * Converts any thrown value into the CLI's error report, which has a message, the causes, the
+ * suggested fixes and an exit code. Also formats the report as text or JSON.
  *
  * @module
  */
@@ -54,57 +54,70 @@ import { fileFailureOf } from "./file_failure.ts";
 import { withRetryAdvice } from "./retry_advice.ts";
 import { unanswered } from "./unanswered.ts";
 
-/** What people and scripts are told about a failure. */
+/** The description of a failed command, printed as text or as JSON. */
 export interface ErrorReport {
   readonly exit: ExitCode;
-  /** The name of what went wrong, such as `no_quorum`. */
+  /** The name of the exit code, such as `no_quorum`. */
   readonly code: string;
   readonly applied: Applied;
   readonly message: string;
   readonly why: readonly string[];
   readonly fix: readonly string[];
   readonly retryable: boolean;
-  /** The id to repeat a command with, where its outcome is unknown. */
+  /** The id with which the write can be retried safely, if its outcome is unknown. */
   readonly requestId?: string;
 }
 
-/** What is known of the command that failed. */
+/** Facts about the failed command that affect its error report. */
 export interface FailedCommand {
-  /** Whether it would have changed the state of the cluster. */
+  /** True if the command changes the state of the cluster. */
   readonly isWrite: boolean;
-  /** True if it sends several writes, so that `--request-id` cannot repeat it. */
+  /**
+   * True if the command sends several writes, so that it cannot be retried with one `--request-id`.
+   */
   readonly hasManyRequests?: boolean;
   /** The value of `--request-id`, if the user gave one. */
   readonly requestId?: string;
-  /** What it is called, where it is known. */
+  /** The name of the command. Undefined if the error occurred before the command was identified. */
   readonly name?: string;
-  /** Whether it ends with the code of a program that it runs, so that its own must differ. */
+  /**
+   * True if the command exits with the exit code of a program that it runs. Its own failures then
+   * use code 125, so that scripts can distinguish them.
+   */
   readonly returnsProgramCode?: boolean;
 }
 
-/** What the errors of a class do not say themselves. */
+/**
+ * The report fields that are specified for an error class. `complete` fills in the remaining fields
+ * from the error.
+ */
 type Told = Partial<ErrorReport> & Pick<ErrorReport, "exit">;
 
 type Mapper = (error: Error, command: FailedCommand) => Told;
 
-/** The outcome of a rejected write. With a request id, it is known for this attempt only. */
+/**
+ * Returns the text for the outcome of a rejected write. If the write has a request id, the text
+ * covers only this attempt, because an earlier attempt may have been applied.
+ */
 function notApplied({ requestId }: FailedCommand): string {
   return requestId === undefined ? "your write was not applied" : "this attempt was not applied";
 }
 
-/** Why, as the report of the client says it, if the error carries one. */
 function lines(report: RequestReport | null): readonly string[] {
   return report?.why ?? [];
 }
 
-/** `2`, `2 or 3`, `2, 3 or 4`. */
+/** Formats ids as `2`, `2 or 3`, or `2, 3 or 4`. */
 export function listIds(ids: readonly number[], word: "and" | "or"): string {
   const last = ids.at(-1);
   const others = ids.slice(0, -1).join(", ");
   return others === "" ? `${last}` : `${others} ${word} ${last}`;
 }
 
-/** Those that are there are enough: what may keep them from a leader is the way between them. */
+/**
+ * Suggests checking the network between the nodes if a majority of the voters responded but has no
+ * leader. Otherwise returns an empty list.
+ */
 function joinMajority(report: RequestReport | null): readonly string[] {
   const ids = leaderlessMajority(report?.observations ?? []).flatMap(({ id }) => id ?? []);
   if (ids.length < 2) return [];
@@ -114,7 +127,10 @@ function joinMajority(report: RequestReport | null): readonly string[] {
   ];
 }
 
-/** The nodes that somebody has to start, as far as anybody knows them; learners are no quorum. */
+/**
+ * Returns advice that names the unreachable nodes to start. Learners are omitted, because they do
+ * not count towards the quorum.
+ */
 function startMissing(report: RequestReport | null): string {
   const missing = (report?.observations ?? []).filter(({ reached, voter }) =>
     !reached && voter !== false
@@ -127,7 +143,10 @@ function startMissing(report: RequestReport | null): string {
   return "wait for an election and try again, or connect to another node with -e; see: raft status";
 }
 
-/** Whether a leader and all voters answered, so that time alone was lacking. */
+/**
+ * True if a leader and all voters responded, which means that the request failed only because it
+ * timed out.
+ */
 function isSlow(report: RequestReport | null): boolean {
   if (report === null) return false;
   const { observations } = report;
@@ -135,7 +154,10 @@ function isSlow(report: RequestReport | null): boolean {
     observations.some(({ isLeader }) => isLeader);
 }
 
-/** The cluster has a leader, and this client has no way to it: no node needs to be started. */
+/**
+ * Builds the report for a cluster whose leader is running but unreachable from this client. The
+ * advice is about connectivity, because no node needs to be started.
+ */
 function leaderOutOfReach(
   { id, address }: EndpointObservation,
   report: RequestReport,
@@ -158,7 +180,10 @@ function leaderOutOfReach(
   };
 }
 
-/** The advice if no node that responded has joined a cluster yet; otherwise null. */
+/**
+ * Returns advice if none of the nodes that responded has joined a cluster yet. Otherwise returns
+ * null.
+ */
 function notJoinedAdvice(report: RequestReport | null): readonly string[] | null {
   const observations = report?.observations ?? [];
   const responded = observations.filter(({ reached }) => reached);
@@ -181,7 +206,8 @@ function noQuorum(error: Error, command: FailedCommand): Told {
     return leaderOutOfReach(lostLeader, report, command);
   }
   const isLed = isSlow(report);
-  // Without a report the error is the word of one node that was asked.
+  // Without a request report, the error is the response of a single node, so it does not prove that
+  // the cluster has no leader.
   const what = isLed
     ? "the leader did not respond in time"
     : report === null
@@ -205,7 +231,10 @@ function noQuorum(error: Error, command: FailedCommand): Told {
   };
 }
 
-/** Lists the nodes only if one is unreachable or none leads, which can cause the backlog. */
+/**
+ * Builds the report for an overloaded node or client. The report lists the nodes only if a voter is
+ * unreachable or there is no leader, because either can cause the backlog.
+ */
 function overloaded(error: Error): Told {
   const report = requestReportOf(error);
   const sharedCode = "no_quorum (exit 6) is also the code for a node or client that is too busy";
@@ -219,7 +248,10 @@ function overloaded(error: Error): Told {
   };
 }
 
-/** The failure and the advice of a stuck node; null if the error has another reason. */
+/**
+ * Returns the cause and the advice if the error reports a stuck node, which is a node whose state
+ * machine threw an exception at a log entry. Otherwise returns null.
+ */
 function stuckOf(error: Error & CodedReason): { reason: string; advice: string } | null {
   const [reason, advice] = error.reasonCode === "node_stuck" ? error.reasonArgs ?? [] : [];
   return reason === undefined || advice === undefined ? null : { reason, advice };
@@ -249,7 +281,10 @@ function unknownOutcome(error: Error, { hasManyRequests }: FailedCommand): Told 
   };
 }
 
-/** Stuck nodes have nothing against the request: to a script it is as if they were down. */
+/**
+ * Builds the report for a refused request. If the nodes are stuck at a log entry, the request
+ * itself is valid, so the report has the same retryable exit code as a missing quorum.
+ */
 function refused(error: Error, command: FailedCommand): Told {
   const stuck = stuckOf(error);
   const seeStatus = "check the cluster: raft status";
@@ -281,7 +316,10 @@ function unreachable(error: Error & CodedReason, command: FailedCommand): Told {
   };
 }
 
-/** The command was repeated: it had been applied, and what it answered then is gone. */
+/**
+ * Builds the report for a retry of a write that was already applied, but whose result is no longer
+ * in the deduplication cache.
+ */
 function answerForgotten(error: Error): Told {
   return {
     exit: ExitCode.failed,
@@ -291,7 +329,7 @@ function answerForgotten(error: Error): Told {
   };
 }
 
-/** Errors that any command may meet, by class. The first that fits decides. */
+/** Maps error classes to their report fields. The first matching class is used. */
 const mappers: readonly (readonly [abstract new (...args: never[]) => Error, Told | Mapper])[] = [
   [UsageError, (_, { name }) => ({ exit: ExitCode.usage, fix: [seeHelp(name)] })],
   [CommandFailure, (error) => {
@@ -388,16 +426,15 @@ const mappers: readonly (readonly [abstract new (...args: never[]) => Error, Tol
   [NetworkError, { exit: ExitCode.failed, retryable: true }],
   [InternalError, (error) => {
     const { cause, applied } = error as InternalError;
-    // Another state machine than the command is for has answered it.
+    // The cluster runs a different state machine than this command expects.
     if (cause instanceof ProtocolError && applied === "no") return { exit: ExitCode.refused };
     return { exit: ExitCode.failed, fix: ["see that node's log for details"] };
   }],
 ];
 
-/** What to do about something that should not have happened. */
 const REPORT_IT = "this is a bug: please report it with the output of raft version -o json";
 
-/** The message for an error that has no entry in {@linkcode mappers}. */
+/** Returns the message for an error that has no entry in {@linkcode mappers}. */
 function describeUnexpected(error: Error): string {
   if (error instanceof AssertionError) {
     return `an internal check failed, which is a bug in raft (${error.message})`;
@@ -406,7 +443,10 @@ function describeUnexpected(error: Error): string {
   return `${error.name}: ${error.message}`;
 }
 
-/** Joins what an error says and what is known of its kind. Its own way out is the better one. */
+/**
+ * Builds the full report from the error and the fields that are specified for its class. If the
+ * error has its own advice, that advice replaces the generic advice of the class.
+ */
 function complete(error: Error, told: Told, { returnsProgramCode }: FailedCommand): ErrorReport {
   const { why } = error as Error & Partial<Pick<ErrorReport, "why">>;
   const { message, fix } = saidOf(error);
@@ -414,7 +454,8 @@ function complete(error: Error, told: Told, { returnsProgramCode }: FailedComman
   return {
     applied: error instanceof RaftError ? error.applied : "no",
     message: commandWords(message),
-    // Where a node has answered, it does not matter who else could be reached.
+    // List the state of the endpoints only for retryable errors. If a node gave a final response,
+    // the other endpoints are irrelevant.
     why: why ?? (told.retryable === true ? lines(requestReportOf(error)) : []),
     retryable: false,
     ...told,
@@ -426,12 +467,7 @@ function complete(error: Error, told: Told, { returnsProgramCode }: FailedComman
   };
 }
 
-/**
- * The report for anything that was thrown.
- *
- * @param thrown What was caught.
- * @param command What is known of the command that threw it.
- */
+/** Returns the error report for any value that a command has thrown. */
 export function reportError(
   thrown: unknown,
   command: FailedCommand = { isWrite: false },
@@ -447,7 +483,7 @@ export function reportError(
   const stack = (error.stack ?? "").split("\n").slice(1, 4).map((line) => line.trim());
   return complete(error, {
     exit: ExitCode.failed,
-    // Whatever went wrong here may have done so after the command was carried out.
+    // An unexpected error may have occurred after the write was applied.
     ...(isDefect ? { applied: command.isWrite ? "unknown" as const : "no" as const } : {}),
     message: describeUnexpected(error),
     why: isDefect ? stack : [],
@@ -455,7 +491,7 @@ export function reportError(
   }, command);
 }
 
-/** The error document of `-o json`. */
+/** Returns the error document that `-o json` prints. */
 export function errorDocument(report: ErrorReport): { readonly error: JsonObject } {
   const { exit, code, applied, message, why, fix, retryable, requestId } = report;
   return {
@@ -472,10 +508,10 @@ export function errorDocument(report: ErrorReport): { readonly error: JsonObject
   };
 }
 
-/** The column at which the code stands on the first line, if the message leaves room. */
+/** The column at which the `[code, exit N]` tag starts, if the message is short enough. */
 const CODE_COLUMN = 66;
 
-/** Where the texts behind `why:` and `fix:` begin. */
+/** The column at which the text after `why:` and `fix:` starts. */
 const TEXT_COLUMN = 8;
 
 function block(label: string, texts: readonly string[], { width }: Style): string {
@@ -488,7 +524,7 @@ function block(label: string, texts: readonly string[], { width }: Style): strin
     .join("");
 }
 
-/** The error for people: what happened, why, how to mend it. */
+/** Formats the report as text in the `error / why / fix` layout. */
 export function formatErrorText(report: ErrorReport, style: Style): string {
   const label = "error:";
   const code = `[${report.code}, exit ${report.exit}]`;
@@ -503,5 +539,3 @@ export function formatErrorText(report: ErrorReport, style: Style): string {
   return `${style.red(style.bold(label))}${message}${gap}${style.dim(code)}\n` +
     block("why:", report.why, style) + block("fix:", report.fix, style);
 }
-
-// What a failed call to a file means to whoever ran the command.

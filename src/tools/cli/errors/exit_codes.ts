@@ -1,22 +1,21 @@
 /**
- * The exit codes of commands, which are a contract with every script, and the failure that carries
- * one.
+ * The exit codes of the CLI, and the error that carries an exit code. Scripts depend on these
+ * codes, so they must stay stable.
  *
  * @module
  */
 import type { Applied } from "../../../base/errors.ts";
 
-/** What a code is called, what it means, and whether a script may try again. */
+/** The documentation of one exit code: its name, its meaning, and whether a script may retry. */
 export interface ExitCodeMeaning {
   readonly code: number;
   readonly name: string;
   readonly meaning: string;
   readonly retry: string;
-  /** What to do about it, one step an element. */
+  /** The suggested actions, one per element. */
   readonly advice: readonly string[];
 }
 
-/** The codes by name. */
 export const ExitCode = {
   ok: 0,
   failed: 1,
@@ -29,22 +28,21 @@ export const ExitCode = {
   denied: 8,
   badData: 9,
   refused: 10,
-  /** These only where a command has run a program behind `--`, or was to. */
+  /** Codes 123 to 125 are used only by commands that run a program given after `--`. */
   lost: 123,
   notAcquired: 124,
   ownFailure: 125,
 } as const;
 
-/** One of the codes. */
 export type ExitCode = (typeof ExitCode)[keyof typeof ExitCode];
 
 /**
- * What a shell reports of a program that a broken pipe has ended: 128 and the number of SIGPIPE. So
- * ends what prints a copy of everything where its reader wanted no more of it.
+ * The exit code that a shell reports for a process killed by SIGPIPE (128 + 13). Commands such as
+ * `raft export` use it if the output pipe is closed before the output is complete.
  */
 export const BROKEN_PIPE_EXIT = 141;
 
-/** Every code, ascending. */
+/** Exit codes 0 to 10, in ascending order. */
 export const exitCodeMeanings: readonly ExitCodeMeaning[] = [
   {
     code: ExitCode.ok,
@@ -171,7 +169,7 @@ export const exitCodeMeanings: readonly ExitCodeMeaning[] = [
   },
 ];
 
-/** Codes that only appear behind `-- CMD`; the others are then those of CMD. */
+/** Exit codes that occur only with `-- CMD`. In that case, all other codes come from CMD itself. */
 const programExitCodes: readonly ExitCodeMeaning[] = [
   { code: ExitCode.lost, name: "lost", meaning: "With -- CMD: the lock or lease was lost" },
   {
@@ -184,34 +182,34 @@ const programExitCodes: readonly ExitCodeMeaning[] = [
   { code: 127, name: "command_not_found", meaning: "With -- CMD: the command does not exist" },
 ].map((code) => ({ ...code, retry: "it depends on the command", advice: [] }));
 
-/** Every code that has a name. */
+/** All documented exit codes, including the codes that occur only with `-- CMD`. */
 export const namedExitCodes: readonly ExitCodeMeaning[] = [
   ...exitCodeMeanings,
   ...programExitCodes,
 ];
 
-/** The name of a code, such as `no_quorum`. */
 export function exitCodeName(code: ExitCode): string {
   return namedExitCodes.find((meaning) => meaning.code === code)?.name ?? "failed";
 }
 
-/** What is known of a failed command. */
 export interface CommandFailureOptions extends ErrorOptions {
-  /** The code to end with. */
   readonly exit: ExitCode;
-  /** Whether it took effect; `no` unless told. */
+  /** Whether the command took effect. Default: `no`. */
   readonly applied?: Applied;
-  /** Why it failed, one line an element. */
+  /** The causes of the failure, one line per element. */
   readonly why?: readonly string[];
-  /** What to do about it, one step an element. */
+  /** The suggested actions, one per element. */
   readonly fix?: readonly string[];
-  /** Whether the same command may succeed later; false unless told. */
+  /** True if the same command may succeed later. Default: false. */
   readonly isRetryable?: boolean;
-  /** Whether the code is the same where a program was to run, which may use it too. */
+  /**
+   * True to use `exit` even if the command runs a program with `-- CMD`. By default, such a command
+   * exits with code 125 instead, because the program may use the same codes as the CLI.
+   */
   readonly keepsExit?: boolean;
 }
 
-/** A command that could not do what it was asked, and knows why: not found, a failed compare. */
+/** An expected failure of a command, such as a missing key or a failed comparison. */
 export class CommandFailure extends Error {
   override readonly name = "CommandFailure";
   readonly exit: ExitCode;
@@ -221,7 +219,7 @@ export class CommandFailure extends Error {
   readonly isRetryable: boolean;
   readonly keepsExit: boolean;
 
-  /** Creates the failure; `message` says what happened in one line. */
+  /** `message` describes the failure in one line. */
   constructor(message: string, options: CommandFailureOptions) {
     super(message, options);
     this.exit = options.exit;

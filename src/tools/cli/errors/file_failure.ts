@@ -1,5 +1,5 @@
 /**
- * A failed file operation as the failure of a command: the exit code, and the way out.
+ * Maps a failed file operation to an exit code and suggested fixes.
  *
  * @module
  */
@@ -7,15 +7,18 @@ import { BadDataError } from "../../../base/errors.ts";
 import { FileError, NO_WORKING_DIRECTORY, NoInodesError } from "../../../base/runtime/runtime.ts";
 import { ExitCode } from "./exit_codes.ts";
 
-/** What is said of it, besides the message, which names the file and the reason. */
+/**
+ * The exit code and the advice for a file error. The message, which names the file and the reason,
+ * comes from the error itself.
+ */
 export interface FileFailure {
   readonly exit: ExitCode;
   readonly fix: readonly string[];
-  /** Whether the same may succeed later; false unless told. */
+  /** True if the same operation may succeed later. Default: false. */
   readonly retryable?: boolean;
 }
 
-/** No error has more causes than that. */
+/** Maximum number of errors to examine in a `cause` chain. */
 const CAUSES_MAX = 8;
 
 const DISK_FULL: FileFailure = {
@@ -101,16 +104,23 @@ const FAILURES: ReadonlyMap<string, FileFailure> = new Map([
   }],
 ]);
 
-/** What is said where a call failed with `code`, the system's word; null where nothing is known. */
+/**
+ * Returns the exit code and the advice for a system error code such as `ENOENT`, or null for an
+ * unknown code.
+ */
 export function fileFailureFor(code: string): FileFailure | null {
   return FAILURES.get(code) ?? null;
 }
 
-/** What is said of an error that comes from a file; null where none does, or nothing is known. */
+/**
+ * Returns the exit code and the advice for the file error in the `cause` chain of `error`. Returns
+ * null if there is no file error or its code is unknown.
+ */
 export function fileFailureOf(error: Error): FileFailure | null {
   let cause: unknown = error;
   for (let depth = 0; depth < CAUSES_MAX && cause instanceof Error; depth += 1) {
-    // What stands there was read, and says more.
+    // The file was read but its contents are invalid. That error is more specific than any file
+    // error that it wraps.
     if (cause instanceof BadDataError) return null;
     if (cause instanceof NoInodesError) return NO_INODES;
     if (cause instanceof FileError) return FAILURES.get(cause.code) ?? null;

@@ -1,37 +1,41 @@
 /**
- * The first syntax error in JSON that people have written: its place, and what is wrong there. The
- * runtimes refuse such a text in words of their own, and not all of them say where.
+ * Finds the first syntax error in hand-written JSON, and reports its line and cause. The messages
+ * of `JSON.parse` differ between JavaScript runtimes, and some of them have no position.
  *
  * @module
  */
 
-/** What JSON is made of beside strings: a sign, or a word such as a number. */
+/** Matches a token other than a string: a punctuation mark, or unquoted text such as a number. */
 const TOKEN = /[{}[\],:]|[^\s{}[\],:"]+/y;
 
-/** What a string does not simply go on with. */
+/**
+ * Matches the characters that need special handling in a string: the closing quote, a backslash, a
+ * line break or a tab.
+ */
 const STRING_STOP = /["\\\n\r\t]/g;
 
-/** The most of a token that is repeated. */
+/** Maximum number of characters of a token to show in an error message. */
 const SHOWN_SIGNS_MAX = 40;
 
 const SPACE = /[ \t\r\n]*/y;
 
 const WORD = /^(?:true|false|null|-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?)$/;
 
-/** What may stand next. */
+/** The parser state: the kind of token that is valid next. */
 type Expected = "value" | "first value" | "key" | "first key" | "colon" | "comma" | "end";
 
-/** The first place that is no JSON. */
+/** A syntax error in a JSON text. */
 interface JsonFault {
-  /** Counted from 1. */
+  /** The line number, starting at 1. */
   readonly line: number;
-  /** What is wrong there. */
   readonly reason: string;
 }
 
 /**
- * The token at `position`; of a string without its end the quote alone. Values may have megabytes:
- * one pattern for a whole string would exceed the memory that the runtimes give to a match.
+ * Returns the token at `position`. For an unterminated string, returns only the opening quote.
+ *
+ * Strings are scanned in a loop because they can be megabytes long. A single regular expression for
+ * a whole string would exceed the runtime's memory limit for a match.
  */
 export function tokenAt(text: string, position: number): string {
   if (text[position] !== '"') {
@@ -47,7 +51,7 @@ export function tokenAt(text: string, position: number): string {
   }
 }
 
-/** Why a token is none that may stand here, behind the one before it. */
+/** Returns the error message for a token that is not valid after the token `previous`. */
 function reasonFor(token: string, expected: Expected, previous: string): string {
   if (/^(?:\/\/|\/\*|#)/.test(token)) return "JSON does not allow comments";
   if (token.startsWith("'")) return 'strings must use double quotes: "…"';
@@ -69,7 +73,10 @@ function reasonFor(token: string, expected: Expected, previous: string): string 
   return `${token} must be in double quotes`;
 }
 
-/** What may follow a token, or null where it may not stand here; `open` are the brackets. */
+/**
+ * Returns the parser state after `token`, or null if the token is not valid here. Updates `open`,
+ * the stack of open brackets.
+ */
 function step(token: string, expected: Expected, open: string[]): Expected | null {
   const after = (): Expected => open.length === 0 ? "end" : "comma";
   const isText = token.startsWith('"') && token.length > 1;
@@ -92,7 +99,7 @@ function step(token: string, expected: Expected, open: string[]): Expected | nul
   return isText || WORD.test(token) ? after() : null;
 }
 
-/** Where a text ends to be JSON; null where nothing is found. */
+/** Returns the first syntax error in `text`, or null if none is found. */
 function findJsonFault(text: string): JsonFault | null {
   const open: string[] = [];
   let expected: Expected = "value";
@@ -124,7 +131,10 @@ function findJsonFault(text: string): JsonFault | null {
   return { line: lineAt(text.trimEnd().length), reason };
 }
 
-/** Why `text` cannot be read, with the line; `error` is what the runtime has thrown. */
+/**
+ * Describes the syntax error in `text`, with its line number. If no syntax error is found, returns
+ * the message of `error`, which is the error that `JSON.parse` threw.
+ */
 export function describeJsonFault(text: string, error: unknown): string {
   const fault = findJsonFault(text);
   if (fault !== null) return `line ${fault.line}: ${fault.reason}`;

@@ -1,7 +1,9 @@
 /**
- * The report of a failed write that has a `--request-id`. The exit code describes this attempt,
- * which may be the first. If it is a retry, an earlier attempt may still be applied, so the report
- * must not suggest that the write is safe to send without the id.
+ * Adds retry advice to the error report of a failed write that has a `--request-id`.
+ *
+ * The exit code describes only the current attempt. If that attempt is a retry, an earlier attempt
+ * may still be applied. The report must therefore not suggest that the write is safe to send
+ * without the id.
  *
  * @module
  */
@@ -19,7 +21,10 @@ interface AttemptReport {
   readonly requestId?: string;
 }
 
-/** The failures that reject an attempt before the cluster has looked up its id. */
+/**
+ * The exit codes of failures that reject an attempt before the cluster has looked up its request
+ * id.
+ */
 const REJECTIONS: readonly ExitCode[] = [
   ExitCode.unreachable,
   ExitCode.noQuorum,
@@ -33,7 +38,8 @@ export function withRetryAdvice<Report extends AttemptReport>(
   { error, requestId }: { readonly error: Error; readonly requestId: string | undefined },
 ): Report {
   if (requestId === undefined || !isRejectedAttempt(error, report.exit)) return report;
-  // The program prints an id only after an unknown outcome, so this was not the first attempt.
+  // The CLI prints a generated request id only after an unknown outcome. An id in that format
+  // therefore means that this attempt is a retry.
   const isRetry = parseRequestId(requestId) !== null;
   return {
     ...report,
@@ -51,7 +57,10 @@ export function withRetryAdvice<Report extends AttemptReport>(
   };
 }
 
-/** True if an error leaves the outcome of earlier attempts with the same id open. */
+/**
+ * True if this attempt was rejected, but an earlier attempt with the same request id may have been
+ * applied.
+ */
 function isRejectedAttempt(error: Error, exit: ExitCode): boolean {
   return error instanceof RaftError && error.applied === "no" && REJECTIONS.includes(exit) &&
     error.code !== "too_large" && error.reasonCode !== "request_id_reused";

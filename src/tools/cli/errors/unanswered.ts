@@ -1,25 +1,28 @@
 /**
- * The error reports for where no node serves a client: none answers, or those that do are not
- * ready, or have other clusters than the one that is wanted.
+ * Error messages and advice for a request that no node could serve. Either no node responded, or
+ * the nodes that responded are not ready or belong to other clusters.
  *
  * @module
  */
 import type { ProbeFailure, ProbeFailureCode } from "../../../client/pending/probe_failure.ts";
 
-/** What is wrong, to go in front of what became of the request, and the way out. */
+/** A summary of the problem (`what`), which starts the error message, and the suggested fixes. */
 export interface Unanswered {
   readonly what: string;
   readonly fix: readonly string[];
 }
 
-/** Why a node did not respond, for a line that already names its address. */
+/**
+ * Describes why a node did not respond. The text omits the node's address, because the caller
+ * prints it.
+ */
 export function describeFailure(failure: ProbeFailure | null): string {
   if (failure === null) return "no response";
   const { code, detail } = failure;
   return code === "uninitialized" ? `not ready: This node has no id yet: ${detail}` : detail;
 }
 
-/** Chooses the report by the failures of the endpoints. */
+/** Returns the summary and the advice that match the failure codes of the endpoints. */
 export function unanswered(codes: readonly (ProbeFailureCode | undefined)[]): Unanswered {
   if (codes.includes("cluster_not_on_port")) {
     return {

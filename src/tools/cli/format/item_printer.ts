@@ -1,31 +1,34 @@
 /**
- * Results that come item by item, such as the entries of a log.
+ * Streaming output for results that consist of many items, such as log entries.
  *
  * @module
  */
 import type { OutputStream } from "../../../base/runtime/process.ts";
 import { formatField, formatJson, type JsonObject, NoSuchFieldError, readField } from "./json.ts";
 
-/** How items are printed. */
 export interface ItemOptions {
   readonly format: "text" | "json" | "table";
-  /** Print this field alone. */
+  /** The value of `--field`. If set, only this field of each item is printed. */
   readonly field: string | undefined;
 }
 
-/** One of many things that a command prints; only the form that is asked for is made. */
+/**
+ * One item of a result. Both representations are functions, so that only the requested one is
+ * computed.
+ */
 export interface Item {
   readonly document: () => JsonObject;
   readonly line: () => string;
 }
 
-/** How many characters of items are written at once. */
+/** Number of buffered characters at which the buffer should be flushed. */
 const ITEMS_TEXT_MAX = 64 * 1024;
 
 /**
- * Prints a result that comes item by item and may be larger than memory: a line of text, a JSON
- * document or one field of it for each. As a table it is lines of text. Items that do not have the
- * field are left out; that none has it is an error.
+ * Prints a result item by item, so that the result may be larger than memory. Each item is printed
+ * as a line of text, a JSON document or a single field. The `table` format is the same as `text`.
+ *
+ * With `--field`, items that lack the field are skipped. It is an error if no item has the field.
  */
 export class ItemPrinter {
   readonly #output: OutputStream;
@@ -34,23 +37,22 @@ export class ItemPrinter {
   #hasField = false;
   #missing: NoSuchFieldError | null = null;
 
-  /** Prints nothing yet. */
   constructor(output: OutputStream, options: ItemOptions) {
     this.#output = output;
     this.#options = options;
   }
 
-  /** Whether a `flush` is due before the next item. */
+  /** True if the caller should call `flush` before it adds the next item. */
   get isFull(): boolean {
     return this.#text.length >= ITEMS_TEXT_MAX;
   }
 
-  /** Whether nobody reads any more: the rest need not be made. */
+  /** True if the reader has closed the output pipe, so that the caller can stop producing items. */
   get isAbandoned(): boolean {
     return this.#output.readerIsGone;
   }
 
-  /** Takes an item, of which only the form that is asked for is made. */
+  /** Formats an item and appends it to the buffer. */
   add(item: Item): void {
     const { field, format } = this.#options;
     if (field !== undefined) this.#addField(item.document(), field);
@@ -58,7 +60,7 @@ export class ItemPrinter {
     else this.#text += `${item.line()}\n`;
   }
 
-  /** Writes what was taken; resolves when more may come. */
+  /** Writes the buffered items. Resolves when the stream can accept more output. */
   async flush(): Promise<void> {
     if (this.#missing !== null && !this.#hasField) throw this.#missing;
     const text = this.#text;

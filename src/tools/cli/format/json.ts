@@ -1,5 +1,5 @@
 /**
- * JSON documents, and the field of one that `--field` names.
+ * Formats JSON output, and extracts the field that `--field` selects.
  *
  * @module
  */
@@ -9,18 +9,17 @@ import { fromBase64 } from "../bytes_text.ts";
 
 export type { Json, JsonObject };
 
-/** Whether a value is an object with fields. */
 export function isJsonObject(value: Json | undefined): value is JsonObject {
   return typeof value === "object" && value !== null && !Array.isArray(value);
 }
 
-/** A field that a result does not have. */
+/** Thrown if `--field` names a field that the result does not have. */
 export class NoSuchFieldError extends Error {
   override readonly name = "NoSuchFieldError";
-  /** What to ask for instead. */
+  /** Suggestions for the user: the closest field name, and the list of available fields. */
   readonly fix: readonly string[];
 
-  /** Creates the error for the part of the path that does not exist. */
+  /** `part` is the segment of `path` that does not exist. */
   constructor(path: string, part: string, available: readonly string[]) {
     super(`Cannot print field "${path}": the result has no field "${part}"`);
     const near = nearestMatch(part, available);
@@ -33,13 +32,18 @@ export class NoSuchFieldError extends Error {
   }
 }
 
-/** The names that one step further may go. */
+/**
+ * Returns the keys of an object or the indexes of an array. Returns an empty list for other values.
+ */
 function namesIn(value: Json): string[] {
   if (Array.isArray(value)) return value.map((_, position) => String(position));
   return isJsonObject(value) ? Object.keys(value) : [];
 }
 
-/** Fields that are text or base64, each with the one beside it that says which. */
+/**
+ * Maps each field that can hold either text or base64 to the sibling field that specifies its
+ * encoding.
+ */
 const ENCODINGS: ReadonlyMap<string, string> = new Map([
   ["key", "keyEncoding"],
   ["value", "encoding"],
@@ -47,8 +51,8 @@ const ENCODINGS: ReadonlyMap<string, string> = new Map([
 ]);
 
 /**
- * The bytes at a path, where a document holds them as base64 because they are not UTF-8; null
- * where the field says what it is.
+ * Returns the decoded bytes of the field at `path` if the field is base64-encoded, which is the
+ * case for data that is not valid UTF-8. Otherwise returns null.
  */
 export function readFieldBytes(document: JsonObject, path: string): Uint8Array | null {
   const parts = partsOf(path);
@@ -64,12 +68,7 @@ function partsOf(path: string): string[] {
   return path.replaceAll(/\[(\d+)\]/g, ".$1").split(".").filter((part) => part !== "");
 }
 
-/**
- * The value at a path such as `leader.id` or `members.0.address` (also `members[0].address`).
- *
- * @param document Where to look.
- * @param path The names from the outside in.
- */
+/** Returns the value at a path such as `leader.id`, `members.0.address` or `members[0].address`. */
 export function readField(document: JsonObject, path: string): Json {
   let value: Json = document;
   for (const part of partsOf(path)) {
@@ -84,12 +83,14 @@ export function readField(document: JsonObject, path: string): Json {
   return value;
 }
 
-/** A JSON document: on one line for programs, indented on a terminal. */
+/** Serializes a document as JSON: indented for a terminal, and otherwise on one line. */
 export function formatJson(document: Json, isTerminal: boolean): string {
   return `${JSON.stringify(document, null, isTerminal ? 2 : undefined)}\n`;
 }
 
-/** One field: text as it is, everything else as JSON. */
+/**
+ * Formats the value of `--field`. A string is printed without quotes, and any other value as JSON.
+ */
 export function formatField(value: Json): string {
   return typeof value === "string" ? `${value}\n` : `${JSON.stringify(value)}\n`;
 }

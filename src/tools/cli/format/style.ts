@@ -1,14 +1,14 @@
 /**
- * Text for people at a terminal: colours, lines broken at its edge, and columns.
+ * Text formatting for terminals: colours, line wrapping and column alignment.
  *
  * @module
  */
 import type { OutputStream } from "../../../base/runtime/process.ts";
 
-/** How text is decorated. */
+/** The colour functions and the line width for one output stream. */
 export interface Style {
   readonly isColored: boolean;
-  /** The columns of the terminal that the text goes to; Infinity for a pipe or a file. */
+  /** The terminal width in columns. Infinity for a pipe or a file. */
   readonly width: number;
   bold(text: string): string;
   dim(text: string): string;
@@ -24,7 +24,6 @@ function decorate(isColored: boolean, code: number): (text: string) => string {
   return (text) => `\x1b[${code}m${text}\x1b[${end}m`;
 }
 
-/** A style with or without colour, for so many columns. */
 export function createStyle(isColored: boolean, width = Infinity): Style {
   return {
     isColored,
@@ -38,13 +37,16 @@ export function createStyle(isColored: boolean, width = Infinity): Style {
   };
 }
 
-/** What decides about colour. */
+/** The settings that determine whether the output is coloured. */
 export interface ColorChoice {
   readonly color: "auto" | "always" | "never";
   readonly environment: Readonly<Record<string, string | undefined>>;
 }
 
-/** The style for a stream: the flag decides, then NO_COLOR and FORCE_COLOR, then the terminal. */
+/**
+ * Returns the style for a stream. Colour is determined by `--color` first, then by NO_COLOR and
+ * FORCE_COLOR, and finally by whether the stream is a terminal.
+ */
 export function styleFor(stream: OutputStream, choice: ColorChoice): Style {
   return createStyle(isColored(stream, choice), stream.isTerminal ? stream.columns : Infinity);
 }
@@ -56,36 +58,41 @@ function isColored(stream: OutputStream, { color, environment }: ColorChoice): b
   return stream.isTerminal && environment["TERM"] !== "dumb";
 }
 
-// Lines are broken between words. A command that must be broken goes on behind a backslash, so that
-// it can be copied as it stands.
+// Lines are wrapped between words. A wrapped shell command gets a backslash at each line break, so
+// that it still works after copy and paste.
 
-/** How to break a line. */
 export interface WrapOptions {
-  /** The columns that there are; Infinity breaks nothing. */
+  /** The maximum line width in columns. Infinity disables wrapping. */
   readonly width: number;
-  /** What stands before the line already. */
+  /** Number of columns already used on the first line. Default: 0. */
   readonly used?: number;
-  /** The spaces in front of the lines that follow. */
+  /** Number of spaces at the start of each continuation line. */
   readonly indent: number;
 }
 
-/** What stands before a command: the spaces of a line of its own, or a sentence and its colon. */
+/**
+ * Matches the text before a shell command in a message: either indentation, or a sentence that ends
+ * with a colon.
+ */
 const BEFORE_COMMAND = /^(?: {2,}|.*: )(?=(?:chown|export|raft) )/;
 
-/** The words of a shell, with what is quoted in one piece. */
+/** Matches one shell argument, including any quoted spaces. */
 const SHELL_WORDS = /(?:'[^']*'|"[^"]*"|[^\s'"]|['"])+/g;
 
-/** Breaks a line of prose; a word that is longer than a line stays whole. */
+/** Wraps a line of prose. A word that is longer than the line width is not split. */
 export function wrapText(line: string, options: WrapOptions): string {
   return wrap(line, { ...options, commandAt: Infinity });
 }
 
-/** Breaks a line that is a command to copy. */
+/** Wraps a shell command, with a backslash at each line break. */
 export function wrapCommand(line: string, options: WrapOptions): string {
   return wrap(line, { ...options, commandAt: 0 });
 }
 
-/** Breaks a line of a message, which may end with a command to copy. */
+/**
+ * Wraps a line of a message. If the line ends with a shell command, that part is wrapped with
+ * backslashes.
+ */
 export function wrapMessage(line: string, options: WrapOptions): string {
   const commandAt = BEFORE_COMMAND.exec(line)?.[0].length ?? Infinity;
   return wrap(line, { ...options, commandAt });
@@ -101,7 +108,8 @@ function wrap(
   let room = width - used;
   const place = (word: string, isInCommand: boolean, isLast: boolean): void => {
     const isFirst = current.trim() === "";
-    // With the space before the word, and " \\" behind it where the command goes on.
+    // Count the space before the word. If the command continues, also reserve two columns for a
+    // space and a backslash.
     const needed = columnsOf(current) + 1 + columnsOf(word) + (isInCommand && !isLast ? 2 : 0);
     if (isFirst || needed <= room) {
       current += isFirst ? word : ` ${word}`;
@@ -113,15 +121,15 @@ function wrap(
   };
   for (const word of line.slice(0, commandAt).match(/\S+/g) ?? []) place(word, false, false);
   const command = line.slice(commandAt).match(SHELL_WORDS) ?? [];
-  // The command itself may begin on the next line.
+  // A line break before the first word of the command needs no backslash.
   command.forEach((word, i) => place(word, i > 0, i === command.length - 1));
   return [...lines, current].join("\n");
 }
 
-/** The column in which the texts behind labels begin. */
+/** The column at which the text after a label starts. */
 const LABELED_COLUMN = 10;
 
-/** Texts behind their labels, one a line; what the terminal has no room for goes on below. */
+/** Formats each row as a label followed by its text. Long texts wrap onto indented lines. */
 export function labeledLines(
   rows: readonly (readonly [label: string, text: string])[],
   { width }: Style,
@@ -132,17 +140,16 @@ export function labeledLines(
     .join("\n");
 }
 
-/** How many columns a text takes, as far as its characters take one each; colours take none. */
+/**
+ * Returns the display width of a text, ignoring colour codes. Assumes that each character is one
+ * column wide.
+ */
 export function columnsOf(text: string): number {
   // deno-lint-ignore no-control-regex
   return [...text.replace(/\x1b\[\d+m/g, "")].length;
 }
 
-/**
- * Columns of text, aligned; the last one is not padded.
- *
- * @param rows The cells; the first row is the heading where there is one.
- */
+/** Formats rows of cells as aligned columns. The last column is not padded. */
 export function alignColumns(rows: readonly (readonly string[])[]): string {
   const widths: number[] = [];
   for (const row of rows) {

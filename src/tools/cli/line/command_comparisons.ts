@@ -4,10 +4,9 @@
  * @module
  */
 
-/** The heading of the tables. */
 export const COMPARISON_HEADING = "Which command do I use?";
 
-/** One table. */
+/** A table that lists similar commands and the purpose of each. */
 export interface CommandComparison {
   readonly title: string;
   /** The commands and command groups whose help shows the table. */
@@ -15,7 +14,6 @@ export interface CommandComparison {
   readonly rows: readonly (readonly [command: string, purpose: string])[];
 }
 
-/** All tables. */
 export const commandComparisons: readonly CommandComparison[] = [
   {
     title: "Taking a node out of service",
@@ -69,7 +67,7 @@ export const commandComparisons: readonly CommandComparison[] = [
   },
 ];
 
-/** The table for a command or a command group, if it has one. */
+/** Returns the comparison table for a command or a command group, if it has one. */
 export function comparisonFor(name: string): CommandComparison | undefined {
   return commandComparisons.find(({ shownFor }) =>
     shownFor.some((shown) => name === shown || name.startsWith(`${shown} `))

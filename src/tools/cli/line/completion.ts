@@ -1,6 +1,6 @@
 /**
- * TAB completion, made from the declarations of the commands: scripts for shells, and the same
- * within `raft shell`.
+ * Tab completion, generated from the command declarations. Provides completion scripts for bash,
+ * zsh and fish, and the completion inside `raft shell`.
  *
  * @module
  */
@@ -12,30 +12,33 @@ import { shownFlags } from "./flag_sections.ts";
 import { helpTopics } from "./help.ts";
 import { nextWords } from "./parser.ts";
 
-/** The shells that there is a script for. */
 export const completionShells = ["bash", "zsh", "fish"] as const;
 
-/** One of the shells. */
 export type CompletionShell = (typeof completionShells)[number];
 
-/** The command that takes the name of another one. */
+/**
+ * The `help` command needs special handling, because its arguments are the names of other commands.
+ */
 const HELP = "help";
 
-/** What may follow some words. */
+/** The completions that are available after one command or command group. */
 interface Node {
-  /** The words before it, such as `wait leader`; empty at the start. */
+  /** The command name typed so far, such as `wait leader`. Empty at the top level. */
   readonly path: string;
-  /** Words that may come next, with what they do. */
+  /** The subcommands or argument values that can follow, each with its description. */
   readonly words: readonly (readonly [string, string])[];
   /**
-   * Whether an argument names a file: by itself, behind an `@` as a value does, or as a program
-   * behind `--`.
+   * How file names are completed for the command's arguments:
+   * - `none`: the arguments are not files.
+   * - `named`: an argument is a file or a directory.
+   * - `behind_at`: a value can be given as `@FILE`.
+   * - `program`: a program follows `--`.
    */
   readonly files: "none" | "named" | "behind_at" | "program";
   readonly flags: readonly SettingField[];
 }
 
-/** The choices of the first argument that has some. */
+/** Returns the allowed values of the first argument that has a fixed list of choices. */
 function argumentWords(command: Command): (readonly [string, string])[] {
   const choices = fieldsOf(command.arguments).find((field) => field.choices)?.choices ?? [];
   return choices.map((word) => [word, ""] as const);
@@ -53,7 +56,9 @@ function filesOf(command: Command): Node["files"] {
   return takesBytes ? "behind_at" : "none";
 }
 
-/** Every place where TAB may be pressed. */
+/**
+ * Returns the completions for the top level, and for every command group, command and `help GROUP`.
+ */
 function nodesOf(commands: readonly Command[]): Node[] {
   const globals = shownFields(globalSettings);
   const groups = new Map<string, [string, string][]>();
@@ -69,7 +74,7 @@ function nodesOf(commands: readonly Command[]): Node[] {
       flags: [...shownFlags(command), ...globals],
     };
   });
-  // Some groups are commands themselves, such as `lock` beside `lock ls`.
+  // Some groups are also commands. For example, both `lock` and `lock ls` exist.
   const groupNodes = [...groups].map(([path, words]): Node => {
     const own = leaves.find((leaf) => leaf.path === path);
     return { path, flags: globals, files: "none", ...own, words: [...own?.words ?? [], ...words] };
@@ -92,7 +97,7 @@ function nodesOf(commands: readonly Command[]): Node[] {
   ];
 }
 
-/** Flags whose values TAB knows, each once. */
+/** Returns the flags that have a fixed list of choices, without duplicates. */
 function choiceFlags(nodes: readonly Node[]): SettingField[] {
   const byFlag = new Map<string, SettingField>();
   for (const field of nodes.flatMap(({ flags }) => flags)) {
@@ -101,7 +106,7 @@ function choiceFlags(nodes: readonly Node[]): SettingField[] {
   return [...byFlag.values()];
 }
 
-/** Flags that name a file or a directory. */
+/** Returns the flags whose value is a file or a directory. */
 function pathFlags(nodes: readonly Node[]): string[] {
   const fields = nodes.flatMap(({ flags }) => flags);
   const paths = fields.filter(namesPath);
@@ -116,8 +121,8 @@ function valueCases(nodes: readonly Node[], reply: (words: string) => string): s
 }
 
 /**
- * Finds the path of a node: the words of the line that name a command, joined. A variable of that
- * name would be where zsh looks for programs.
+ * Returns shell code that collects the command name typed so far in the variable `named`. The
+ * variable cannot be called "path", because zsh ties that name to `$PATH`.
  */
 function pathLoop(nodes: readonly Node[]): string {
   const names = nodes.filter(({ path }) => path !== "").map(({ path }) => `"${path}"`).join("|");
@@ -141,7 +146,10 @@ function nodeCases(nodes: readonly Node[]): string {
   }).join("\n");
 }
 
-/** An equals sign is a word of its own in `COMP_WORDS`. */
+/**
+ * Returns the bash script. Bash splits `--flag=value` into three elements of `COMP_WORDS`, so the
+ * script looks for the flag before the `=`.
+ */
 function bashScript(nodes: readonly Node[]): string {
   return `# TAB completion of raft for bash
 _raft_files() {
@@ -185,7 +193,7 @@ complete -F _raft raft
 `;
 }
 
-/** Words with what they do, as `_describe` of zsh takes them. */
+/** Formats completions and their descriptions as an array for zsh's `_describe`. */
 function zshList(words: Node["words"]): string {
   const quoted = words.map(([word, summary]) => summary === "" ? word : `${word}:${summary}`);
   return `(${quoted.map((one) => `'${one.replaceAll("'", "'\\''")}'`).join(" ")})`;
@@ -195,7 +203,11 @@ function zshFlags(fields: readonly SettingField[]): string {
   return zshList(fields.map(({ flag, summary }) => [`--${flag}`, summary] as const));
 }
 
-/** The flags that all commands have are said once; one may mean something else by such a flag. */
+/**
+ * Returns the zsh `case` branch of each command. Global flags are omitted, because the script lists
+ * them once for all commands. A command's own flag is included even if it has the name of a global
+ * flag.
+ */
 function zshCases(nodes: readonly Node[]): string {
   const globals = new Set(shownFields(globalSettings).map(({ flag, summary }) => flag + summary));
   return nodes.map(({ path, words, flags, files }) => {
@@ -243,7 +255,7 @@ compdef _raft raft
 `;
 }
 
-/** A word inside single quotes of fish. */
+/** Quotes a string for fish. */
 function fishQuote(text: string): string {
   return `'${text.replaceAll("\\", "\\\\").replaceAll("'", "\\'")}'`;
 }
@@ -262,7 +274,7 @@ function fishFlag(field: SettingField, condition: string): string {
   ].filter((part) => part !== "").join(" ");
 }
 
-/** The files behind the `@` of a value that begins with one. */
+/** Fish code that completes the file name in a value of the form `@FILE`. */
 const FISH_AT = "(string match -q '@*' -- (commandline -ct); and " +
   "printf '@%s\\n' (__fish_complete_path (string sub -s 2 -- (commandline -ct))))";
 
@@ -278,7 +290,7 @@ function fishScript(nodes: readonly Node[]): string {
     const command = path.split(" ").map((word) => `__fish_seen_subcommand_from ${word}`);
     const seen = [
       ...command,
-      // Behind `log info` the other words of `log` are none of its arguments.
+      // After a subcommand such as `log info`, do not offer the other subcommands of `log`.
       ...(groups.has(path) ? [`not __fish_seen_subcommand_from ${namesOf(words)}`] : []),
     ].join("; and ");
     const condition = `-n ${fishQuote(path === "" ? "__fish_use_subcommand" : seen)}`;
@@ -298,22 +310,17 @@ function fishScript(nodes: readonly Node[]): string {
   return `${lines.join("\n")}\n`;
 }
 
-/**
- * The script for a shell.
- *
- * @param shell Which shell.
- * @param commands The commands that there are, loaded.
- */
+/** Returns the completion script for a shell. */
 export function completionScript(shell: CompletionShell, commands: readonly Command[]): string {
   const nodes = nodesOf(commands);
   const scripts = { bash: bashScript, zsh: zshScript, fish: fishScript };
   return scripts[shell](nodes);
 }
 
-/** Finds keys that begin with a text. */
+/** Returns the keys in the key-value store that start with `prefix`. */
 export type FindKeys = (prefix: string) => Promise<readonly string[]>;
 
-/** Commands of the shell itself. */
+/** The commands that exist only inside `raft shell`. */
 const SHELL_WORDS = ["exit"];
 
 async function completeArgument(
@@ -337,10 +344,9 @@ async function completeArgument(
 }
 
 /**
- * What TAB offers behind a text: commands, flags, choices, keys.
+ * Returns the tab completions for a line in `raft shell`: commands, flags, choices or keys.
  *
- * @param text What stands before the cursor.
- * @param options Where to look.
+ * @param text The text before the cursor.
  */
 export async function completeLine(
   text: string,

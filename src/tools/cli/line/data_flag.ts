@@ -1,6 +1,7 @@
 /**
- * `--data DIR` as another spelling of a `DIR` argument, which is always a data directory. The flag
- * is not a setting, so `RAFT_DATA` and the configuration file never supply the argument.
+ * Accepts `--data DIR` as an alternative to a positional `DIR` argument, which is always a data
+ * directory. The flag is not a setting, so `RAFT_DATA` and the configuration file never supply the
+ * argument.
  *
  * @module
  */
@@ -18,7 +19,7 @@ function directoryArgument(command: Command): SettingField | undefined {
   return fieldsOf(command.arguments).find(({ placeholder }) => placeholder === "DIR");
 }
 
-/** The `--data` flag if the command has a `DIR` argument, and otherwise an empty list. */
+/** Returns the `--data` flag if the command has a `DIR` argument, and otherwise an empty list. */
 export function dataFlagOf(command: Command): readonly SettingField[] {
   return directoryArgument(command) === undefined ? [] : fieldsOf(dataSettings);
 }
@@ -26,7 +27,7 @@ export function dataFlagOf(command: Command): readonly SettingField[] {
 /**
  * Moves the values of `--data` from the flags to the `DIR` argument.
  *
- * @throws {UsageError} If the command takes one directory and the line has several.
+ * @throws {UsageError} If the command accepts one directory but the user gave several.
  */
 export function applyDataFlag(
   command: Command,

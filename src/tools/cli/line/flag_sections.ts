@@ -1,5 +1,6 @@
 /**
- * The flags of a command, in the sections that help, the man page and the reference show.
+ * Groups the flags of a command into sections for the help pages, the man page and the CLI
+ * reference.
  *
  * @module
  */
@@ -10,19 +11,18 @@ import { startTopics } from "../../../core/config/start_topics.ts";
 import type { Command } from "../command.ts";
 import { dataFlagOf } from "./data_flag.ts";
 
-/** Flags that are listed together. */
 export interface FlagSection {
-  /** Null if the flags of the command are not grouped by topic. */
+  /** The section heading. Null if the flags of the command are not grouped by topic. */
   readonly topic: string | null;
   readonly fields: readonly SettingField[];
 }
 
-/** The visible flags of a command, without the global flags. */
+/** Returns the visible flags of a command, without the global flags. */
 export function shownFlags(command: Command): SettingField[] {
   return [...dataFlagOf(command), ...shownFields(command.options)];
 }
 
-/** The sections of a command. The list is empty if the command has no flags. */
+/** Returns the flags of a command in sections. The list is empty if the command has no flags. */
 export function flagSections(command: Command): FlagSection[] {
   const fields = shownFlags(command);
   if (command.options !== startSettings) return fields.length > 0 ? [{ topic: null, fields }] : [];

@@ -1,5 +1,5 @@
 /**
- * Help pages, made from the declarations of the commands.
+ * Generates the help pages from the command declarations.
  *
  * @module
  */
@@ -20,10 +20,10 @@ import { flagSections } from "./flag_sections.ts";
 import { adviceFor } from "./mistaken_words.ts";
 import { usageLine } from "../settings/usage_line.ts";
 
-/** How wide a page is at most. */
+/** Maximum width of a help page, in columns. */
 const WIDTH_MAX = 96;
 
-/** What the overview shows for a start. */
+/** The examples in the "FIRST STEPS" section of `raft help`. */
 const firstSteps: Examples = {
   "raft demo": "run three local nodes and watch them survive a crash",
   "raft start --id 1 --bootstrap": "start a single-node cluster",
@@ -31,39 +31,38 @@ const firstSteps: Examples = {
   "raft get greeting": "read it back",
 };
 
-/** The order in which the sources of a setting apply. */
+/** Help text that explains which source of a setting takes precedence. */
 export const PRECEDENCE =
   "A flag overrides an environment variable, which overrides the --config file, which overrides " +
   "the default.";
 
-/** The topic that lists every command. */
+/** The help topic that lists every command. */
 const ALL = "all";
 
-/** Breaks a paragraph into lines; the first is expected to start at `indent` already. */
+/** Wraps a paragraph. Assumes that the first line already starts at column `indent`. */
 function wrap(paragraph: string, { indent, style }: { indent: number; style: Style }): string {
   return wrapText(paragraph, { width: style.width, used: indent, indent });
 }
 
-/** Breaks each line of a text. */
 function wrapAll(text: string, style: Style): string {
   return text.split("\n").map((line) => wrap(line, { indent: 0, style })).join("\n");
 }
 
-/** Breaks a line that ends with a command to type. */
+/** Wraps a line that ends with a shell command. */
 function pointer(line: string, style: Style): string {
   return wrapMessage(line, { width: style.width, indent: 0 });
 }
 
-/** How wide the first column is at most: of words, and of commands to copy. */
+/** Maximum widths of the left column in tables of labels and in tables of example commands. */
 const LABEL_WIDTH_MAX = 34;
 const EXAMPLE_WIDTH_MAX = 52;
 
 type Rows = readonly (readonly [string, string])[];
 
-/** Two columns with two spaces before them; the second wraps. */
+/** Formats an indented two-column table. Text in the right column is wrapped. */
 function columns(rows: Rows, style: Style, areExamples = false): string {
   const widthMax = areExamples ? EXAMPLE_WIDTH_MAX : LABEL_WIDTH_MAX;
-  // On a narrow terminal the second one needs room, too.
+  // Limit the left column so that the right column has enough space on a narrow terminal.
   const cap = Math.min(widthMax, Math.floor(style.width / 2) - 4);
   const width = Math.min(cap, Math.max(0, ...rows.map(([left]) => left.length)));
   const indent = width + 4;
@@ -83,13 +82,13 @@ function heading(text: string, style: Style): string {
   return `\n${style.bold(text)}\n`;
 }
 
-/** `-t, --timeout DUR` */
+/** Returns the label of a flag, such as `-t, --timeout DUR`. */
 export function flagLabel({ flag, short, isSwitch, placeholder }: SettingField): string {
   const long = isSwitch ? `--${flag}` : `--${flag} ${placeholder ?? "VALUE"}`;
   return short === undefined ? long : `-${short}, ${long}`;
 }
 
-/** What a flag does, its default and its variable. */
+/** Returns the description of a flag, followed by its default and its environment variable. */
 export function flagText(field: SettingField): string {
   const { summary, defaultText, defaultNote, environment } = field;
   const known = defaultNote ?? defaultText;
@@ -104,13 +103,15 @@ function flagRows(fields: readonly SettingField[]): Rows {
   return fields.map((field) => [flagLabel(field), flagText(field)] as const);
 }
 
-/** The table that compares a command or a command group with similar commands, if there is one. */
+/**
+ * Returns the section that compares a command or a command group with similar commands. Returns an
+ * empty string if there is no comparison.
+ */
 function comparisonSection(name: string, style: Style): string {
   const rows = comparisonFor(name)?.rows.map(([other, text]) => [`raft ${other}`, text] as const);
   return rows === undefined ? "" : heading(COMPARISON_HEADING, style) + columns(rows, style);
 }
 
-/** The page of one command. */
 function commandHelp(command: Command, style: Style): string {
   const used = `raft ${command.name}`.length;
   const parts = [
@@ -138,7 +139,6 @@ function commandHelp(command: Command, style: Style): string {
   return parts.join("");
 }
 
-/** The commands, loaded. */
 export function loadCommands(catalogue: Catalogue): Promise<Command[]> {
   return Promise.all(catalogue.map(({ load }) => load()));
 }
@@ -196,7 +196,6 @@ function exitCodesPage(style: Style): string {
     `\n${pointer("Explain one code and what to do about it: raft error CODE", style)}\n`;
 }
 
-/** What to do when a cluster has lost its quorum, step by step. */
 const recoverSteps: Rows = [
   [
     "1 check",
@@ -247,7 +246,6 @@ function recoverPage(style: Style): string {
     );
 }
 
-/** What to do with each node in turn. */
 const restartSteps: Rows = [
   [
     "1 drain",
@@ -282,10 +280,13 @@ const topics: ReadonlyMap<string, (style: Style) => string> = new Map([
   ["recover", recoverPage],
 ]);
 
-/** What there is help for besides the commands. */
+/** The help topics that are not commands. */
 export const helpTopics: readonly string[] = [ALL, ...topics.keys()];
 
-/** The command for a topic such as `bench put`, whose last word is a choice of its argument. */
+/**
+ * Returns the command for a help topic such as `bench put`, in which `put` is a value of the first
+ * argument of `bench`.
+ */
 async function commandWithChoice(
   topic: string,
   catalogue: Catalogue,
@@ -298,11 +299,10 @@ async function commandWithChoice(
 }
 
 /**
- * The page for a topic: nothing for the overview, the words of a command, or the name of a topic.
+ * Returns the help page for a topic.
  *
- * @param topic The words.
- * @param catalogue The commands that there are.
- * @param style How to decorate.
+ * @param topic The arguments of `raft help`: the name of a command, a command group or a help
+ *   topic. An empty list selects the overview.
  */
 export async function helpPage(
   topic: readonly string[],

@@ -1,5 +1,6 @@
 /**
- * The manual page, made from the declarations of the commands as the help pages are.
+ * Generates the man page from the command declarations, which are also the source of the help
+ * pages.
  *
  * @module
  */
@@ -21,13 +22,13 @@ import { type FlagSection, flagSections } from "./flag_sections.ts";
 import { flagLabel, flagText, loadCommands, PRECEDENCE } from "./help.ts";
 import { usageLine } from "../settings/usage_line.ts";
 
-/** Text that troff prints as it stands. */
+/** Escapes text so that troff prints it literally. */
 function plain(text: string): string {
   return text
     .replaceAll("\\", "\\e")
     .replaceAll("-", "\\-")
     .replaceAll("…", "...")
-    // A dot or a quote at the start of a line begins a request.
+    // Troff treats a line that starts with a dot or an apostrophe as a control line.
     .replaceAll(/^(?=[.'])/gm, "\\&")
     // deno-lint-ignore no-control-regex
     .replaceAll(/[^\x00-\x7f]/gu, (character) => {
@@ -35,13 +36,13 @@ function plain(text: string): string {
     });
 }
 
-/** Paragraphs, with the line breaks that they have. */
+/** Converts text to troff paragraphs, and preserves its line breaks. */
 function paragraphs(text: string): string {
   return text.split("\n\n").map((paragraph) => plain(paragraph).replaceAll("\n", "\n.br\n"))
     .join("\n.PP\n");
 }
 
-/** A term in bold, with what it means behind or below it. */
+/** Formats a list item: a term in bold, followed by its description. */
 function item(term: string, text: string): string {
   return `.TP\n.B ${plain(term)}\n${plain(text)}\n`;
 }
@@ -71,7 +72,7 @@ function commandPart(command: Command): string {
   ].join("");
 }
 
-/** The page in the language of man(7): `raft man | man -l -` shows it. */
+/** Returns the man page in man(7) format. To view it, run `raft man | man -l -`. */
 export async function manPage(catalogue: Catalogue, version: string): Promise<string> {
   const headings = [...new Set(catalogue.map(({ heading }) => heading))];
   const parts = await Promise.all(headings.map(async (heading) => {

@@ -1,14 +1,17 @@
 /**
- * Detects a flag whose value is missing in the middle of a command line. An empty shell variable
- * leaves no word, so in `--request-id $EMPTY --dry-run` the next flag would become the value, and
- * the command would run without that flag.
+ * Detects a flag whose value is missing in the middle of a command line. An unquoted empty shell
+ * variable expands to nothing. Without this check, `--request-id $EMPTY --dry-run` would use
+ * `--dry-run` as the request id, and the command would not be a dry run.
  *
  * @module
  */
 import type { SettingField } from "../../../core/config/settings.ts";
 import { UsageError } from "../../../core/config/usage_error.ts";
 
-/** The flag that `word` names exactly: `--flag`, `-f`, or `--flag=VALUE` if it takes a value. */
+/**
+ * Returns the flag that the argument matches exactly, in the form `--flag` or `-f`. A flag that
+ * takes a value also matches `--flag=VALUE`.
+ */
 function flagNamed(word: string, flags: readonly SettingField[]): SettingField | undefined {
   return flags.find(({ flag, short, isSwitch }) =>
     word === `--${flag}` || (short !== undefined && word === `-${short}`) ||
@@ -16,7 +19,10 @@ function flagNamed(word: string, flags: readonly SettingField[]): SettingField |
   );
 }
 
-/** The flag in `word` that takes the next word as its value: `--timeout`, `-t` or `-qt`. */
+/**
+ * Returns the flag in this argument that takes the next argument as its value, as in `--timeout`,
+ * `-t` or `-qt`.
+ */
 function flagAwaitingValue(word: string, flags: readonly SettingField[]): SettingField | undefined {
   if (word.startsWith("--")) {
     return flags.find(({ flag, isSwitch }) => !isSwitch && word === `--${flag}`);
@@ -29,11 +35,10 @@ function flagAwaitingValue(word: string, flags: readonly SettingField[]): Settin
 }
 
 /**
- * Rejects a flag that is followed by another flag instead of its value. Any other word is a valid
- * value, even if it starts with a dash.
+ * Rejects a flag that is followed by another flag instead of its value. Any other argument is a
+ * valid value, even if it starts with a dash. Arguments after `--` are not checked.
  *
- * @param words The words to check. Words after `--` are not flags.
- * @param flags All flags that are valid in these words.
+ * @param flags All flags that are valid in these arguments.
  * @throws {UsageError} If a value is missing.
  */
 export function rejectFlagAsValue(words: readonly string[], flags: readonly SettingField[]): void {

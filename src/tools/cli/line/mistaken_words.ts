@@ -1,7 +1,6 @@
 /**
- * Mistaken words of a command line, which mean something to whoever typed them and nothing to the
- * program: commands that are left out on purpose, and characters that a page or a chat has put in
- * place of those that were typed.
+ * Advice for two kinds of command-line mistakes: commands that users expect but that deliberately
+ * do not exist, and typographic dashes or quotes copied from a web page or a chat.
  *
  * @module
  */
@@ -23,7 +22,7 @@ const WHO_MAY: readonly string[] = [
   "to list the access rules for keys: raft access ls",
 ];
 
-/** What is wanted by commands that there are not, and how it is done. */
+/** Maps commands that do not exist to advice on how to do the same task. */
 const NO_COMMANDS: ReadonlyMap<string, readonly string[]> = new Map([
   ...["stop", "kill", "shutdown", "halt", "down", "quit", "exit"].map((word) =>
     [word, STOP] as const
@@ -32,18 +31,23 @@ const NO_COMMANDS: ReadonlyMap<string, readonly string[]> = new Map([
   ...["auth", "login", "user", "role", "passwd"].map((word) => [word, WHO_MAY] as const),
 ]);
 
-/** How that is done for which there is no command of this name; empty where nobody knows. */
+/** Returns the advice for a command name that does not exist, or an empty list if there is none. */
 export function adviceFor(word: string): readonly string[] {
   return NO_COMMANDS.get(word.toLowerCase()) ?? [];
 }
 
-/** Dashes that are no hyphen. */
+/**
+ * Matches leading dashes if at least one of them is a typographic dash instead of an ASCII hyphen.
+ */
 const DASHES = /^[-\u2010-\u2015\u2212]*[\u2010-\u2015\u2212][-\u2010-\u2015\u2212]*(?=\w)/;
 
-/** Quotes that no shell knows. */
+/** Matches curly quotes, which shells do not treat as quotes. */
 const QUOTES = /[\u2018-\u201f]/;
 
-/** What to type in place of a word with signs that were not typed; empty where it has none. */
+/**
+ * Returns advice if the argument has typographic dashes or curly quotes. Otherwise returns an empty
+ * list.
+ */
 export function plainSigns(word: string): readonly string[] {
   const name = word.replace(DASHES, "");
   if (name !== word) {

@@ -1,7 +1,7 @@
 /**
- * The parser of a command line: from its words to a command and the raw values of its flags. The
- * only file that knows `commander`, which is used for one thing: telling flags, their values and
- * operands apart.
+ * Parses a command line into a command and the raw values of its flags and arguments. This is the
+ * only file that imports `commander`, which is used only to separate flags, flag values and
+ * operands (positional arguments).
  *
  * @module
  */
@@ -25,14 +25,14 @@ import { rejectFlagAsValue } from "./missing_value.ts";
 import { adviceFor, plainSigns } from "./mistaken_words.ts";
 import { usageLine } from "../settings/usage_line.ts";
 
-/** Property name to what the user wrote. */
+/** Unvalidated values from the command line, keyed by the property name of the setting. */
 export type RawFlags = Record<string, unknown>;
 
-/** A command line, understood as far as its words go; values are not checked yet. */
+/** A parsed command line whose values have not been validated yet. */
 export interface ParsedLine {
-  /** The command, or null where help was asked for. */
+  /** The command to run, or null if the user requested help. */
   readonly command: Command | null;
-  /** What help was asked for: the words of a command or topic, none for the overview. */
+  /** The command or topic for which the user requested help. Empty for the overview. */
   readonly helpTopic: readonly string[];
   readonly globalFlags: RawFlags;
   readonly optionFlags: RawFlags;
@@ -41,7 +41,10 @@ export interface ParsedLine {
 
 const versionSettings = settings({ version: toggle({ short: "V", summary: "Show the version" }) });
 
-/** A parser of words that knows these flags and stops at nothing else. */
+/**
+ * Creates a `commander` parser for these flags. The parser throws on errors instead of printing
+ * them and exiting.
+ */
 function wordParser(known: readonly SettingField[]): WordParser {
   const parser = new WordParser();
   parser.exitOverride().helpOption(false).configureOutput({ outputError: () => {} });
@@ -49,7 +52,7 @@ function wordParser(known: readonly SettingField[]): WordParser {
     const names = short === undefined ? `--${flag}` : `-${short}, --${flag}`;
     const option = new Option(isSwitch ? names : `${names} <value>`);
     if (isList && isVerbatim) {
-      // A comma is a sign like others in such a value.
+      // Collect the values in an array, because a comma in a verbatim value is not a separator.
       option.argParser((value: string, previous: string[] = []) => [...previous, value]);
     } else if (isList) {
       option.argParser((value: string, previous: unknown) =>
@@ -61,21 +64,27 @@ function wordParser(known: readonly SettingField[]): WordParser {
   return parser;
 }
 
-/** Flags by property name, operands in order, and the rest from the first unknown flag on. */
+/**
+ * The arguments of a command line, separated by kind. `unknown` holds the first unknown flag and
+ * the unparsed arguments after it.
+ */
 interface SplitWords {
   readonly flags: RawFlags;
   readonly operands: string[];
   readonly unknown: string[];
 }
 
-/** Splits words; with `stopsAtOperand` all behind the first operand is taken as it is. */
+/**
+ * Separates flags from operands. If `stopsAtOperand` is true, the arguments after the first operand
+ * are returned unparsed.
+ */
 function splitWords(
   words: readonly string[],
   known: readonly SettingField[],
   stopsAtOperand = false,
 ): SplitWords {
-  // Most lines begin with the name of a command, and many have no flag at all: to make a parser
-  // for those would take a millisecond.
+  // Fast path: creating a parser takes about a millisecond. Most command lines start with the
+  // command name, and many have no flags.
   const own = stopsAtOperand ? words.slice(0, 1) : words;
   if (!own.some((word) => word.startsWith("-"))) {
     return { flags: {}, operands: [...words], unknown: [] };
@@ -101,7 +110,10 @@ function splitWords(
   }
 }
 
-/** Tells flags from other words in a line that is no command line, and checks them. */
+/**
+ * Parses and validates the flags in an argument list that has no command name. Returns the flag
+ * values and the operands.
+ */
 export function readFlags<S extends SettingShape>(
   words: readonly string[],
   group: Settings<S>,
@@ -114,7 +126,10 @@ export function readFlags<S extends SettingShape>(
   return { operands, options };
 }
 
-/** What other programs call these flags: the first that the command has is meant. */
+/**
+ * Maps flag names from other tools to the equivalent raft flags. The first equivalent that the
+ * command supports is suggested.
+ */
 const OTHER_FLAGS = new Map<string, readonly string[]>([
   ...["--port", "--host", "--bind", "--addr", "--address"].map((flag) =>
     [flag, ["--listen", "--endpoints"]] as const
@@ -125,19 +140,26 @@ const OTHER_FLAGS = new Map<string, readonly string[]>([
   ["--http-port", ["--http"]],
 ]);
 
-/** The flag that is meant by one that does not exist, with its value where the name is another. */
+/**
+ * Suggests a replacement for an unknown flag: an equivalent from `OTHER_FLAGS` with its value
+ * placeholder, or a flag with a similar spelling.
+ */
 function meantFlag(flag: string, known: readonly SettingField[]): string | undefined {
   for (const other of OTHER_FLAGS.get(flag) ?? []) {
     const field = known.find((candidate) => `--${candidate.flag}` === other);
     if (field !== undefined) return `${other} ${field.placeholder}`;
   }
-  // Without the dashes, which all have: a word of three letters is not near to any other.
+  // Compare without the leading dashes. All flags share them, so they would make unrelated short
+  // names look similar.
   const shown = known.filter((field) => !field.isHidden);
   const near = nearestMatch(flag.replace(/^-+/, ""), shown.map((field) => field.flag));
   return near === undefined ? undefined : `--${near}`;
 }
 
-/** How a command is written that takes as an argument what the flag names. */
+/**
+ * Returns the usage line of the command if the unknown flag matches the name of a positional
+ * argument, as `--key` matches `KEY`.
+ */
 function lineWithoutFlag(flag: string, command: Command): string | undefined {
   const names = (word: string) => [word, ...(OTHER_FLAGS.get(word) ?? [])];
   const isArgument = fieldsOf(command.arguments).some(({ placeholder, isProgram }) => {
@@ -176,14 +198,19 @@ function unknownFlag(
   });
 }
 
-/** The words that may come next behind `prefix`: commands, or the second words of a group. */
+/**
+ * Returns the subcommands of the group `prefix`, or the top-level commands if `prefix` is empty.
+ */
 export function nextWords(catalogue: Catalogue, prefix: string): string[] {
   const start = prefix === "" ? "" : `${prefix} `;
   const names = catalogue.map(({ name }) => name).filter((name) => name.startsWith(start));
   return [...new Set(names.map((name) => name.slice(start.length).split(" ")[0]!))];
 }
 
-/** Other names that can mean nothing else, with the same arguments: they are taken. */
+/**
+ * Aliases that are accepted in place of a command name, because they are unambiguous and take the
+ * same arguments.
+ */
 const SAME_NAMES: ReadonlyMap<string, string> = new Map([
   ["set", "put"],
   ["list", "ls"],
@@ -192,7 +219,10 @@ const SAME_NAMES: ReadonlyMap<string, string> = new Map([
   ...["rm", "del", "delete"].map((word) => [`member ${word}`, "remove"] as const),
 ]);
 
-/** What other stores and the shell call these commands, some by a flag. */
+/**
+ * Maps commands from other key-value stores and from the shell to the raft command to suggest in
+ * the error message. Some entries include a flag, such as `get --prefix`.
+ */
 const OTHER_NAMES: ReadonlyMap<string, string> = new Map([
   ...["write", "store"].map((word) => [word, "put"] as const),
   ...["read", "show", "cat"].map((word) => [word, "get"] as const),
@@ -241,30 +271,34 @@ function unknownCommand(catalogue: Catalogue, prefix: string, word: string): Usa
   });
 }
 
-/** What was found in front of, and as, the name of a command. */
+/** A command, the global flags that precede its name, and the arguments that follow its name. */
 interface FoundCommand extends Pick<ParsedLine, "command" | "helpTopic"> {
   readonly flags: RawFlags;
   readonly rest: readonly string[];
 }
 
-/** Whether the words go on with the second one of a command such as `lock ls`, beside `lock`. */
+/**
+ * True if the arguments continue with a subcommand of `name`. For example, both `lock` and `lock
+ * ls` are commands.
+ */
 function hasSecondWord(name: string, words: readonly string[], catalogue: Catalogue): boolean {
   const seconds = nextWords(catalogue, name);
   if (seconds.length === 0) return false;
   const end = words.indexOf("--");
-  // `raft once ls … -- CMD` runs a job named "ls", as it did before the subcommands existed.
+  // For compatibility with releases in which `once` had no subcommands, `raft once ls … -- CMD`
+  // runs a job named "ls".
   if (name === "once" && end >= 0) return false;
   const own = end < 0 ? words : words.slice(0, end);
   const { operands, unknown } = splitWords(own, fieldsOf(globalSettings), true);
   return unknown.length === 0 && seconds.includes(operands[0] ?? "");
 }
 
-/** The words that precede `tail`, which is the end of `words`. */
+/** Returns the arguments that precede `tail`, which must be a suffix of the argument list. */
 function wordsBefore(words: readonly string[], tail: readonly string[]): readonly string[] {
   return words.slice(0, words.length - tail.length);
 }
 
-/** Reads global flags and the one or two words of a command's name. */
+/** Parses the leading global flags and the command name, which has one or two words. */
 async function findCommand(words: readonly string[], catalogue: Catalogue): Promise<FoundCommand> {
   const globals = fieldsOf(globalSettings);
   const known = [...globals, ...fieldsOf(versionSettings)];
@@ -286,11 +320,12 @@ async function findCommand(words: readonly string[], catalogue: Catalogue): Prom
     const typed = split.operands[0];
     const same = SAME_NAMES.get(`${prefix} ${typed}`.trim()) ?? "";
     const word = nextWords(catalogue, prefix).includes(same) ? same : typed;
-    // Whatever else is wanted, or wrong: not even the configuration is read that a flag names.
+    // `--version` ignores all other arguments. Even the file named by `--config` is not read.
     if (flags["version"] === true) return await findCommand(["version"], catalogue);
     const helpTopic = prefix === "" ? [] : [prefix];
     if (word === undefined) {
-      // Alone it has nothing to tell more of, and asks many programs for their version.
+      // Treat `raft -v` without a command as `raft version`. `--verbose` has no effect there, and
+      // many programs use `-v` for their version.
       const isAsked = flags["verbose"] === true && flags["help"] !== true;
       if (prefix === "" && isAsked) {
         const { verbose: _verbose, ...others } = flags;
@@ -315,7 +350,10 @@ async function findCommand(words: readonly string[], catalogue: Catalogue): Prom
   }
 }
 
-/** The words in front of `--`, and the program behind it where the command runs one. */
+/**
+ * If the command can run a program, splits the arguments at `--` into the command's own arguments
+ * and the program's command line.
+ */
 function splitProgram(command: Command, words: readonly string[]): {
   readonly own: readonly string[];
   readonly program: RawFlags;
@@ -333,11 +371,12 @@ function splitProgram(command: Command, words: readonly string[]): {
 }
 
 /**
- * Reads `del KEY --prefix`, the spelling of etcdctl, as `del --prefix=KEY`. KEY must precede the
- * flag, so that `del --prefix $EMPTY --dry-run` and `del $EMPTY --prefix` still lack a value.
+ * Parses etcdctl's form `del KEY --prefix` as `del --prefix=KEY`. KEY must precede the flag, so
+ * that `del --prefix $EMPTY --dry-run` and `del $EMPTY --prefix` still fail because of the missing
+ * value.
  *
- * @returns Null if the words do not have this form.
- * @throws {UsageError} If KEY is empty, or if the line also has another prefix.
+ * @returns Null if the arguments do not have this form.
+ * @throws {UsageError} If KEY is empty, or if the command line has a second prefix.
  */
 function splitTrailingPrefix(
   words: readonly string[],
@@ -368,7 +407,10 @@ function splitTrailingPrefix(
   return { flags: { ...flags, prefix }, operands: [], unknown };
 }
 
-/** Splits the words that follow the name of a command, and rejects a flag without its value. */
+/**
+ * Separates the arguments after the command name into flags and operands. Rejects a flag whose
+ * value is missing.
+ */
 function splitCommandWords(
   words: readonly string[],
   { command, known }: { readonly command: Command; readonly known: readonly SettingField[] },
@@ -379,10 +421,16 @@ function splitCommandWords(
   return splitWords(words, known);
 }
 
-/** What is no value of a command by itself, and often the second of a list with a space in it. */
+/**
+ * Matches `HOST:PORT` or `ID=HOST:PORT`. An unexpected argument of this form usually comes from a
+ * space in a list of addresses.
+ */
 const ADDRESS = /^(?:\d+=)?[\w.-]+:\d+,?$/;
 
-/** Gives the operands to the arguments in order. */
+/**
+ * Assigns the operands to the command's positional arguments in order. Throws if there are too many
+ * operands.
+ */
 function assignOperands(command: Command, operands: readonly string[]): RawFlags {
   const declared = fieldsOf(command.arguments).filter(({ isProgram }) => !isProgram);
   const values: RawFlags = {};
@@ -415,12 +463,12 @@ function assignOperands(command: Command, operands: readonly string[]): RawFlags
 }
 
 /**
- * Understands the words of a command line. Throws a {@linkcode UsageError} that names the nearest
- * match for a command or flag that does not exist.
+ * Parses a command line. For an unknown command or flag, throws a {@linkcode UsageError} that
+ * suggests the closest match.
  *
- * @param words What follows the program's name.
- * @param catalogue The commands that there are.
- * @param onCommand Called with the command once it is known: what follows may be wrong still.
+ * @param words The arguments after the program name.
+ * @param onCommand Called as soon as the command is identified, before the remaining arguments are
+ *   parsed and possibly rejected.
  */
 export async function parseCommandLine(
   words: readonly string[],
@@ -434,14 +482,16 @@ export async function parseCommandLine(
     return { command, helpTopic: found.helpTopic, globalFlags: found.flags, ...noValues };
   }
   const options = [...fieldsOf(command.options), ...dataFlagOf(command)];
-  // A command may mean something else by a flag, such as the cluster that is to be founded.
+  // A command's own flag overrides a global flag of the same name. For example, `--cluster` of
+  // `raft start` names the cluster to bootstrap.
   const globals = fieldsOf(globalSettings).filter(({ key }) =>
     !options.some((own) => own.key === key)
   );
   const known = [...options, ...globals];
   onCommand(command, found.rest.includes("--"));
   const { own, program } = splitProgram(command, found.rest);
-  // A global flag before the command name can also be followed by one of the command's flags.
+  // The value of a global flag before the command name can also be missing, with one of the
+  // command's flags in its place.
   rejectFlagAsValue(wordsBefore(words, found.rest), [...fieldsOf(globalSettings), ...options]);
   const split = splitCommandWords(own, { command, known });
   const globalFlags: RawFlags = {};

@@ -1,30 +1,37 @@
 /**
- * Commands that are printed to be typed later, in another shell: they name the cluster as this line
- * has reached it, also where variables or a file said so.
+ * Formats commands that the CLI suggests to the user. A suggested command includes the connection
+ * flags of the running command, even if their values came from environment variables or the
+ * configuration file. It therefore reaches the same cluster from another shell.
  *
  * @module
  */
 import { shellWord, toBytes } from "../bytes_text.ts";
 import type { CommandContext } from "../command.ts";
 
-/** The global flags that say which cluster it is, and those among them that are paths. */
+/**
+ * Patterns for the global flags that select the cluster, and for the subset whose values are paths.
+ */
 const REACH = /^(?:endpoints|cluster|tls-.*)$/;
 const PATH = /^tls-/;
 
 const DASH = 0x2d;
 
-/** A flag and its quoted value. A value that could be mistaken for a flag is attached with `=`. */
+/**
+ * Formats a flag and its quoted value. A value that could be mistaken for a flag is attached with
+ * `=`.
+ */
 export function flagWithValue(flag: string, value: string | Uint8Array): string {
   const bytes = typeof value === "string" ? toBytes(value) : value;
   return `${flag}${bytes[0] === DASH ? "=" : " "}${shellWord(bytes)}`;
 }
 
 /**
- * `raft`, these words, and the flags that lead to the same cluster.
+ * Returns a `raft` command line with the given arguments and the connection flags of the running
+ * command.
  *
- * @param context The command that is running.
- * @param words Strings are printed unchanged. Byte arrays are arguments: they are quoted, and moved
- * after `--` if one starts with a dash. For the value of a flag, use {@linkcode flagWithValue}.
+ * @param words Strings are printed unchanged. Byte arrays are positional arguments: they are
+ *   quoted, and moved after `--` if any of them starts with a dash. For the value of a flag, use
+ *   {@linkcode flagWithValue}.
  * @param options `endpoints` replaces the endpoints of the running command.
  */
 export function typedAgain(

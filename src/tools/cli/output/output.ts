@@ -1,6 +1,6 @@
 /**
- * The only renderer: turns what a command returns into text, JSON or a table. Data goes to standard
- * output; what is said to people goes to standard error.
+ * Renders the results of all commands as text, JSON or a table. Data goes to standard output. Notes
+ * and errors go to standard error.
  *
  * @module
  */
@@ -20,28 +20,35 @@ import {
 } from "../format/json.ts";
 import { type Style, wrapMessage } from "../format/style.ts";
 
-/** How results are printed. */
 export interface OutputOptions extends ItemOptions {
-  /** Whether bytes are followed by a line end even where nobody watches: between shell lines. */
+  /**
+   * True to append a newline to raw bytes even if the output is not a terminal. `raft shell` needs
+   * this to separate the results of its commands.
+   */
   readonly endsLines?: boolean;
-  /** Whether data alone is wanted: notes are not printed. */
+  /** True to print only the data and omit the notes (`--quiet`). */
   readonly isQuiet?: boolean;
 }
 
-/** A value in a cell or behind a name. */
+/** Formats a value for a table cell or a field list. A missing value is shown as `-`. */
 function formatValue(value: Json | undefined): string {
   if (value === null || value === undefined) return "-";
   return typeof value === "string" ? value : JSON.stringify(value);
 }
 
-/** The fields of a document, one a line, for commands without a text of their own. */
+/**
+ * Formats a document with one field per line. This is the default for commands that return no text.
+ */
 function formatFields(document: JsonObject): string {
   const entries = Object.entries(document).filter(([, value]) => value !== undefined);
   const width = Math.max(0, ...entries.map(([name]) => name.length));
   return entries.map(([name, value]) => `${name.padEnd(width)}  ${formatValue(value)}\n`).join("");
 }
 
-/** Breaks sentences at the edge of the terminal; what has several lines, as a table, stays. */
+/**
+ * Wraps each element of a list to the terminal width. A single string, or an element with several
+ * lines such as a table, is left unchanged.
+ */
 function formatText(text: string | readonly string[], { width }: Style): string {
   if (typeof text === "string") return text;
   return text
@@ -49,7 +56,10 @@ function formatText(text: string | readonly string[], { width }: Style): string 
     .join("\n");
 }
 
-/** A table for a document that brings none: the first list of objects in it, or its fields. */
+/**
+ * Builds the default table for a document from its first list of objects. If there is no such list,
+ * the table shows the document's fields.
+ */
 function tableOf(document: JsonObject): Table {
   const lists = Object.values(document).filter((value) => Array.isArray(value)) as Json[][];
   const rows = lists.find((list) => list.length > 0 && list.every(isJsonObject)) as
@@ -66,7 +76,7 @@ function tableOf(document: JsonObject): Table {
   };
 }
 
-/** Draws a table; the library is loaded by the first one. */
+/** Renders a table. The table library is loaded lazily. */
 async function drawTable(table: Table, style: Style): Promise<string> {
   const { default: Drawing } = await import("cli-table3");
   const drawing = new Drawing({
@@ -77,7 +87,9 @@ async function drawTable(table: Table, style: Style): Promise<string> {
   return `${drawing.toString()}\n`;
 }
 
-/** Writes bytes as they are; without `endsLine` nothing is added. */
+/**
+ * Writes raw bytes. If `endsLine` is true, appends a newline unless the bytes already end with one.
+ */
 async function writeRaw(
   stream: OutputStream,
   bytes: Uint8Array,
@@ -87,7 +99,7 @@ async function writeRaw(
   if (endsLine && bytes[bytes.length - 1] !== LINE_END) await stream.write("\n");
 }
 
-/** Where and how to print. */
+/** The output streams and their styles. */
 export interface Renderer {
   readonly output: OutputStream;
   readonly errors: OutputStream;
@@ -98,11 +110,8 @@ export interface Renderer {
 }
 
 /**
- * Prints a result. Throws a NoSuchFieldError where `--field` names none.
- *
- * @param renderer Where to print.
- * @param result What the command returned.
- * @param options How to print it.
+ * Prints the result of a command. Throws a `NoSuchFieldError` if the field selected by `--field`
+ * does not exist.
  */
 export async function renderResult(
   renderer: Renderer,
@@ -134,7 +143,7 @@ export async function renderResult(
   }
 }
 
-/** Prints an error on standard error: as text, or as the error document with `-o json`. */
+/** Prints an error to standard error, as text or, with `-o json`, as a JSON document. */
 export async function renderError(
   { errors, errorStyle }: Renderer,
   report: ErrorReport,

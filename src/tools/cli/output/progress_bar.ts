@@ -1,6 +1,6 @@
 /**
- * A bar on the terminal for work that takes seconds. It goes to standard error, and only where a
- * person reads it; nothing is shown of what is done within the first moment.
+ * A progress bar for operations that take seconds. It is drawn on standard error, and only if that
+ * is a terminal. It appears after a short delay, so fast operations show no bar.
  *
  * @module
  */
@@ -9,20 +9,19 @@ import { formatSize } from "../../../core/config/units.ts";
 import type { HostProcess } from "../../../base/runtime/process.ts";
 import type { CommandContext } from "../command.ts";
 
-/** How long work may take before the bar appears, and how often it is drawn. */
+/** The delay before the bar appears, and the minimum interval between redraws. */
 const PATIENCE_MS = 300;
 const REDRAW_MS = 100;
 
-/** Notes how far some work is; cheap enough to be called often. */
+/** Reports the progress of an operation. Cheap enough to call often. */
 export type Progress = (done: number, total: number) => void;
 
 /**
- * Shows a bar while `work` is done, however it ends.
+ * Shows a progress bar while `work` runs, and removes the bar when `work` succeeds or fails.
  *
- * @param context Of the command.
- * @param label What is done, such as `reading the log`.
- * @param work Gets the function to call as it goes on.
- * @param show Writes how much is done, and how much there is: bytes unless told.
+ * @param label The name of the operation, such as `reading the log`.
+ * @param work Receives the callback with which it reports its progress.
+ * @param show Formats the completed and the total amount. Default: as a size in bytes.
  */
 export async function withProgress<Result>(
   { host, globals }: Pick<CommandContext, "host" | "globals">,
@@ -43,7 +42,8 @@ export async function withProgress<Result>(
     isShown = true;
     bar.setTotal(totalBytes);
     bar.update(doneBytes, words);
-    // The library draws by a timer, which does not fire while the loop is busy.
+    // Redraw explicitly, because the library's redraw timer does not fire while the event loop is
+    // busy.
     bar.render();
   };
   try {
@@ -67,7 +67,8 @@ async function createBar({ standardError }: HostProcess, label: string): Promise
     stream: stream as unknown as NodeJS.WritableStream,
     format: `${label} {bar} {percentage}%  {done} of {all}`,
     barsize: 32,
-    // A signal ends this process as it does without a bar, so nothing may need to be put back.
+    // Leave the cursor visible and install no signal handlers. A signal then ends the process as
+    // usual, and there is no terminal state to restore.
     hideCursor: false,
     gracefulExit: false,
     clearOnComplete: true,

@@ -1,6 +1,6 @@
 /**
- * A result that is looked up again and again: on a terminal one picture in the place of the other,
- * elsewhere one behind the other.
+ * Fetches and prints a result at regular intervals. On a terminal, each result replaces the
+ * previous one. Otherwise the results are printed one after another.
  *
  * @module
  */
@@ -10,14 +10,14 @@ import type { Clock } from "../../../base/runtime/runtime.ts";
 import type { CommandContext, CommandResult } from "../command.ts";
 import { errorDocument, formatErrorText, reportError } from "../errors/error_report.ts";
 
-/** Clears a terminal, and goes to its upper left corner. */
+/** The escape sequence that clears the terminal and moves the cursor to the top left corner. */
 const CLEAR = "\x1b[2J\x1b[H";
 
-/** How often the result is looked up unless told, in milliseconds, and how seldom: once a day. */
+/** The default refresh interval and the maximum (one day), in milliseconds. */
 const INTERVAL_MS = 1_000;
 const INTERVAL_MS_MAX = 86_400_000;
 
-/** The flags of a command that shows a repeated view. */
+/** The `--interval` and `--count` flags of commands that refresh their output. */
 export const repeatSettings = {
   intervalMs: optional(duration({
     flag: "interval",
@@ -34,15 +34,19 @@ export const repeatSettings = {
 };
 
 /**
- * How long a command may go on that has no end of its own: for ever, unless its flag says
- * otherwise. What the environment says is meant for commands that end.
+ * Returns the remaining run time of a command that runs until it is interrupted. The result is
+ * Infinity unless the `--timeout` flag is given. A timeout from the environment or the
+ * configuration file is ignored, because it is intended for ordinary requests.
  */
 export function timeLeftMs(context: CommandContext): number {
   const timeout = context.resolved.find(({ field }) => field.key === "timeoutMs");
   return timeout?.source === "flag" ? context.remainingMs() : Infinity;
 }
 
-/** Calls `stop` at the end of that time; returns a function that forgets it. */
+/**
+ * Calls `stop` when the `--timeout` flag expires (see `timeLeftMs`). Returns a function that
+ * cancels the timer.
+ */
 export function onTimeOver(context: CommandContext, clock: Clock, stop: () => void): () => void {
   const leftMs = timeLeftMs(context);
   if (leftMs === Infinity) return () => {};
@@ -50,17 +54,17 @@ export function onTimeOver(context: CommandContext, clock: Clock, stop: () => vo
   return () => clock.clearTimer(timer);
 }
 
-/** How a view is shown. */
 export interface RepeatedViewOptions {
   readonly intervalMs: number | undefined;
-  /** After how many pictures it ends; never unless given. */
+  /** Number of refreshes after which the command exits. Default: unlimited. */
   readonly count: number | undefined;
   readonly look: () => Promise<CommandResult>;
 }
 
 /**
- * Shows a view until the person has enough. What fails at first is thrown; later it is shown, for
- * the cluster may come back.
+ * Fetches and prints a result repeatedly until the count or the timeout is reached, the user
+ * interrupts, or the output pipe is closed. An error in the first fetch is thrown. Later errors are
+ * only printed, because the cluster may recover.
  */
 export async function showRepeatedly(
   context: CommandContext,

@@ -1,6 +1,6 @@
 /**
- * The target of a command that saves something: a file, a directory to name one in, a pipe or a
- * device, or `-` for standard output.
+ * Opens the destination for `raft snapshot save` and `raft incident save`. The destination can be a
+ * file, a directory, a pipe, a device, or `-` for standard output.
  *
  * @module
  */
@@ -10,23 +10,25 @@ import { shellWord, toBytes } from "../bytes_text.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandFailure, ExitCode } from "../errors/exit_codes.ts";
 
-/** Where the bytes go. */
+/** An open destination for the saved bytes. */
 export interface Target {
   write(bytes: Uint8Array): Promise<void>;
   finish(): Promise<void>;
   discard(): Promise<void>;
 }
 
-/** What is to be saved, and where. */
 interface Wanted {
-  /** The noun of the command, and the ending of a file that nobody has named. */
+  /** The command group, which is also the extension of a generated file name. */
   readonly what: "snapshot" | "incident";
-  /** What the user wrote. */
+  /** The destination as the user typed it. */
   readonly named: string;
   readonly overwrite: boolean;
 }
 
-/** Opens it; `file` is the path that was meant, or `-`. */
+/**
+ * Opens the destination. The returned `file` is the path that is written, or `-` for standard
+ * output.
+ */
 export async function openTarget(
   context: CommandContext,
   wanted: Wanted,
@@ -47,7 +49,10 @@ export async function openTarget(
   return { file, target };
 }
 
-/** It is there as a whole or the command fails, whatever its reader is content with. */
+/**
+ * Returns a target that writes to standard output. A closed pipe is an error here, because the
+ * saved data would be incomplete.
+ */
 function standardOutput({ host: { standardOutput } }: CommandContext, what: string): Target {
   const checkReader = (): void => {
     if (!standardOutput.readerIsGone) return;
@@ -70,7 +75,7 @@ function standardOutput({ host: { standardOutput } }: CommandContext, what: stri
   };
 }
 
-/** A pipe or a device that was named as a file. */
+/** Opens a named pipe or a device. */
 async function streamAt({ host }: CommandContext, path: string): Promise<Target> {
   const stream = await host.files.openStream(path);
   return {
@@ -80,7 +85,10 @@ async function streamAt({ host }: CommandContext, path: string): Promise<Target>
   };
 }
 
-/** The file that is meant: in a directory, one that is named for this second. */
+/**
+ * Returns the path of the file to write. If the user named a directory, generates a file name from
+ * the current time.
+ */
 async function fileAt(context: CommandContext, { what, named: path }: Wanted): Promise<string> {
   const runtime = await context.runtime();
   if (await isDirectory(runtime, path)) {

@@ -1,6 +1,6 @@
 /**
- * A notice that tells the person at a terminal what a command waits for and until when, once that
- * takes longer than a moment: who sees nothing takes it for hanging. Scripts are not told.
+ * Prints what a slow command is waiting for and when it will time out, so that the command does not
+ * appear to hang. The notice is used only on a terminal.
  *
  * @module
  */
@@ -9,23 +9,25 @@ import { formatDuration } from "../../../core/config/units.ts";
 import type { Clock, TimerHandle } from "../../../base/runtime/runtime.ts";
 import type { Cluster } from "../cluster_client.ts";
 
-/** How long a command may be silent, and how often that is checked, in milliseconds. */
+/**
+ * The time without progress before the notice is printed, and the polling interval, in
+ * milliseconds.
+ */
 const PATIENCE_MS = 1_000;
 const LOOK_MS = 100;
 
-/** The most nodes that are named. */
+/** Maximum number of nodes to list in the notice. */
 const NODES_NAMED_MAX = 5;
 
-/** What a notice needs of its command. */
 export interface WaitingNoticeOptions {
   readonly clock: Clock;
   readonly cluster: Pick<Cluster, "observations" | "requestCounts">;
-  /** Milliseconds until the command gives up; 0 where it has no such end. */
+  /** Returns the milliseconds until the command times out, or 0 if no timeout is pending. */
   readonly remainingMs: () => number;
   readonly talk: (line: string) => void;
 }
 
-/** Whom no answer came from, or all of them where each is there. */
+/** Describes the unreachable nodes. If all nodes are reachable, describes all of them. */
 function describeNodes(observations: readonly EndpointObservation[]): string {
   const silent = observations.filter(({ reached }) => !reached);
   const told = silent.length > 0 ? silent : observations;
@@ -36,36 +38,47 @@ function describeNodes(observations: readonly EndpointObservation[]): string {
   return [...nodes, ...(more > 0 ? [`and ${more} more`] : [])].join("; ");
 }
 
-/** What a cluster lacks that does not answer. */
+/**
+ * Returns "a leader" if some nodes responded but none of them is the leader, and otherwise "a
+ * response".
+ */
 function lackOf(observations: readonly EndpointObservation[]): string {
   const there = observations.filter(({ reached }) => reached);
   const isLed = there.some(({ isLeader }) => isLeader);
   return there.length > 0 && !isLed ? "a leader" : "a response";
 }
 
-/** Looks after one command from its first use of the cluster on; speaks once. */
+/**
+ * Monitors the requests of one command, starting when it first uses the cluster. Prints at most one
+ * notice.
+ */
 export class WaitingNotice {
   readonly #options: WaitingNoticeOptions;
   #timer: TimerHandle | null = null;
-  /** Since when nothing was answered, in the clock's milliseconds. */
+  /** The start of the current wait, in milliseconds of `clock`. */
   #sinceMs: number;
   #settledCount = 0;
-  /** What the command itself says that it waits for, and why that is not there yet. */
+  /**
+   * The condition that the command has declared with `waitsFor`, and the reason why it is not met
+   * yet.
+   */
   #awaited: { readonly what: string; readonly why: string | undefined } | null = null;
 
-  /** Begins to look. */
+  /** Starts polling immediately. */
   constructor(options: WaitingNoticeOptions) {
     this.#options = options;
     this.#sinceMs = options.clock.nowMs();
     this.#arm();
   }
 
-  /** See `waitsFor` of a command's context. */
+  /**
+   * Sets the condition and the reason that the notice shows. Implements `CommandContext.waitsFor`.
+   */
   waitsFor(what: string, why?: string): void {
     this.#awaited = { what, why };
   }
 
-  /** Looks no more. */
+  /** Stops polling. */
   end(): void {
     if (this.#timer !== null) this.#options.clock.clearTimer(this.#timer);
     this.#timer = null;

@@ -1,7 +1,10 @@
 /**
- * Paths that begin with `~` where no shell has replaced it: in a configuration file, a variable, or
- * behind an equals sign. They mean the home directory, but 0.2.0 took them as they stand: what lies
- * in a folder named `~` is used on, as a node must not begin anew beside its data.
+ * Expands a leading `~` to the home directory in paths that no shell has expanded: in a
+ * configuration file, in an environment variable, or in `--flag=~/path`.
+ *
+ * Release 0.2.0 used such paths literally, so data may exist in a local directory named `~`. In
+ * that case the literal path stays in use, because the node must not start with an empty data
+ * directory.
  *
  * @module
  */
@@ -15,7 +18,7 @@ import type { FileSystem } from "../../../base/runtime/runtime.ts";
 import { shellWord, toBytes } from "../bytes_text.ts";
 import type { ResolvedField } from "./resolve_settings.ts";
 
-/** What such paths mean, by the keys of their settings. */
+/** The expanded paths, keyed by setting key. */
 export type HomePaths = ReadonlyMap<string, string>;
 
 const HOME_PREFIX = /^~(?:\/|$)/;
@@ -24,26 +27,32 @@ const HOME_PREFIX = /^~(?:\/|$)/;
 interface WrittenPath {
   readonly path: string;
   readonly isDirectory: boolean;
-  /** The flag or argument, for warnings. */
+  /** The name of the flag or argument, for use in warnings. */
   readonly name: string;
 }
 
-/** Whether a setting is such a path. */
+/** True if the setting is a file or directory path and its value starts with `~`. */
 function beginsAtHome({ placeholder = "" }: SettingField, raw: unknown): raw is string {
   const kinds = placeholder.split("|");
-  // A backup destination (`DIR|URL`) has never been literal: `openPlace` always expands it.
+  // Skip backup destinations (`DIR|URL`). `openPlace` expands them, and no release has used them
+  // literally.
   const isPath = placeholder === "DIR" || kinds.includes("FILE");
   return isPath && typeof raw === "string" && HOME_PREFIX.test(raw);
 }
 
-/** Where to look, and whom to tell. */
+/**
+ * The dependencies for expanding `~`: file access, the home directory and a callback for warnings.
+ */
 export interface Surroundings {
   readonly files: Pick<FileSystem, "readDirectory" | "size">;
   readonly home: string | undefined;
   readonly warn: (line: string) => void;
 }
 
-/** Whether the path as it stands has what the setting names; what cannot be looked at may have. */
+/**
+ * True if the literal, unexpanded path is an existing file or a directory with data. Also true if
+ * the path cannot be read, because it may contain data.
+ */
 async function isInUse(
   { path, isDirectory }: WrittenPath,
   { files }: Surroundings,
@@ -53,13 +62,15 @@ async function isInUse(
   const look = !isDirectory
     ? files.size(path).then((bytes) => bytes !== null)
     : files.readDirectory(path).then((names) =>
-      // A start that was refused has left a lock, and nothing else.
+      // Ignore lock files, because a failed start leaves a lock file but no data.
       names.some((name) => !/^lock\b/.test(name))
     );
   return await look.catch((error) => !isMissing(error));
 }
 
-/** The expanded path, or undefined if it stays literal. */
+/**
+ * Returns the expanded path. If the path must stay literal, prints a warning and returns undefined.
+ */
 async function expand(written: WrittenPath, around: Surroundings): Promise<string | undefined> {
   const { path, name } = written;
   const { home, warn } = around;
@@ -79,7 +90,10 @@ async function expand(written: WrittenPath, around: Surroundings): Promise<strin
   return home.replace(/\/$/, "") + path.slice(1) || "/";
 }
 
-/** Finds out what the paths mean; those that are taken as they stand are left out. */
+/**
+ * Expands the settings whose paths start with `~`. Paths that stay literal are omitted from the
+ * result.
+ */
 export async function findHomePaths(
   fields: readonly ResolvedField[],
   around: Surroundings,
@@ -100,7 +114,10 @@ export async function expandValueFile(path: string, around: Surroundings): Promi
   return await expand({ path, isDirectory: false, name: "@FILE" }, around) ?? path;
 }
 
-/** Expands the positional arguments of a command, which no shell has seen in `raft shell`. */
+/**
+ * Expands `~` in the positional arguments of a command. This is needed inside `raft shell`, where
+ * no system shell expands them.
+ */
 export async function expandArguments(
   values: Readonly<Record<string, unknown>>,
   { group, around }: { readonly group: Settings; readonly around: Surroundings },

@@ -1,6 +1,6 @@
 /**
- * The resolution of settings: a value comes from flag, environment, configuration file, default, in
- * this order, always.
+ * Resolves the value of each setting. The order of precedence is always: flag, environment
+ * variable, configuration file, default.
  *
  * @module
  */
@@ -22,18 +22,17 @@ import { describeJsonFault } from "../errors/json_fault.ts";
 import { type DuplicateKey, findDuplicateKeys } from "../json_source.ts";
 import { usageLine } from "./usage_line.ts";
 
-/** Where a value comes from. */
 export type SettingSource = "flag" | "environment" | "file" | "default" | "unset";
 
-/** A setting, what the user wrote for it, and where. */
+/** A setting with its raw value and the source of that value. */
 export interface ResolvedField {
   readonly field: SettingField;
-  /** What was written; undefined where nobody set it. */
+  /** The unvalidated value. Undefined if the setting is not set and has no default. */
   readonly raw: unknown;
   readonly source: SettingSource;
 }
 
-/** The settings of a configuration file by their keys. */
+/** A parsed configuration file. */
 export interface ConfigurationFile {
   readonly path: string;
   readonly values: Readonly<Record<string, unknown>>;
@@ -41,20 +40,26 @@ export interface ConfigurationFile {
   readonly duplicates: readonly DuplicateKey[];
 }
 
-/** The places that values come from. */
+/** The inputs from which settings are resolved. */
 export interface SettingSources {
-  /** Property name to raw value. */
+  /** The raw flag values, keyed by the property name of the setting. */
   readonly flags: Readonly<Record<string, unknown>>;
   readonly environment: Readonly<Record<string, string | undefined>>;
   readonly file: ConfigurationFile | null;
-  /** What the paths mean that begin with `~`, by the keys of their settings: see home_paths.ts. */
+  /** The expanded values of paths that start with `~`, keyed by setting key. See home_paths.ts. */
   readonly paths?: ReadonlyMap<string, string>;
 }
 
-/** What ends a variable that a shell has read from a file of Windows. */
+/**
+ * Matches the carriage return that remains when a shell reads a variable from a file with Windows
+ * line endings.
+ */
 const WINDOWS_LINE_END = /\r+$/;
 
-/** What a variable of the environment says; undefined where it is empty. */
+/**
+ * Returns the value of an environment variable without trailing carriage returns. Returns undefined
+ * if the variable is unset or empty.
+ */
 export function readVariable(
   environment: SettingSources["environment"],
   name: string,
@@ -68,7 +73,8 @@ function resolveField(field: SettingField, sources: SettingSources): ResolvedFie
   const { environment: name, isVerbatim = false } = field;
   const variable = name === null ? undefined : readVariable(sources.environment, name);
   if (name !== null && variable !== undefined) {
-    // A data directory or a cluster may have been made with such a name.
+    // Keep a trailing carriage return in a verbatim setting, because an existing data directory or
+    // cluster may have it in its name.
     const raw = isVerbatim ? sources.environment[name] : variable;
     return { field, raw, source: "environment" };
   }
@@ -80,7 +86,7 @@ function resolveField(field: SettingField, sources: SettingSources): ResolvedFie
   return { field, raw: defaultText, source: defaultText === undefined ? "unset" : "default" };
 }
 
-/** The settings of a group, each with its raw value and its source. */
+/** Returns the raw value and the source of each setting in a group. */
 export function resolveFields(group: Settings, sources: SettingSources): ResolvedField[] {
   return fieldsOf(group).map((field) => {
     const written = resolveField(field, sources);
@@ -89,14 +95,19 @@ export function resolveFields(group: Settings, sources: SettingSources): Resolve
   });
 }
 
-/** How a message calls a setting, by where its value was written. */
+/**
+ * Returns the name of a setting for error messages: its variable, its key in the file or its flag,
+ * depending on the source of the value.
+ */
 function nameIn({ field, source }: ResolvedField, file: ConfigurationFile | null): string {
   if (source === "environment") return field.environment ?? field.flag;
   if (source === "file") return `${file?.path ?? "configuration"}: ${field.fileKey}`;
   return `--${field.flag}`;
 }
 
-/** Resolves and checks a group of settings; throws a {@linkcode UsageError}. */
+/**
+ * Resolves and validates a group of settings. Throws a {@linkcode UsageError} for an invalid value.
+ */
 export function resolveSettings<S extends SettingShape>(
   group: Settings<S>,
   sources: SettingSources,
@@ -124,7 +135,10 @@ export function resolveSettings<S extends SettingShape>(
   }
 }
 
-/** Checks the arguments of a command; throws a {@linkcode UsageError}. */
+/**
+ * Validates the positional arguments of a command. Throws a {@linkcode UsageError} if an argument
+ * is missing or invalid.
+ */
 export function checkArguments(
   owner: { readonly name: string; readonly arguments: Settings; readonly options: Settings },
   raw: Readonly<Record<string, unknown>>,
@@ -138,15 +152,18 @@ export function checkArguments(
     return checkSettings({ group: owner.arguments, raw, nameOf: placeholderOf });
   } catch (error) {
     if (!(error instanceof UsageError) || error.fix.length > 0) throw error;
-    // It may stand in the place of another one.
+    // Add the usage line, because the value may be in the position of a different argument.
     throw new UsageError(error.message, { why: error.why, fix: usage, cause: error });
   }
 }
 
-/** The beginnings of variables that raft sets for the programs it starts. */
+/** Prefixes of the environment variables that raft sets for its child processes. */
 const CHILD_VARIABLES = ["RAFT_CHILD_", "RAFT_ELECT_", "RAFT_LOCK_", "RAFT_ONCE_", "RAFT_WATCH_"];
 
-/** A line for each variable that ends with a sign which counts and nobody sees. */
+/**
+ * Returns a warning for each verbatim setting whose environment variable ends with a carriage
+ * return. That character is invisible, but is used as part of the value.
+ */
 export function unseenEnds(environment: SettingSources["environment"]): string[] {
   const names = configurableFields()
     .flatMap(({ environment: name, isVerbatim }) => isVerbatim && name !== null ? [name] : []);
@@ -162,15 +179,19 @@ export function unseenEnds(environment: SettingSources["environment"]): string[]
 }
 
 /**
- * What Kubernetes, and a link of Docker, make of a service such as `raft` or `raft-client`: its
- * name, and one of these ends. No setting may have such a name.
+ * Matches the suffixes of the variables that Kubernetes and Docker links create for a service. For
+ * a service named `raft` or `raft-client`, these variables start with `RAFT_`. No setting may use
+ * such a name.
  */
 const SERVICE_VARIABLE = new RegExp(
   "^_(?:SERVICE_HOST|SERVICE_PORT(?:_\\w+)?|NAME|ENV_\\w+|" +
     "PORT(?:_\\d+_(?:TCP|UDP|SCTP)(?:_PROTO|_PORT|_ADDR)?)?)$",
 );
 
-/** Whether a variable tells of a service beside this container, and was not meant for raft. */
+/**
+ * True if Kubernetes or Docker created the variable to describe a service, so that it is not a
+ * misspelled raft setting.
+ */
 export function isOfService(name: string, environment: SettingSources["environment"]): boolean {
   return [...name.matchAll(/_/g)].some(({ index }) => {
     const service = name.slice(0, index);
@@ -180,7 +201,7 @@ export function isOfService(name: string, environment: SettingSources["environme
   });
 }
 
-/** A line for each `RAFT_…` variable that nothing reads, with the nearest that exists. */
+/** Returns a warning for each unknown `RAFT_…` variable, with the closest known name. */
 export function unknownVariables(
   environment: Readonly<Record<string, string | undefined>>,
 ): string[] {
@@ -200,11 +221,8 @@ export function unknownVariables(
 }
 
 /**
- * Reads a configuration file: an object of known keys. The values are checked when they are used;
- * `raft config check` checks them all.
- *
- * @param files Where it is.
- * @param path Its name.
+ * Reads a configuration file, which must be a JSON object with known keys. Each value is validated
+ * only when it is used. `raft config check` validates all values.
  */
 export async function readConfigurationFile(
   files: Pick<UserFiles, "read">,
@@ -213,7 +231,7 @@ export async function readConfigurationFile(
   return parseConfigurationFile(path, await readTextFile(files, path));
 }
 
-/** What a file holds that people have written; refuses one that is not UTF-8. */
+/** Reads a text file. Throws a {@linkcode UsageError} if it is not valid UTF-8. */
 export async function readTextFile(files: Pick<UserFiles, "read">, path: string): Promise<string> {
   const bytes = await files.read(path);
   try {
@@ -224,10 +242,9 @@ export async function readTextFile(files: Pick<UserFiles, "read">, path: string)
 }
 
 /**
- * Understands the text of a configuration file.
+ * Parses the text of a configuration file, and rejects unknown keys.
  *
- * @param path For messages.
- * @param content The text of the file.
+ * @param path The file name to show in messages.
  */
 export function parseConfigurationFile(path: string, content: string): ConfigurationFile {
   let values: unknown;
@@ -255,20 +272,20 @@ export function parseConfigurationFile(path: string, content: string): Configura
       ],
     });
   }
-  // What is null is not set, as in the document of `raft config show`.
+  // Treat null as unset, because `raft config show` prints unset settings as null.
   const set = Object.entries(values).filter(([, value]) => value !== null);
   return { path, values: Object.fromEntries(set), duplicates: findDuplicateKeys(content) };
 }
 
-/** Names a duplicate key and its lines, for a message. */
+/** Returns a message that names a duplicate key and its line numbers. */
 export function describeDuplicate({ key, previousLine, line }: DuplicateKey): string {
   const lines = previousLine === line ? `line ${line}` : `lines ${previousLine} and ${line}`;
   return `the key ${JSON.stringify(key)} is set twice (${lines})`;
 }
 
 /**
- * Checks every value of a configuration file; throws a {@linkcode UsageError} for the first that
- * cannot be used, and for duplicate keys.
+ * Validates every value of a configuration file. Throws a {@linkcode UsageError} for duplicate keys
+ * or for the first invalid value.
  *
  * @returns The keys that the file sets.
  */

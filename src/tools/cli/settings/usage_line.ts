@@ -1,5 +1,5 @@
 /**
- * The usage line of a command, for its help page, the manual and messages.
+ * Formats the usage line of a command for its help page, the man page and error messages.
  *
  * @module
  */
@@ -17,7 +17,7 @@ function argumentLabel(field: SettingField): string {
   return isRequired ? word : `[${word}]`;
 }
 
-/** `raft get KEY [FLAG…]` */
+/** Returns a usage line such as `raft get KEY [FLAG…]`. */
 export function usageLine(
   command: { readonly name: string; readonly arguments: Settings; readonly options: Settings },
 ): string {

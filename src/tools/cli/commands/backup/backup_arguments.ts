@@ -1,5 +1,5 @@
 /**
- * The destination argument that the `raft backup` commands share, and its network errors.
+ * The destination argument and the network error handling that the `raft backup` commands share.
  *
  * @module
  */
@@ -7,12 +7,14 @@ import { settings, text } from "../../../../core/config/settings.ts";
 import { NetworkError } from "../../../../base/runtime/runtime.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 
-/** The backup destination. */
 export const placeArgument = settings({
   place: text({ placeholder: "DIR|URL", summary: "An existing directory, or s3://BUCKET/PREFIX" }),
 });
 
-/** A store that does not answer is, to a script, as a cluster that does not. */
+/**
+ * Rethrows a network error from the backup destination with the same exit code as for an
+ * unreachable cluster. Other errors are rethrown unchanged.
+ */
 export function explainSilence(error: unknown): never {
   if (!(error instanceof NetworkError)) throw error;
   throw new CommandFailure(error.message, {

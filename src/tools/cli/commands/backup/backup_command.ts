@@ -1,5 +1,6 @@
 /**
- * Backups at a place, `raft backup …`: taken once or on a schedule, and listed.
+ * The commands `raft backup run` (once or on a schedule), `raft backup ls` and `raft backup
+ * retire`.
  *
  * @module
  */
@@ -41,7 +42,7 @@ import { explainSilence, placeArgument } from "./backup_arguments.ts";
 import { openPlace } from "./named_place.ts";
 import { alignColumns } from "../../format/style.ts";
 
-/** Where backups go, and which stay. */
+/** The backup destination and its retention rule. A null rule keeps all backups. */
 interface Target {
   readonly place: BackupPlace;
   readonly keep: KeepRule | null;
@@ -61,7 +62,10 @@ function takenResult({ name }: BackupPlace, backup: TakenBackup): CommandResult 
   };
 }
 
-/** The cluster as it answers now. */
+/**
+ * Returns a snapshot source for the cluster that currently responds. It rejects a snapshot from any
+ * other cluster id.
+ */
 async function sourceOf({ globals }: CommandContext, cluster: Cluster): Promise<BackupSource> {
   const { timeoutMs, consistency: { level: consistency } } = globals;
   const { clusterId, clusterName } = await cluster.status({ timeoutMs });
@@ -135,7 +139,8 @@ async function runOnSchedule(
 ): Promise<void> {
   const runtime = await context.runtime();
   const stopping = new AbortController();
-  // What is named wrong is said at once; what is away may come back.
+  // Fail immediately if the destination is misconfigured. Ignore network errors, because they may
+  // be temporary.
   await place.visit(stopping.signal).list(prefixOf("")).catch((error) => {
     if (!(error instanceof NetworkError)) throw error;
   });
@@ -154,7 +159,8 @@ async function runOnSchedule(
     writes: () => true,
     source: () =>
       sourceOf(context, cluster).catch(async (error) => {
-        // A client keeps to the cluster that it has met, and a restored one has another id.
+        // Create a new client. A client is pinned to the first cluster id that it sees, and a
+        // restored cluster has a new id.
         cluster.close();
         cluster = await connectCluster({ runtime, ...context.reach });
         throw error;
@@ -172,7 +178,6 @@ async function runOnSchedule(
   cluster.close();
 }
 
-/** `raft backup run DIR|URL` */
 export const backupRun = declareCommand({
   name: "backup run",
   confirms: true,
@@ -217,7 +222,10 @@ export const backupRun = declareCommand({
   },
 });
 
-/** The latest backup of each cluster name, and why the backups of a cluster id are passed over. */
+/**
+ * Returns the file of the latest backup for each cluster name. Also labels each cluster id whose
+ * backups `--restore latest` skips, with the reason.
+ */
 async function judge(
   context: CommandContext,
   place: BackupPlace,
@@ -240,7 +248,6 @@ async function judge(
   return { latest: files, labels };
 }
 
-/** `raft backup ls DIR|URL` */
 export const backupLs = declareCommand({
   name: "backup ls",
   summary: "List the backups in a directory or in S3",
@@ -296,7 +303,6 @@ export const backupLs = declareCommand({
   },
 });
 
-/** `raft backup retire DIR|URL CLUSTER_ID` */
 export const backupRetire = declareCommand({
   name: "backup retire",
   confirms: true,

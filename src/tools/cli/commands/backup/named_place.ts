@@ -1,6 +1,7 @@
 /**
- * The place for backups that somebody has named: a folder, or `s3://BUCKET/PREFIX` with the flags
- * of its store. A URL may hold a secret by mistake, so no refusal repeats one.
+ * Opens the backup destination that the user specified: a directory, or `s3://BUCKET/PREFIX`
+ * together with the `--s3-*` flags. Error messages never repeat an invalid URL, because it may
+ * contain a secret by mistake.
  *
  * @module
  */
@@ -15,7 +16,7 @@ import { readTextFile } from "../../settings/resolve_settings.ts";
 
 type StoreValues = SettingValues<typeof storeSettings>;
 
-/** Where in which bucket. */
+/** The location of the backups in an S3 bucket. */
 interface Bucket {
   readonly name: string;
   readonly bucketUrl: string;
@@ -26,7 +27,10 @@ interface Bucket {
 const NO_SECRETS = "pass credentials with --s3-credentials FILE, or in RAFT_S3_ACCESS_KEY_ID and " +
   "RAFT_S3_SECRET_ACCESS_KEY";
 
-/** Refuses what names no place; null for a folder. */
+/**
+ * Parses an S3 destination. Returns null if the destination is a directory, and throws if it is
+ * invalid.
+ */
 export function bucketOf(named: string, { s3Endpoint, s3Region }: StoreValues): Bucket | null {
   const [, scheme, rest = ""] = /^(s3(?=:)|[a-z][a-z\d+.-]*(?=:\/\/)):(.*)$/is.exec(named) ?? [];
   if (scheme === undefined) return null;
@@ -70,7 +74,10 @@ function bucketUrlOf(endpoint: string, bucket: string): string {
   return endpoint.includes("{bucket}") ? url : `${url}/${bucket}`;
 }
 
-/** The place; nothing is asked of it yet. Only the kind that is named is loaded. */
+/**
+ * Opens the backup destination without accessing it yet. The S3 modules are loaded only for an S3
+ * destination.
+ */
 export async function openPlace(
   context: Pick<CommandContext, "host" | "runtime">,
   { named, values }: { readonly named: string; readonly values: StoreValues },
@@ -79,7 +86,8 @@ export async function openPlace(
   const runtime = await context.runtime();
   const bucket = bucketOf(named, values);
   if (bucket === null) {
-    // No shell has replaced it in a variable or a file.
+    // Expand `~` here, because the shell does not expand it in an environment variable or a
+    // configuration file.
     const home = environment["HOME"];
     return new FolderPlace(runtime, home ? named.replace(/^~(?=\/|$)/, () => home) : named);
   }
@@ -92,7 +100,8 @@ export async function openPlace(
     path === undefined
       ? credentialsOf(environment, "the environment")
       : parseCredentials(await readTextFile(files, path), path);
-  // A file may come later or be replaced, and is read for each call; a variable or a pipe cannot.
+  // A credentials file is read for each request, because it may be created or rotated later.
+  // Environment variables and pipes are read once.
   const fixed = path === undefined || await files.isStream(path) ? await read() : null;
   const credentials = async () => fixed ?? await read();
   return s3Place({

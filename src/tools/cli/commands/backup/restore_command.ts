@@ -23,7 +23,6 @@ import { aboveSetting, restoredResult } from "../snapshot/restored_result.ts";
 import { explainSilence, placeArgument } from "./backup_arguments.ts";
 import { openPlace } from "./named_place.ts";
 
-/** `raft backup restore DIR|URL` */
 export const backupRestore = declareCommand({
   name: "backup restore",
   confirms: true,
@@ -68,7 +67,7 @@ export const backupRestore = declareCommand({
           backup,
           nodeId: id,
           above,
-          // Each byte is read twice: to verify it, then to copy it.
+          // Each byte is read twice: first to verify the backup, then to copy it.
           progressed: (step, { bytes, totalBytes }) =>
             progress(step === "verify" ? bytes : totalBytes + bytes, 2 * totalBytes),
         }),
@@ -91,7 +90,7 @@ export const backupRestore = declareCommand({
   },
 });
 
-/** A backup that was read; `problem` is null if it is intact. */
+/** The result of verifying one backup. `problem` is null if the backup is intact. */
 interface Checked {
   readonly backup: Backup;
   readonly problem: BackupProblem | null;
@@ -115,7 +114,6 @@ function verifiedResult(place: string, checked: readonly Checked[]): CommandResu
   };
 }
 
-/** `raft backup verify DIR|URL` */
 export const backupVerify = declareCommand({
   name: "backup verify",
   confirms: true,

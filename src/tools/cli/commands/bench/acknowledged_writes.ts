@@ -1,6 +1,7 @@
 /**
- * The record of what a cluster acknowledged: a line `KEY INDEX` for each write, appended when the
- * answer came. After a crash every key in it must exist, with that revision or a later one.
+ * Records the writes that a cluster acknowledged during a benchmark, and verifies them later. The
+ * file gets a `KEY INDEX` line after each acknowledgement. After a crash, every key in the file
+ * must still exist with that revision or a later one.
  *
  * @module
  */
@@ -9,26 +10,27 @@ import type { AppendFile } from "../../../../base/runtime/process.ts";
 import type { Clock } from "../../../../base/runtime/runtime.ts";
 import type { KeyValueAccess } from "../../cluster_client.ts";
 
-/** Appends acknowledged writes; the lines of one turn of the event loop in one write. */
+/**
+ * Appends acknowledged writes to a file. Lines from one event loop iteration are batched into one
+ * file write.
+ */
 export class AcknowledgedRecorder {
   readonly #file: AppendFile;
   readonly #clock: Clock;
   #lines = "";
   #failure: { readonly error: unknown } | null = null;
 
-  /** Records into an open file. */
   constructor(file: AppendFile, clock: Clock) {
     this.#file = file;
     this.#clock = clock;
   }
 
-  /** Records one write. */
   record(key: string, index: number): void {
     if (this.#lines === "") this.#clock.defer(() => this.#flush());
     this.#lines += `${key} ${index}\n`;
   }
 
-  /** Writes what is left and closes the file. Throws if some of it could not be written. */
+  /** Flushes the remaining lines and closes the file. Throws if any earlier file write failed. */
   close(): void {
     this.#flush();
     this.#file.close();
@@ -40,7 +42,7 @@ export class AcknowledgedRecorder {
     try {
       this.#file.append(this.#lines);
     } catch (error) {
-      // Nobody waits for a turn of the event loop.
+      // A deferred flush has no caller to throw to, so save the error for `close()`.
       this.#failure ??= { error };
     }
     this.#lines = "";
@@ -48,10 +50,10 @@ export class AcknowledgedRecorder {
 }
 
 /**
- * The highest acknowledged index of each key. A last line that was cut off is left out.
+ * Parses the file's text and returns the highest acknowledged index of each key. An incomplete last
+ * line is ignored.
  *
- * @param path For messages.
- * @param text The lines.
+ * @param path Used only in error messages.
  */
 export function parseAcknowledged(path: string, text: string): Map<string, number> {
   const indexes = new Map<string, number>();
@@ -69,21 +71,20 @@ export function parseAcknowledged(path: string, text: string): Map<string, numbe
   return indexes;
 }
 
-/** A key that does not hold what was acknowledged. */
+/** A key that is missing, or older than its last acknowledged write. */
 export interface LostWrite {
   readonly key: string;
   readonly acknowledgedIndex: number;
-  /** What it has now; 0 where it does not exist. */
+  /** The key's current revision, or 0 if the key does not exist. */
   readonly revision: number;
 }
 
 /**
- * Reads every acknowledged key, linearizably, and finds those that are missing or older than what
- * was acknowledged.
+ * Reads every acknowledged key with a linearizable read. Returns the keys that are missing or older
+ * than their acknowledged write.
  *
- * @param keyValue The cluster.
  * @param acknowledged The highest acknowledged index of each key.
- * @param options How many reads are under way at the same time, and the time for each.
+ * @param options The number of concurrent reads, and the timeout for each read.
  */
 export async function findLostWrites(
   keyValue: KeyValueAccess,

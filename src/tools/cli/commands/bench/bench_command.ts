@@ -1,6 +1,6 @@
 /**
- * `raft bench`: what a cluster does under load, and whether it kept every write that it
- * acknowledged. The load itself is made in cli/commands/bench.
+ * The `raft bench` command. It measures a cluster's throughput and latency, and can verify that no
+ * acknowledged write was lost. load_generator.ts generates the load.
  *
  * @module
  */
@@ -36,7 +36,7 @@ const CLIENTS_MAX = 1_024;
 const KEYS_MAX = 10 ** 9;
 const RATE_MAX = 10 ** 6;
 const COUNT_MAX = 10 ** 9;
-/** How many lost writes the message names. */
+/** The maximum number of lost writes to list in the error message. */
 const LOST_SHOWN_MAX = 10;
 
 const options = settings({
@@ -108,7 +108,7 @@ function keyText(keyNumber: number): string {
   return new TextDecoder().decode(benchKey(keyNumber));
 }
 
-/** The function that starts an operation, by its name. */
+/** Returns the function that starts one operation of the given workload. */
 function starterOf(
   operation: Operation,
   target: BenchTarget,
@@ -137,7 +137,7 @@ function progressLine({ seconds, operations, errors, histogram }: LoadReport): s
   return `  ${Math.round(seconds)}s  ${rate} ops/s  p99 ${millis}ms${failed}`;
 }
 
-/** The command that deletes the keys of the benchmark. */
+/** Returns the command line that deletes the benchmark's keys. */
 function cleanUp(context: CommandContext, { keys }: BenchOptions): string {
   return typedAgain(context, [`del --prefix ${commonPrefix(keys)}`]);
 }
@@ -213,7 +213,8 @@ async function measure(
   const { timeoutMs } = globals;
   let ownKeys: OwnKeys | null = null;
   try {
-    // By the connection of the command, which tells a person what it waits for.
+    // Wait for a leader through the command's own client, because that client shows the user why it
+    // is waiting.
     await (await context.cluster()).leader({ timeoutMs });
     await target.connect();
     if (operation === "get" && !values.skipPreload) {
@@ -277,7 +278,6 @@ async function verify(
   return { document, text };
 }
 
-/** `raft bench` */
 export const bench = declareCommand({
   name: "bench",
   summary: "Measure the throughput and latency of puts or gets",

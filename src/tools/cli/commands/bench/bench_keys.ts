@@ -1,24 +1,23 @@
 /**
- * The keys of the benchmark, and those that it writes for itself to have something to read.
+ * Generates the benchmark's keys, and preloads them for the read workload.
  *
  * @module
  */
 import type { KeyValueAccess } from "../../cluster_client.ts";
 
-/** The length of every key of the benchmark. */
 export const BENCH_KEY_BYTES = 16;
 
 const DIGIT_ZERO = 48;
 const LETTER_K = 107;
 
-/** A key of 16 bytes: `k` and the number in 15 digits. */
+/** Returns a 16-byte key: `k` followed by the number, padded with zeros to 15 digits. */
 export function benchKey(number: number): Uint8Array {
   const key = new Uint8Array(BENCH_KEY_BYTES);
   putBenchKey(key, 0, number);
   return key;
 }
 
-/** Writes the key of a number at `offset`. */
+/** Writes the key for `number` into `target` at `offset`. */
 export function putBenchKey(target: Uint8Array, offset: number, number: number): void {
   target[offset] = LETTER_K;
   let rest = number;
@@ -31,18 +30,17 @@ export function putBenchKey(target: Uint8Array, offset: number, number: number):
   for (; position > offset; position -= 1) target[position] = DIGIT_ZERO;
 }
 
-/** Draws numbers below a bound, uniformly enough for a benchmark and cheaply. */
+/** Picks random key numbers with xorshift32, which is fast and uniform enough for a benchmark. */
 export class KeyPicker {
   readonly #count: number;
   #state: number;
 
-  /** Creates a picker of numbers from 0 to `count` − 1; another seed, another order. */
+  /** Creates a picker for the numbers from 0 to `count` − 1. The seed determines the sequence. */
   constructor(count: number, seed: number) {
     this.#count = count;
     this.#state = (seed | 0) || 1;
   }
 
-  /** The next number. */
   next(): number {
     let state = this.#state;
     state ^= state << 13;
@@ -53,31 +51,29 @@ export class KeyPicker {
   }
 }
 
-/** How many are written or deleted at the same time. */
+/** The number of concurrent requests for preloading and deleting keys. */
 const IN_FLIGHT = 256;
 
 const LETTER_V = 118;
 
-/** How to write them. */
 export interface OwnKeysOptions {
   readonly keyValue: KeyValueAccess;
   readonly timeoutMs: number;
-  /** Ends the writing early. */
+  /** Cancels the preloading. */
   readonly signal: AbortSignal;
 }
 
-/** The keys that the benchmark writes for itself. */
+/** Preloads the keys that the read workload needs, and deletes them afterwards. */
 export class OwnKeys {
   readonly #options: OwnKeysOptions;
-  /** The numbers of those that did not exist before. */
+  /** The numbers of the keys that did not exist before the preloading. */
   readonly #created: number[] = [];
 
-  /** Writes nothing yet. */
   constructor(options: OwnKeysOptions) {
     this.#options = options;
   }
 
-  /** Writes the first `count` keys of the benchmark. */
+  /** Writes the first `count` benchmark keys. */
   async write({ count, valueBytes }: { count: number; valueBytes: number }): Promise<void> {
     const { keyValue, timeoutMs, signal } = this.#options;
     const value = new Uint8Array(valueBytes).fill(LETTER_V);
@@ -90,7 +86,7 @@ export class OwnKeys {
     });
   }
 
-  /** Deletes those that {@linkcode write} has created. */
+  /** Deletes the keys that {@linkcode write} created. Keys that existed before are kept. */
   async remove(): Promise<void> {
     const { keyValue, timeoutMs } = this.#options;
     await inParallel(async () => {
@@ -101,13 +97,18 @@ export class OwnKeys {
   }
 }
 
-/** Runs a worker so many times at once; rejects with the first error once all have ended. */
+/**
+ * Runs `IN_FLIGHT` copies of the worker concurrently. Waits for all of them, then rethrows the
+ * first error.
+ */
 async function inParallel(worker: () => Promise<void>): Promise<void> {
   const ended = await Promise.allSettled(Array.from({ length: IN_FLIGHT }, worker));
   for (const one of ended) if (one.status === "rejected") throw one.reason;
 }
 
-/** What stands before the numbers of the first `count` keys alone, to delete all of them by. */
+/**
+ * Returns the longest prefix shared by the first `count` keys, for use with `raft del --prefix`.
+ */
 export function commonPrefix(count: number): string {
   const [first, last] = [0, count - 1].map((number) => new TextDecoder().decode(benchKey(number)));
   let length = 0;

@@ -1,6 +1,6 @@
 /**
- * The operations of the benchmark on the client library. Commands are encoded here, once for each
- * slot, and results are not decoded, so that one process can drive as much as a cluster takes.
+ * Runs the benchmark's puts and gets through the client library. Each load slot reuses one encoded
+ * request, and results are normally not decoded, so that a single process can saturate a cluster.
  *
  * @module
  */
@@ -23,34 +23,36 @@ import type { Reach } from "../../cluster_client.ts";
 import { BENCH_KEY_BYTES, putBenchKey } from "./bench_keys.ts";
 import type { LoadSlot } from "./load_generator.ts";
 
-/** How the target is reached. */
 export interface BenchTargetOptions extends Reach {
-  /** How many clients, each with connections of its own. */
+  /** The number of clients. Each client has its own connections. */
   readonly clients: number;
-  /** The time for each operation. */
+  /** The timeout for each operation. */
   readonly timeoutMs: number;
   readonly consistency: Consistency;
   readonly maxAgeMs: number;
   readonly valueBytes: number;
-  /** Called for each write that was acknowledged. */
+  /** Called for each acknowledged write. */
   readonly onAcknowledged: ((keyNumber: number, revision: number) => void) | null;
 }
 
 const LETTER_V = 118;
 
-/** Encoded commands or queries that differ in their key alone. */
+/** Reusable buffers for encoded commands or queries that differ only in their key. */
 export class KeyedRequests {
   readonly #template: Uint8Array;
   readonly #keyOffset: number;
   readonly #ofSlot: Uint8Array[] = [];
 
-  /** All of them are as `template`, which holds a key at `keyOffset`. */
+  /** Each request is a copy of `template`, with its own key written at `keyOffset`. */
   constructor(template: Uint8Array, keyOffset: number) {
     this.#template = template;
     this.#keyOffset = keyOffset;
   }
 
-  /** The request of a slot, in the bytes of its last one, which has ended. */
+  /**
+   * Returns the request for a slot with the given key. Overwrites the slot's buffer, so its
+   * previous request must have completed.
+   */
   forSlot(number: number, keyNumber: number): Uint8Array {
     const request = this.#ofSlot[number] ??= this.#template.slice();
     putBenchKey(request, this.#keyOffset, keyNumber);
@@ -58,7 +60,7 @@ export class KeyedRequests {
   }
 }
 
-/** Puts of one value. */
+/** Returns put requests that all write the same value. */
 export function keyedPuts(value: Uint8Array): KeyedRequests {
   const key = new Uint8Array(BENCH_KEY_BYTES);
   const put = { type: "put", key, value, condition: NO_CONDITION, returnPrevious: false } as const;
@@ -68,7 +70,6 @@ export function keyedPuts(value: Uint8Array): KeyedRequests {
   return new KeyedRequests(command, place.keyStart);
 }
 
-/** Gets. */
 export function keyedGets(): KeyedRequests {
   const query = encodeKvQuery({ type: "get", key: new Uint8Array(BENCH_KEY_BYTES) });
   const place: PlainGet = { keyStart: 0, keyEnd: 0 };
@@ -76,7 +77,7 @@ export function keyedGets(): KeyedRequests {
   return new KeyedRequests(query, place.keyStart);
 }
 
-/** Puts and gets on several clients. */
+/** Spreads the benchmark's puts and gets over several clients. */
 export class BenchTarget {
   readonly #options: BenchTargetOptions;
   readonly #clients: RaftClient[];
@@ -84,14 +85,14 @@ export class BenchTarget {
   readonly #gets = keyedGets();
   readonly #freshness: QueryOptions;
 
-  /** Creates the clients; {@linkcode connect} dials. */
+  /** Creates the clients. {@linkcode connect} opens their connections. */
   constructor(runtime: Runtime, options: BenchTargetOptions) {
     const { endpoints, clusterName = "", isNameRequired = false, timeoutMs, tls } = options;
     const where = { endpoints, clusterName, isNameRequired, timeoutMs };
     const secured = tls === undefined ? {} : { tls };
     this.#options = options;
     const { consistency, maxAgeMs } = options;
-    // As a program asks: what is the default is not said.
+    // Omit the options for the default consistency level, as a typical application would.
     this.#freshness = consistency === "linearizable" ? {} : { consistency, maxAgeMs };
     this.#clients = Array.from(
       { length: options.clients },
@@ -100,13 +101,12 @@ export class BenchTarget {
     this.#puts = keyedPuts(new Uint8Array(options.valueBytes).fill(LETTER_V));
   }
 
-  /** Finds the leader with every client, so that the measurement starts on open connections. */
+  /** Lets every client find the leader, so that the measurement starts with open connections. */
   async connect(): Promise<void> {
     const { timeoutMs } = this.#options;
     await Promise.all(this.#clients.map((client) => client.leader({ timeoutMs })));
   }
 
-  /** Writes key number `keyNumber`. */
   put(keyNumber: number, slot: LoadSlot): void {
     const { onAcknowledged } = this.#options;
     const command = this.#puts.forSlot(slot.number, keyNumber);
@@ -121,18 +121,19 @@ export class BenchTarget {
     }
   }
 
-  /** Reads key number `keyNumber`. */
   get(keyNumber: number, slot: LoadSlot): void {
     const query = this.#gets.forSlot(slot.number, keyNumber);
     this.#clientFor(slot, query).query(query, this.#freshness).then(slot.succeeded, slot.failed);
   }
 
-  /** Closes every connection. */
   close(): void {
     for (const client of this.#clients) client.close();
   }
 
-  /** The client of a slot, which is handed the request as by a store's client. */
+  /**
+   * Returns the client for a slot. Also hands the request buffer over to that client, as
+   * `KeyValueClient` does, so that the buffer is not copied.
+   */
   #clientFor({ number }: LoadSlot, request: Uint8Array): RaftClient {
     const client = this.#clients[number % this.#clients.length]!;
     client[handOver].handOver(request);

@@ -1,8 +1,9 @@
 /**
- * A histogram of latencies in microseconds: log-linear buckets, so that a figure is right to less
- * than one in a hundred whatever its size, in a fixed amount of memory.
+ * A latency histogram in microseconds. It uses log-linear buckets, which give a relative error
+ * below 1% with a fixed amount of memory.
  *
- * A value below 256 has a bucket of its own. Above that, every doubling is cut into 128 buckets.
+ * Each value below 256 has its own bucket. Above that, each power-of-two range is divided into 128
+ * buckets.
  *
  * @module
  */
@@ -11,18 +12,18 @@ import { assert } from "../../../../base/assert.ts";
 const LINEAR_BITS = 8;
 const LINEAR_COUNT = 1 << LINEAR_BITS;
 const HALF_COUNT = LINEAR_COUNT / 2;
-/** Values up to 2^31 − 1 µs, which is 35 minutes; a longer one counts as that. */
+/** The largest recordable latency, about 35 minutes. Larger values are clamped to it. */
 const MICROS_MAX = 2 ** 31 - 1;
 const BUCKETS = LINEAR_COUNT + (31 - LINEAR_BITS) * HALF_COUNT;
 
-/** The bucket of an integer from 0 to {@linkcode MICROS_MAX}. */
+/** Returns the bucket for an integer from 0 to {@linkcode MICROS_MAX}. */
 function bucketOf(micros: number): number {
   if (micros < LINEAR_COUNT) return micros;
   const shift = 32 - LINEAR_BITS - Math.clz32(micros);
   return LINEAR_COUNT + (shift - 1) * HALF_COUNT + ((micros >>> shift) - HALF_COUNT);
 }
 
-/** The largest value that falls into a bucket. */
+/** Returns the largest value that falls into a bucket. */
 function upperBoundOf(bucket: number): number {
   if (bucket < LINEAR_COUNT) return bucket;
   const shift = Math.floor((bucket - LINEAR_COUNT) / HALF_COUNT) + 1;
@@ -30,23 +31,22 @@ function upperBoundOf(bucket: number): number {
   return (position + 1) * 2 ** shift - 1;
 }
 
-/** Counts latencies. */
 export class Histogram {
   readonly #counts = new Float64Array(BUCKETS);
   #count = 0;
   #maxMicros = 0;
 
-  /** How many latencies were recorded. */
+  /** The number of recorded latencies. */
   get count(): number {
     return this.#count;
   }
 
-  /** The largest one, exactly; 0 where there is none. */
+  /** The exact maximum latency, or 0 if the histogram is empty. */
   get maxMicros(): number {
     return this.#maxMicros;
   }
 
-  /** Records one latency; a fraction of a microsecond counts as a whole one. */
+  /** Records one latency, rounded up to a whole microsecond. */
   record(micros: number): void {
     const whole = Math.min(MICROS_MAX, Math.max(0, Math.ceil(micros)));
     this.#counts[bucketOf(whole)]! += 1;
@@ -55,7 +55,7 @@ export class Histogram {
   }
 
   /**
-   * The latency that `percent` of all do not exceed; 0 where there is none.
+   * Returns the latency at the given percentile, or 0 if the histogram is empty.
    *
    * @param percent From 0 to 100.
    */

@@ -1,81 +1,95 @@
 /**
- * The load generator: it drives operations against a target and measures them.
+ * The load generator of `raft bench`. It runs operations against a target and measures their
+ * latency in one of two modes.
  *
- * Closed loop: a fixed number of operations is under way; each that ends starts the next. What is
- * answered in the measured time counts.
+ * Closed loop: a fixed number of operations is in flight, and each completion starts the next
+ * operation. An operation counts if it completes within the measurement period.
  *
- * Open loop (`rate`): operations start at fixed times whatever the answers do, and a latency counts
- * from the time at which the operation was meant to start, so that a stall is not hidden by the
- * operations that were not sent during it. What was meant to start in the measured time counts,
- * whenever it is answered; what never found a free slot counts with the time that it had waited.
+ * Open loop (`rate` is set): operations start on a fixed schedule, independently of the responses.
+ * Latency is measured from the scheduled start time, so a stall is not hidden by the operations
+ * that could not be sent during it (coordinated omission). An operation counts if it was scheduled
+ * within the measurement period, even if it completes later. An operation that never got a free
+ * slot is recorded with the time that it waited.
  *
  * @module
  */
 import type { Clock, TimerHandle } from "../../../../base/runtime/runtime.ts";
 import { Histogram } from "./histogram.ts";
 
-/** A place for one operation under way; the same object for all that it sees, one by one. */
+/**
+ * A slot holds one in-flight operation at a time. The same object is reused for all operations of
+ * that slot.
+ */
 export interface LoadSlot {
-  /** From 0 to the number of operations under way, less one. */
+  /** The index of the slot, from 0 to `inFlight` − 1. */
   readonly number: number;
-  /** The operation was answered. */
+  /** Callback for an operation that succeeded. */
   readonly succeeded: () => void;
-  /** The operation has no answer. */
+  /** Callback for an operation that failed. */
   readonly failed: (error: Error) => void;
 }
 
-/** How the load looks. */
 export interface LoadOptions {
   readonly clock: Clock;
-  /** Starts an operation; calls one function of `slot` once, not before it returns. */
+  /**
+   * Starts one operation. Must later call either `slot.succeeded` or `slot.failed` exactly once,
+   * and never synchronously.
+   */
   readonly start: (slot: LoadSlot) => void;
   readonly inFlight: number;
-  /** How long the load runs before it is measured; not at all unless given. */
+  /** How long the load runs before the measurement starts. Default: 0. */
   readonly warmUpMs?: number;
-  /** How long to measure. */
+  /** The length of the measurement period. */
   readonly durationMs: number;
-  /** The measured time ends earlier when so many operations were answered. */
+  /** Ends the measurement early after this many successful operations. */
   readonly operationsMax?: number;
-  /** Operations a second; null for a closed loop. */
+  /** Operations per second for an open loop, or null for a closed loop. */
   readonly rate: number | null;
-  /** Ends the load early where it is aborted. */
+  /** Aborting this signal ends the run early. */
   readonly signal?: AbortSignal;
-  /** Called when the measured time starts, where there is a time before it. */
+  /** Called when the warm-up ends. Not called if there is no warm-up. */
   readonly onMeasuring?: () => void;
-  /** Called once a second with what has happened so far. */
+  /** Called once per second with the results so far. */
   readonly onSecond?: (report: LoadReport) => void;
 }
 
-/** What was measured. */
+/** The results of a run. */
 export interface LoadReport {
   readonly seconds: number;
   readonly operations: number;
   readonly errors: number;
   readonly firstError: Error | null;
-  /** Operations that the open loop did not start in time for want of a free slot. */
+  /**
+   * The number of scheduled operations that the open loop could not start because no slot was free.
+   */
   readonly unstarted: number;
   readonly histogram: Histogram;
 }
 
-/** After an error a slot rests, so that a cluster without a leader is not asked in a busy loop. */
+/**
+ * A slot pauses this long after an error, so that it does not busy-loop against a cluster without a
+ * leader.
+ */
 const ERROR_PAUSE_MS = 10;
 
-/** How often the open loop looks for operations that are due, in milliseconds. */
+/** The interval at which the open loop starts the operations that are due. */
 const TICK_MS = 1;
 
 const SECOND_MS = 1_000;
 
-/** One run. */
 class LoadGenerator {
   readonly #options: LoadOptions;
   readonly #histogram = new Histogram();
   readonly #resolve: (report: LoadReport) => void;
   readonly #startMs: number;
-  /** Where the measured time starts. */
+  /** The start of the measurement period. */
   readonly #measureMs: number;
-  /** Where the measured time ends. */
+  /** The end of the measurement period. */
   #endMs: number;
-  /** When the operation of each slot was, or was meant to be, started. */
+  /**
+   * The start time of each slot's current operation. In an open loop this is the scheduled start
+   * time.
+   */
   readonly #slotStartMs: Float64Array;
   readonly #slots: readonly LoadSlot[];
   readonly #freeSlots: number[] = [];
@@ -83,7 +97,7 @@ class LoadGenerator {
   #operations = 0;
   #errors = 0;
   #firstError: Error | null = null;
-  /** How many operations the open loop has started. */
+  /** The number of operations that the open loop has started. */
   #started = 0;
   #unstarted = 0;
   readonly #endTimer: TimerHandle;
@@ -137,12 +151,12 @@ class LoadGenerator {
     }, delayMs);
   }
 
-  /** When the open loop is meant to start its operation of this number, counted from 0. */
+  /** Returns the scheduled start time of an open-loop operation. Operations are numbered from 0. */
   #intendedMs(operation: number, rate: number): number {
     return this.#startMs + (operation / rate) * SECOND_MS;
   }
 
-  /** Starts what is due by now, as far as slots are free. */
+  /** Starts the operations that are due, as long as slots are free. */
   #tick(rate: number): void {
     if (this.#isOver) return;
     const { clock } = this.#options;
@@ -176,7 +190,9 @@ class LoadGenerator {
     }
   }
 
-  /** Whether the operation of a slot that is answered now counts. */
+  /**
+   * True if the slot's operation, which completed at `nowMs`, belongs to the measurement period.
+   */
   #isMeasured(slot: number, nowMs: number): boolean {
     if (this.#options.rate === null) {
       return nowMs >= this.#measureMs && nowMs <= this.#endMs && !this.#isOver;
@@ -202,7 +218,7 @@ class LoadGenerator {
     else this.#freeSlots.push(slot);
   }
 
-  /** A warm-up that is stopped has measured nothing, in no time. */
+  /** Ends the run early. If it is still warming up, the measurement period has zero length. */
   #stop(): void {
     if (!this.#isOver) this.#end(Math.max(this.#measureMs, this.#options.clock.nowMs()));
   }
@@ -217,47 +233,54 @@ class LoadGenerator {
     this.#endIfQuiet();
   }
 
-  /** Operations that were due and found no free slot have waited for so long at least. */
+  /**
+   * Records the operations that were due but never got a slot. Their waiting time is a lower bound
+   * on their latency.
+   */
   #countUnstarted(rate: number): void {
     for (let operation = this.#started;; operation += 1) {
       const intendedMs = this.#intendedMs(operation, rate);
       if (intendedMs >= this.#endMs) return;
       if (intendedMs < this.#measureMs) continue;
-      // Due since the last tick alone: the end came first, nothing was wanting.
+      // A slot is free, so this operation only became due after the last tick. Do not count it as
+      // delayed.
       if (this.#freeSlots.length > 0) continue;
       this.#unstarted += 1;
       this.#histogram.record((this.#endMs - intendedMs) * 1000);
     }
   }
 
-  /** What is under way at the end is waited for. */
+  /** Resolves the report after the run has ended and all in-flight operations have completed. */
   #endIfQuiet(): void {
     if (this.#isOver && this.#underWay === 0) this.#resolve(this.#report(this.#endMs));
   }
 }
 
-/** Runs the load; resolves when its time is over and nothing is under way any more. */
+/**
+ * Runs the load. Resolves after the measurement period has ended and all in-flight operations have
+ * completed.
+ */
 export function generateLoad(options: LoadOptions): Promise<LoadReport> {
   return new Promise((resolve) => new LoadGenerator(options, resolve).run());
 }
 
-/** What was measured under which load. */
+/** The workload parameters of a benchmark run. */
 export interface MeasuredLoad {
   readonly operation: string;
   readonly clients: number;
   readonly inFlight: number;
   readonly valueBytes: number;
   readonly keys: number;
-  /** Operations a second of an open loop. */
+  /** The target operations per second. Set only for an open loop. */
   readonly rate?: number | undefined;
 }
 
-/** The document of a benchmark: the load, and what came of it. */
+/** The JSON output of a benchmark run: the workload parameters and the results. */
 export interface LoadDocument extends MeasuredLoad {
   readonly seconds: number;
   readonly operations: number;
   readonly errors: number;
-  /** Operations that an open loop did not start in time; only there if it did not start some. */
+  /** The number of scheduled operations that an open loop could not start. Omitted if 0. */
   readonly unstarted?: number;
   readonly opsPerSecond: number;
   readonly p50Micros: number;
@@ -268,7 +291,7 @@ export interface LoadDocument extends MeasuredLoad {
   readonly firstError?: string;
 }
 
-/** Puts a report and the load that it is of into one document. */
+/** Combines the workload parameters and the results into the JSON output. */
 export function loadDocument(load: MeasuredLoad, report: LoadReport): LoadDocument {
   const { operation, clients, inFlight, valueBytes, keys, rate } = load;
   const { seconds, operations, errors, unstarted, histogram, firstError } = report;

@@ -1,36 +1,36 @@
 /**
- * The finding of one check of `raft doctor`.
+ * The result type for the checks of `raft doctor`, and its constructors.
  *
  * @module
  */
 import type { HealthVerdict } from "../../../../core/wire/messages/health_verdict.ts";
 import { ExitCode } from "../../errors/exit_codes.ts";
 
-/** One thing that `raft doctor` looked at. */
+/** The result of one check of `raft doctor`. */
 export interface Check {
   readonly name: string;
   readonly status: "ok" | "warning" | "problem";
-  /** What was found, with the numbers. */
+  /** A description of the result, including the measured values. */
   readonly message: string;
-  /** What to do about it, a step an element. */
+  /** The suggested fixes, one step per element. */
   readonly fix: readonly string[];
-  /** The exit code that a problem of this kind ends with. */
+  /** The exit code that the command uses if this is the most severe problem. */
   readonly exit: ExitCode;
-  /** The verdict on the cluster, in the one check that renders it. */
+  /** The cluster's health verdict. Set only on the check that reports it. */
   readonly health?: HealthVerdict;
 }
 
-/** Something that is as it should be. */
+/** Creates the result for a check that passed. */
 export function fine(name: string, message: string): Check {
   return { name, status: "ok", message, fix: [], exit: ExitCode.ok };
 }
 
-/** Something that works, and deserves a look. */
+/** Creates the result for something that works but needs attention. */
 export function warning(name: string, message: string, fix: readonly string[]): Check {
   return { name, status: "warning", message, fix, exit: ExitCode.ok };
 }
 
-/** Something that is broken or soon will be. */
+/** Creates the result for something that is broken or will break soon. */
 export function problem(
   name: string,
   { message, fix, exit = ExitCode.condition }: {

@@ -1,6 +1,6 @@
 /**
- * The report of checks, as a command returns it: a line each, and the exit code of the gravest
- * problem.
+ * Formats check results as command output, with one line per check. The exit code is that of the
+ * most severe problem.
  *
  * @module
  */
@@ -14,7 +14,7 @@ import type { Check } from "./check.ts";
 const STATUS_WIDTH = 9;
 const NAME_WIDTH = 15;
 
-/** The graver a problem is, the earlier its exit code stands here. */
+/** Exit codes, ordered from most to least severe. */
 const GRAVITY: readonly ExitCode[] = [
   ExitCode.badData,
   ExitCode.denied,
@@ -39,7 +39,7 @@ function checkFields({ name, status, message, fix }: Check): JsonObject {
   return { name, status, message, fix };
 }
 
-/** What a command returns that has made these checks. */
+/** Builds the command result (text, JSON and exit code) for a list of checks. */
 export function reportChecks(checks: readonly Check[], style: Style): CommandResult {
   const problems = checks.filter(({ status }) => status === "problem");
   const warnings = checks.filter(({ status }) => status === "warning").length;

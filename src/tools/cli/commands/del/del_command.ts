@@ -1,5 +1,5 @@
 /**
- * `raft del`: deletes keys, and says the way back.
+ * The `raft del` command. It deletes keys and, after deleting a prefix, prints how to restore them.
  *
  * @module
  */
@@ -53,7 +53,10 @@ function resultOf(
   };
 }
 
-/** An empty prefix is every key, and often a variable that nobody has set: people are asked. */
+/**
+ * On a terminal, asks for confirmation before deleting with an empty prefix. An empty prefix
+ * matches every key, and often comes from an unset shell variable.
+ */
 async function confirmAll(context: CommandContext): Promise<void> {
   const { host, globals, isInShell } = context;
   const isWatched = host.standardInput.isTerminal && host.standardError.isTerminal;
@@ -79,7 +82,10 @@ async function confirmAll(context: CommandContext): Promise<void> {
   });
 }
 
-/** Saves what the history cannot hold; null where it can, or the keys are to go all the same. */
+/**
+ * Saves the keys to a file, because they are too large for the cluster's history. Returns null if
+ * saving failed but the deletion should proceed anyway.
+ */
 async function save(context: CommandContext, prefix: Uint8Array): Promise<SavedDeletion | null> {
   try {
     return await SavedDeletion.begin(context, prefix);
@@ -88,7 +94,8 @@ async function save(context: CommandContext, prefix: Uint8Array): Promise<SavedD
     const why =
       "the keys are too large to be restored from the cluster's history of changes, and saving " +
       `them to a file failed: ${cause.message}`;
-    // Who names a prefix means it, perhaps because a disk is full.
+    // Proceed if the user gave a non-empty prefix or `--yes`. The user may be deleting keys
+    // precisely because a disk is full.
     if (prefix.length > 0 || context.globals.yes) {
       context.warn(`warning: this deletion cannot be undone: ${why}`);
       return null;
@@ -106,7 +113,10 @@ async function save(context: CommandContext, prefix: Uint8Array): Promise<SavedD
   }
 }
 
-/** Deletes what was saved; the file stays unless it is known that nothing went. */
+/**
+ * Deletes the keys that were saved to a file. The file is kept unless it is certain that this
+ * request deleted nothing.
+ */
 async function deleteSaved(
   context: CommandContext,
   { saved, send }: { readonly saved: SavedDeletion; readonly send: () => Promise<Deleted> },
@@ -132,7 +142,7 @@ async function deleteSaved(
   return deleted;
 }
 
-/** The way back from a deletion: the lines that say it, and the fields. */
+/** Returns the instructions for undoing a deletion, as text lines and as JSON fields. */
 function wayBack(
   context: CommandContext,
   { prefix, deleted: { count, revision, duplicate }, saved }: {
@@ -142,7 +152,7 @@ function wayBack(
   },
 ): { readonly lines: readonly string[]; readonly fields: JsonObject } {
   const them = count === 1 ? "it" : "them";
-  // An earlier attempt has deleted them, and may have saved a file.
+  // An earlier attempt with the same request id deleted the keys, and may have saved its own file.
   if (duplicate) {
     const listing = typedAgain(context, ["undelete", flagWithValue("--prefix", prefix)]);
     return {
@@ -182,7 +192,8 @@ async function deletePrefix(
   if (isAll) await confirmAll(context);
   const room = force ? null : await roomInHistory(context, prefix);
   const saved = room === null || room === "enough" ? null : await save(context, prefix);
-  // How long a person thinks, or the keys are read, is not the time of the deletion.
+  // Use a fresh timeout. Time spent on the confirmation prompt or on saving the keys must not count
+  // against the deletion.
   const send = (): Promise<Deleted> => keyValue.deletePrefix(prefix, { ...options, timeoutMs });
   const deleted = saved === null ? await send() : await deleteSaved(context, { saved, send });
   const { count } = deleted;
@@ -192,7 +203,8 @@ async function deletePrefix(
   const { lines = [], fields = {} } = hasWay ? wayBack(context, { prefix, deleted, saved }) : {};
   const all = count === 1 ? "the only key" : `all ${count} keys`;
   const notes = [...(isAll ? [`the prefix is empty, so this deleted ${all}`] : []), ...lines];
-  // What looks like a slip, or has left a large file, is no mere confirmation.
+  // Print the notes even with `--quiet` if the deletion looks accidental or was large enough to
+  // need a file.
   if (quiet && ((isAll && !yes && !force) || room === "too little")) notes.forEach(context.warn);
   return { ...result, document: { ...result.document, ...fields }, notes };
 }
@@ -203,7 +215,8 @@ async function deleteKey(
 ): Promise<CommandResult> {
   const bytes = keyBytes(key);
   const { keyValue } = await context.cluster();
-  // Not the line that deletes them: "a" is also how "all the rest" begins.
+  // If the key does not exist, suggest `--prefix` only with `--dry-run`. The prefix may match many
+  // unrelated keys.
   const withHint = async (deleted: Parameters<typeof resultOf>[0]): Promise<CommandResult> => ({
     ...resultOf(deleted, dryRun),
     notes: deleted.count > 0 ? [] : await prefixHint(context, {
@@ -224,7 +237,6 @@ async function deleteKey(
   return await withHint(result);
 }
 
-/** `raft del KEY` */
 export const del = declareCommand({
   name: "del",
   confirms: true,

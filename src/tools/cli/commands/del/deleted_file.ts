@@ -1,17 +1,18 @@
 /**
- * A file of keys that were deleted, as lines of JSON:
+ * Reads and writes the files in which `raft del` saves keys before it deletes them. The format is
+ * JSON Lines:
  *
  * ```
- * {"deletedKeys":1,"clusterId":"…","revision":7,"key":"PREFIX"}    whose keys, and as of when
- * {"key":"a","value":"1","lease":5}                 the keys; or "deadlineMs", in log time
- * {"isComplete":true,"hasLifetimes":true}
- * {"key":"a","isGone":true}                         what became of keys while those were read,
- * {"key":"b","value":"2"}                           until the deletion: the last line counts
- * {"deletedAt":9}                                   missing where the outcome was not known
+ * {"deletedKeys":1,"clusterId":"…","revision":7,"key":"PREFIX"}    header
+ * {"key":"a","value":"1","lease":5}          one line per key; a TTL is "deadlineMs" in log time
+ * {"isComplete":true,"hasLifetimes":true}    end of the initial copy
+ * {"key":"a","isGone":true}                  changes between the copy and the deletion;
+ * {"key":"b","value":"2"}                    the last line for a key wins
+ * {"deletedAt":9}                            omitted if the outcome of the deletion is unknown
  * ```
  *
- * Such files are the user's alone, and lie in the folder for the state of programs: where a script
- * happens to stand, they could be published, or cleared away with the rest.
+ * Only the user can read these files. They are stored in the user's state directory, because files
+ * in a script's working directory could be published or cleaned up by accident.
  *
  * @module
  */
@@ -34,24 +35,26 @@ import type { JsonObject } from "../../format/json.ts";
 const FORMAT = 1;
 const READ_BYTES = 256 * 1024;
 const DAY_MS = 24 * 60 * 60 * 1000;
-/** With the time at which it was made. */
+/** Matches the name of a saved file, and captures its creation time. */
 const NAME = /^deleted-(\d{4}-\d\d-\d\dT\d\d)(\d\d)(\d\d)Z-[0-9a-f]{8}\.jsonl(\.partial)?$/;
-/** Behind the name of one that does not have all keys yet. */
+/** The file name suffix that is used until all keys have been copied. */
 const PARTIAL = ".partial";
 
-/** A key as it is, or without a value where it is gone. */
+/** The state of a key. `value` is null if the key no longer exists. */
 export type KeyState = KvCopiedEntry | { readonly key: Uint8Array; readonly value: null };
 
-/** Whose keys a file has. */
+/** The header of a saved file, which identifies where its keys came from. */
 export interface DeletedOrigin {
   readonly clusterId: string;
-  /** Whatever was written behind this one is newer than the file. */
+  /** The revision of the saved keys. A write after this revision is newer than the file. */
   readonly revision: Index;
-  /** What all its keys begin with: the user may have no right to others. */
+  /**
+   * The prefix of all keys in the file. Access rules may forbid the user to read keys outside it.
+   */
   readonly prefix: Uint8Array;
 }
 
-/** Where the files are kept; null for a user without a home. */
+/** Returns the directory for saved files, or null if the user has no home directory. */
 function folderOf({ environment }: HostProcess): string | null {
   const { XDG_STATE_HOME: state, HOME: home, LOCALAPPDATA: windows } = environment;
   if (state?.startsWith("/")) return `${state}/raft`;
@@ -59,14 +62,14 @@ function folderOf({ environment }: HostProcess): string | null {
   return windows ? `${windows}/raft` : null;
 }
 
-/** A file of this user. */
+/** A saved file that was found in the user's state directory. */
 interface FoundFile {
   readonly path: string;
   readonly madeAtMs: number;
   readonly isPartial: boolean;
 }
 
-/** Those that there are, the newest first. */
+/** Lists the saved files in the user's state directory, newest first. */
 export async function findDeletedFiles(
   context: CommandContext,
 ): Promise<FoundFile[]> {
@@ -91,7 +94,7 @@ function lineOf(state: KeyState): JsonObject {
   };
 }
 
-/** A file that is being written. Its methods throw a FileError. */
+/** Writes a file of deleted keys. Its methods throw a `FileError` on failure. */
 export class DeletedFileWriter {
   readonly #files: FileSystem;
   readonly #file: File;
@@ -103,7 +106,10 @@ export class DeletedFileWriter {
     this.#file = file;
   }
 
-  /** Begins one, among the temporary files if need be, and removes those that are too old. */
+  /**
+   * Creates a new file, and removes saved files that have expired. Falls back to a temporary
+   * directory if the state directory is unusable.
+   */
   static async create(
     context: CommandContext,
     { prefix, ...origin }: DeletedOrigin,
@@ -112,7 +118,7 @@ export class DeletedFileWriter {
     const now = new Date();
     for (const { path, madeAtMs } of await findDeletedFiles(context)) {
       const isOld = now.getTime() - madeAtMs > DELETED_FILE_DAYS * DAY_MS;
-      // Another process may be faster.
+      // Ignore errors, because another process may have removed the file first.
       if (isOld) await files.remove(path).catch(() => {});
     }
     const time = now.toISOString().replace(/:|\.\d+/g, "");
@@ -134,41 +140,46 @@ export class DeletedFileWriter {
     return writer;
   }
 
-  /** Where it is. */
+  /** The current path of the file. It ends in `.partial` until all keys have been copied. */
   get path(): string {
     return this.#isComplete ? this.#file.path.slice(0, -PARTIAL.length) : this.#file.path;
   }
 
-  /** Appends keys; once it is complete, what has become of them. */
+  /** Appends keys. After `complete()`, the appended lines record later changes to the keys. */
   add(states: Iterable<KeyState>): void {
     this.#write(Array.from(states, lineOf));
   }
 
-  /** Says that all keys are there, and whether the nodes have told when they end. */
+  /**
+   * Marks the initial copy as complete and removes the `.partial` suffix. `hasLifetimes` is true if
+   * the nodes reported the keys' expiry times.
+   */
   async complete({ hasLifetimes }: { readonly hasLifetimes: boolean }): Promise<void> {
     this.#write([{ isComplete: true, hasLifetimes }]);
     await this.#files.rename(this.path, this.path.slice(0, -PARTIAL.length));
     this.#isComplete = true;
   }
 
-  /** Says that it has all that went at a revision. */
+  /**
+   * Records the revision of the deletion. This marks the file as containing exactly the deleted
+   * keys.
+   */
   deletedAt(revision: Index): void {
     this.#write([{ deletedAt: revision }]);
   }
 
-  /** Makes what was written durable. */
+  /** Fsyncs the file and its directory. */
   async sync(): Promise<void> {
     const error = await new Promise<Error | null>((resolve) => this.#file.sync(resolve));
     if (error !== null) throw error;
     await this.#files.syncDirectory(parentDirectory(this.path));
   }
 
-  /** Leaves it there. */
   async close(): Promise<void> {
     await this.#file.close();
   }
 
-  /** Removes it. */
+  /** Closes and removes the file. */
   async discard(): Promise<void> {
     await this.close();
     await this.#files.remove(this.path);
@@ -182,15 +193,15 @@ export class DeletedFileWriter {
   }
 }
 
-/** A file that was read once, and found whole. */
+/** A saved file that has been read once and validated. */
 export interface DeletedFile extends DeletedOrigin {
-  /** About how many keys it has. */
+  /** The approximate number of keys. A key that changed during the copy may be counted twice. */
   readonly count: number;
-  /** Whether it has the writes of the last moment before the deletion, too. */
+  /** True if the file includes every write up to the deletion. */
   readonly isExact: boolean;
-  /** Whether the nodes have told when keys end. */
+  /** True if the file includes the keys' expiry times. Older nodes do not report them. */
   readonly hasLifetimes: boolean;
-  /** Reads the keys. */
+  /** Reads the file again and yields the final state of each key. */
   entries(): AsyncGenerator<KvCopiedEntry, void>;
 }
 
@@ -221,7 +232,7 @@ function stateOf(line: JsonObject): KeyState {
   return { key, value, leaseId: numberOf(line, "lease"), deadlineMs: numberOf(line, "deadlineMs") };
 }
 
-/** What the first line says; null where it is none of such a file. */
+/** Parses the header line. Returns null if it is not the header of a saved file. */
 function originOf(text: string): DeletedOrigin | null {
   try {
     const line = parseObject(text);
@@ -235,7 +246,7 @@ function originOf(text: string): DeletedOrigin | null {
   }
 }
 
-/** Whose keys a file has; null where it is no such file. */
+/** Reads the header of a file. Returns null if the file was not saved by `raft del`. */
 export async function readOrigin(
   context: CommandContext,
   path: string,
@@ -245,10 +256,11 @@ export async function readOrigin(
 }
 
 /**
- * Reads a file to its end, so that nothing is put back of one that is damaged.
+ * Opens a saved file and validates all of it first, so that no keys are restored from a damaged
+ * file.
  *
- * @throws {BadDataError} If it is no such file, or not whole.
- * @throws {FileError} If it cannot be read.
+ * @throws {BadDataError} If the file was not saved by `raft del`, or is damaged or incomplete.
+ * @throws {FileError} If the file cannot be read.
  */
 export async function openDeletedFile(context: CommandContext, path: string): Promise<DeletedFile> {
   if (await context.host.files.isStream(path)) {
@@ -304,7 +316,7 @@ export async function openDeletedFile(context: CommandContext, path: string): Pr
   return { ...origin, revision, count: count + later.size, isExact, hasLifetimes, entries };
 }
 
-/** The command that puts back the keys of a file. */
+/** Returns the command line that restores the keys from a saved file. */
 export function undoOfFile(context: CommandContext, path: string): string {
   return typedAgain(context, ["undelete", flagWithValue("--file", path)]);
 }

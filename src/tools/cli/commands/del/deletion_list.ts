@@ -1,6 +1,6 @@
 /**
- * The output of `raft undelete` when no deletion is selected: recent deletions and saved files,
- * each with the command that restores its keys.
+ * Builds the output of `raft undelete` if no deletion is selected. It lists recent deletions and
+ * saved files, each with the command that restores its keys.
  *
  * @module
  */
@@ -14,24 +14,31 @@ import type { JsonObject } from "../../format/json.ts";
 import { findDeletedFiles, readOrigin, undoOfFile } from "./deleted_file.ts";
 import { type Deletion, findDeletions, type MeantKeys } from "./recent_changes.ts";
 
-/** Deletions that can be undone. */
+/** A list of the deletions that can be undone. */
 export interface DeletionList {
   readonly document: JsonObject;
-  /** One line for each deletion and each file, the latest first. */
+  /**
+   * One line for each deletion, then one for each saved file. Both groups are sorted newest first.
+   */
   readonly lines: readonly string[];
-  /** Describes the deletions beyond the limit; empty if there are none. */
+  /**
+   * Notes about the deletions that exceed the limit and are not listed. Empty if there are none.
+   */
   readonly omitted: readonly string[];
-  /** Describes how far back the history goes, if it is incomplete. */
+  /**
+   * Notes that explain that the cluster's history of changes is compacted or unavailable. Empty if
+   * it is complete.
+   */
   readonly historyNotes: readonly string[];
 }
 
-/** The id of the cluster that the command is connected to. */
+/** Returns the id of the cluster that the command is connected to. */
 export async function clusterIdOf(context: CommandContext): Promise<string> {
   const { timeoutMs } = context.globals;
   return (await (await context.cluster()).status({ timeoutMs })).clusterId;
 }
 
-/** A `raft undelete` command with these flags, limited to the selected keys. */
+/** Returns a `raft undelete` command line for the selected keys, with the given flags. */
 export function undeleteCommand(
   context: CommandContext,
   { keys: { key, isPrefix }, flags = [] }: {
@@ -43,10 +50,10 @@ export function undeleteCommand(
   return typedAgain(context, ["undelete", ...selection, ...flags]);
 }
 
-/** A file that `raft del` saved. */
+/** A file of deleted keys that `raft del` saved, and the command that restores them. */
 type SavedFile = { readonly file: string; readonly savedAt: string; readonly undo: string };
 
-/** The complete files of this cluster that can contain the selected keys, the latest first. */
+/** Returns this cluster's complete saved files that may contain the selected keys, newest first. */
 async function savedFiles(context: CommandContext, keys: MeantKeys): Promise<SavedFile[]> {
   const clusterId = await clusterIdOf(context);
   const files: SavedFile[] = [];
@@ -64,7 +71,7 @@ async function savedFiles(context: CommandContext, keys: MeantKeys): Promise<Sav
   return files;
 }
 
-/** Lists the latest `limit` deletions of the selected keys, and all saved files. */
+/** Lists the latest `limit` deletions of the selected keys, and all matching saved files. */
 export async function listDeletions(
   context: CommandContext,
   { keys, limit }: { readonly keys: MeantKeys; readonly limit: number },
@@ -91,7 +98,8 @@ export async function listDeletions(
     const all = undeleteCommand(context, { keys, flags: [`--limit ${deletions.length}`] });
     const count = counted(deletions.length - shown.length, "older deletion");
     omitted.push(`${count} not shown; to list all: ${all}`);
-    // The user often looks for the largest deletion, and routine deletions may have followed it.
+    // Always mention the largest deletion. The user is often looking for it, and later routine
+    // deletions may have pushed it off the list.
     const largest = deletions.reduce((most, other) => other.count > most.count ? other : most);
     if (!shown.includes(largest)) omitted.push(`the largest of them: ${lineOf(largest)}`);
   }

@@ -1,7 +1,9 @@
 /**
- * Copies of keys, with all that it takes to put them back, and whether the history would hold them.
+ * Reads keys with everything needed to restore them (value, lease and expiry time), and estimates
+ * whether their deletion fits in the cluster's history of changes.
  *
- * Older nodes tell less: those of 0.2.0 no times to live, those of 0.1.0 no leases either.
+ * Older nodes return less. Version 0.2.0 does not report TTLs, and version 0.1.0 reports neither
+ * TTLs nor leases.
  *
  * @module
  */
@@ -24,18 +26,21 @@ import {
 } from "../../../../core/wire/messages/kv_messages.ts";
 import type { CommandContext } from "../../command.ts";
 
-/** Some keys, and what the node that has read them says of its history. */
+/** One page of keys, and the history limits of the node that served the read. */
 export interface CopiedPage extends Omit<KvCopyResult, "type" | "logTimeMs"> {
-  /** The log time now; null where the node does not tell when keys end. */
+  /** The current log time. Null if the node is too old to report expiry times. */
   readonly logTimeMs: LogTimeMs | null;
 }
 
-/** Whether a node was asked what only later ones know. */
+/** True if the error indicates that the node is too old to support the request. */
 function isTooOld(error: unknown): boolean {
   return error instanceof RefusedError || error instanceof InvalidRequestError;
 }
 
-/** Reads the first keys of a range as of a revision, 0 for now. */
+/**
+ * Reads the first page of a key range at `revision`, or at the current revision if it is 0. Falls
+ * back to a plain range query on older nodes.
+ */
 export async function copyPage(
   context: CommandContext,
   range: { readonly keys: KvKeys; readonly revision: Index },
@@ -59,7 +64,10 @@ export async function copyPage(
   };
 }
 
-/** The keys with a prefix, page by page, each as it is when it is read. */
+/**
+ * Yields the keys with a prefix, page by page. Each page is read at the current revision, so the
+ * pages are not a consistent snapshot.
+ */
 export async function* copyPrefix(
   context: CommandContext,
   prefix: Uint8Array,
@@ -78,7 +86,7 @@ export async function* copyPrefix(
   }
 }
 
-/** Of a cluster that has no history. */
+/** Reads one page with a plain list request, for a cluster that keeps no history. */
 async function listPage(
   context: CommandContext,
   { prefix, after }: { readonly prefix: Uint8Array; readonly after: Uint8Array | string },
@@ -90,18 +98,22 @@ async function listPage(
   return { entries, more, revision, logTimeMs: null, changesMax: 0, bytesMax: 0 };
 }
 
-/** What keys take of the history when they are deleted. */
+/**
+ * Adds up how much space the deletion of some keys would use in the cluster's history of changes.
+ */
 export class HistoryShare {
   #changes = 0;
   #bytes = 0;
 
-  /** Counts more keys. */
   add(entries: readonly KvCopiedEntry[]): void {
     this.#changes += entries.length;
     for (const { key, value } of entries) this.#bytes += CHANGE_BYTES + key.length + value.length;
   }
 
-  /** Whether it is more than half: the other half is for the changes that put them back. */
+  /**
+   * True if the deletion would use more than half of the history. The other half is reserved for
+   * the writes that restore the keys.
+   */
   exceeds({ changesMax, bytesMax }: Pick<CopiedPage, "changesMax" | "bytesMax">): boolean {
     return 2 * this.#changes > changesMax || 2 * this.#bytes > bytesMax;
   }

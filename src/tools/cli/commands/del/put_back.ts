@@ -1,11 +1,13 @@
 /**
- * The restoration of deleted keys: each is put back only where it is absent and its time is not
- * over.
+ * Restores deleted keys. A key is restored only if it does not exist and has not expired.
  *
- * A place in the queue of a lock stays away: who had it has heard that it is gone, and would stand
- * in the way of all others for as long as the lease lives. It is known by its name, which ends with
- * the id of its lease, and by having no key of that lease beside it: of `users/1` to `users/9`, one
- * may be named so by chance.
+ * Entries in the wait queue of a lock are not restored by default. Their owner has already been
+ * notified of the deletion, so a restored entry would block all other waiters until its lease
+ * expires.
+ *
+ * A key is treated as a queue entry if its name ends with its lease id and the same lease has no
+ * ordinary key in the same folder. The second condition is needed because one of `users/1` to
+ * `users/9` may match its lease id by chance.
  *
  * @module
  */
@@ -24,54 +26,74 @@ import type { CommandContext } from "../../command.ts";
 import { PutWindow } from "../import/put_window.ts";
 import { copyPage } from "./key_copies.ts";
 
-/** What becomes of a key: it is back, or why not. */
+/**
+ * The result for one key:
+ *
+ * - `restored`: the key was restored.
+ * - `written`: skipped, because the key was written again after the deletion.
+ * - `ended`: skipped, because its lease or TTL has expired or belongs to another cluster.
+ * - `places`: skipped, because the key looks like an entry in a lock queue.
+ */
 export type Outcome = "restored" | "written" | "ended" | "places";
 
-/** How keys are put back. */
 export interface PutBackOptions {
-  /** The keys that were created since, by their bytes as texts. */
+  /**
+   * The keys that were created again after the deletion, as byte strings. They are not restored.
+   */
   readonly created: ReadonlySet<string>;
-  /** Whether they are of another cluster, whose leases and clock mean nothing here. */
+  /**
+   * True if the keys come from another cluster, whose lease ids and log time are not valid in this
+   * cluster.
+   */
   readonly isForeign: boolean;
-  /** To put back also what looks like a place in a queue. */
+  /** True to also restore keys that look like entries in a lock queue. */
   readonly withPlaces: boolean;
-  /** To count, and write nothing. */
+  /** True to only count the outcomes, without writing any key. */
   readonly dryRun: boolean;
 }
 
-/** Keys, in any order. */
+/** The keys to restore, in any order. */
 export type Entries = AsyncIterable<KvCopiedEntry> | Iterable<KvCopiedEntry>;
 
-/** The same for the keys of one lease that differ behind their last slash alone. */
+/**
+ * Returns an id that is equal for keys with the same lease and the same name up to the last slash.
+ */
 function folderOf({ key, leaseId }: KvCopiedEntry): string {
   return `${leaseId} ${toByteString(key).replace(/[^/]*$/, "")}`;
 }
 
-/** A lease that has keys which this user may not read is that of no lock alone. */
+/**
+ * Maps a `DeniedError` to false. If a lease has keys that this user may not read, the lease does
+ * not belong only to a lock.
+ */
 function unlessDenied(error: unknown): false {
   if (error instanceof DeniedError) return false;
   throw error;
 }
 
 export class PutBack {
-  /** How many keys had each outcome so far. */
+  /** The number of keys with each outcome so far. */
   readonly counts: Record<Outcome, number> = { restored: 0, written: 0, ended: 0, places: 0 };
-  /** The first key that was taken for a place. */
+  /** The first key that was skipped as a lock queue entry, or null if there is none. */
   firstPlace: Uint8Array | null = null;
-  /** What is named like a place, and waits until all other keys were seen. */
+  /**
+   * Keys that are named like lock queue entries. They are classified after all other keys have been
+   * seen.
+   */
   readonly #doubtful: KvCopiedEntry[] = [];
-  /** Where leases have other keys: see {@linkcode folderOf}. */
+  /** The folders in which a lease has ordinary keys. See {@linkcode folderOf}. */
   readonly #folders = new Set<string>();
   readonly #context: CommandContext;
   readonly #store: KeyValueAccess;
   readonly #options: PutBackOptions;
   readonly #send: { readonly timeoutMs: number };
-  /** Whether no key is taken for a place any more. */
+  /** True if keys are no longer checked for being lock queue entries. */
   #isSorted: boolean;
-  /** How far log time is ahead of this process's; asked for with the first key that needs it. */
+  /**
+   * The cluster's log time minus this process's clock. Fetched lazily for the first key with a TTL.
+   */
   #aheadMs: Promise<number> | null = null;
 
-  /** Creates it; nothing is sent yet. */
   constructor(context: CommandContext, store: KeyValueAccess, options: PutBackOptions) {
     this.#context = context;
     this.#store = store;
@@ -80,7 +102,7 @@ export class PutBack {
     this.#send = { timeoutMs: context.globals.timeoutMs };
   }
 
-  /** Puts them back, many at a time; throws what the first one throws that fails. */
+  /** Restores the keys with concurrent requests. Throws the first error that occurs. */
   async run(entries: Entries, progress: (done: number) => void): Promise<void> {
     await this.#putAll(entries, progress);
     const others = this.#doubtful.filter((entry) => this.#folders.has(folderOf(entry)));
@@ -148,7 +170,7 @@ export class PutBack {
   }
 
   async #readClock(key: Uint8Array): Promise<number> {
-    // An entry that changes nothing: a follower knows no more of the time than the last one says.
+    // Commit a no-op entry first. A follower knows the log time only as of its last log entry.
     await this.#store.deletePrefix(key, { ...this.#send, dryRun: true });
     const { logTimeMs } = await copyPage(this.#context, { keys: keyRange(key), revision: 0 });
     if (logTimeMs === null) {

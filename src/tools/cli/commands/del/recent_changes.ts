@@ -1,6 +1,6 @@
 /**
- * Deleted keys as the history tells them: which they are, what they held, and which of them
- * somebody has written anew since.
+ * Searches the cluster's history of changes for deleted keys. It finds which keys were deleted,
+ * their earlier values, and which of them have been written again since.
  *
  * @module
  */
@@ -16,32 +16,32 @@ import type {
 import type { CommandContext } from "../../command.ts";
 import { type CopiedPage, copyPage } from "./key_copies.ts";
 
-/** One key, or all that begin with it. */
+/** A single key, or all keys with `key` as their prefix. */
 export interface MeantKeys {
   readonly key: Uint8Array;
   readonly isPrefix: boolean;
 }
 
-/** The same as a range. */
+/** Converts the selection to a key range. */
 export function rangeOf({ key, isPrefix }: MeantKeys): KvKeys {
   return isPrefix ? prefixRange(key) : keyRange(key);
 }
 
-/** Which changes are wanted. */
+/** Selects the changes to read from the history. */
 interface WantedChanges extends MeantKeys {
-  /** Those behind this revision, up to now. */
+  /** Read the changes after this revision, up to the current revision. */
   readonly after: Index;
-  /** Whether those are enough that the history still has. */
+  /** True to skip changes that were already compacted instead of failing. */
   readonly mayBeFewer: boolean;
   readonly withPrevious?: boolean;
-  /** Called with the oldest revision in the history if earlier changes are missing. */
+  /** Called with the oldest retained revision if earlier changes were compacted. */
   readonly onForgotten?: (keptFrom: Index) => void;
 }
 
 /**
- * Changes that have been, in their order.
+ * Yields the past changes of the selected keys in revision order.
  *
- * @throws {RevisionCompactedError} If some are forgotten, and all are wanted.
+ * @throws {RevisionCompactedError} If some changes were compacted and `mayBeFewer` is false.
  */
 async function* changesSince(
   context: CommandContext,
@@ -65,17 +65,23 @@ async function* changesSince(
   }
 }
 
-/** What has become of keys since a revision, by their bytes as texts. */
+/** A summary of what happened to keys after a revision. Keys are represented as byte strings. */
 export interface Fates {
   /** The deleted keys, each with the revision of its first deletion. */
   readonly deleted: ReadonlyMap<string, Index>;
-  /** The keys that were updated and then deleted or expired, each with its last revision before. */
+  /**
+   * The keys that were updated and later deleted or expired, each with the last revision at which
+   * it existed.
+   */
   readonly updated: ReadonlyMap<string, Index>;
-  /** Those that were created: whatever has become of them, it is newer than what they held. */
+  /**
+   * The keys that were created after the revision. Their current state is newer than their old
+   * value, even if they were deleted again.
+   */
   readonly created: ReadonlySet<string>;
 }
 
-/** Finds that out. */
+/** Reads the history and summarizes which of the selected keys were deleted, updated or created. */
 export async function fatesSince(context: CommandContext, wanted: WantedChanges): Promise<Fates> {
   const deleted = new Map<string, Index>();
   const updated = new Map<string, Index>();
@@ -92,7 +98,10 @@ export async function fatesSince(context: CommandContext, wanted: WantedChanges)
   return { deleted, updated, created };
 }
 
-/** What some keys of a range held at a revision, and what the last node said that was asked. */
+/**
+ * Reads the keys in `names` from a range, as they were at `revision`. The other fields of the
+ * result come from the last page read.
+ */
 export async function readAsOf(
   context: CommandContext,
   { names, keys, revision }: {
@@ -102,7 +111,7 @@ export async function readAsOf(
   },
 ): Promise<CopiedPage> {
   const entries: KvCopiedEntry[] = [];
-  // Also where none is wanted: the revision may be one that there is not.
+  // Read the first page even if `names` is empty, so that an invalid revision is reported.
   let page = await copyPage(context, { keys, revision });
   const keep = (): string | null => {
     entries.push(...page.entries.filter(({ key }) => names.has(toByteString(key))));
@@ -137,14 +146,17 @@ export async function readLastEntries(
   return last;
 }
 
-/** A revision at which keys were deleted. */
+/** A deletion of one or more keys at a single revision. */
 export interface Deletion {
   readonly revision: Index;
   readonly count: number;
   readonly firstKey: Uint8Array;
 }
 
-/** Those that the history has, the latest first; not what went with leases alone, as locks do. */
+/**
+ * Returns the deletions in the history, newest first. Omits deletions in which every key had a
+ * lease, such as lock releases.
+ */
 export async function findDeletions(
   context: CommandContext,
   keys: MeantKeys & Pick<WantedChanges, "onForgotten">,

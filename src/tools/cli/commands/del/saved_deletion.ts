@@ -1,9 +1,10 @@
 /**
- * A deletion that is too large for the history, and so is saved to a file first.
+ * Saves keys to a file before deleting them, if the deletion is too large for the cluster's history
+ * of changes.
  *
- * Others write on while the keys are read, and up to the deletion itself; the next write behind it
- * has the history forget all that. So a watch tells what changes meanwhile, and the file gets that,
- * too.
+ * Other clients can keep writing while the keys are copied, right up to the deletion. The first
+ * write after the deletion evicts all those changes from the history. A watch therefore collects
+ * the concurrent changes, and they are appended to the file too.
  *
  * @module
  */
@@ -17,7 +18,10 @@ import { withProgress } from "../../output/progress_bar.ts";
 import { DeletedFileWriter, type KeyState } from "./deleted_file.ts";
 import { copyPrefix, HistoryShare } from "./key_copies.ts";
 
-/** Whether the history holds the keys that have a prefix now, or why not. */
+/**
+ * Checks whether the history has enough capacity for deleting all keys with this prefix. Returns
+ * `none` if the cluster keeps no history.
+ */
 export async function roomInHistory(
   context: CommandContext,
   prefix: Uint8Array,
@@ -31,14 +35,17 @@ export async function roomInHistory(
 }
 
 export class SavedDeletion {
-  /** Whether the nodes have told when the keys end. */
+  /** False if a node was too old to report the keys' expiry times. */
   hasLifetimes = true;
   readonly #context: CommandContext;
   readonly #file: DeletedFileWriter;
   readonly #watch: KeyValueWatch;
-  /** What has become of keys, and is not in the file yet. */
+  /** The changes from the watch that have not been written to the file yet. */
   readonly #changed = new Map<string, KeyState>();
-  /** The revision of the deletion; null until that may be sent. */
+  /**
+   * Resolves to the revision of the deletion. Null until the keys are saved and the deletion may be
+   * sent.
+   */
   #deletedAt: Promise<Index> | null = null;
   #tellRevision: (revision: Index) => void = () => {};
   #followed: Promise<boolean> = Promise.resolve(false);
@@ -50,15 +57,15 @@ export class SavedDeletion {
   }
 
   /**
-   * Saves the keys that have a prefix; they may be deleted when this resolves.
+   * Saves all keys with the prefix to a file. The caller may delete the keys after this resolves.
    *
-   * @throws {FileError} If they cannot be written.
+   * @throws {FileError} If the file cannot be written.
    */
   static async begin(context: CommandContext, prefix: Uint8Array): Promise<SavedDeletion> {
     const cluster = await context.cluster();
     const { timeoutMs } = context.globals;
     const { clusterId } = await cluster.status({ timeoutMs });
-    // Who may not delete them is told so before anything is written.
+    // The dry run checks the client's permission to delete the keys before any file is created.
     const { revision, count } = await cluster.keyValue.deletePrefix(prefix, {
       dryRun: true,
       timeoutMs,
@@ -75,15 +82,14 @@ export class SavedDeletion {
     }
   }
 
-  /** Where the file is. */
   get path(): string {
     return this.#file.path;
   }
 
   /**
-   * Adds what was written in the last moment before the deletion, and closes the file.
+   * Appends the changes made just before the deletion, and closes the file.
    *
-   * @param revision That of the deletion; null where its outcome is not known.
+   * @param revision The revision of the deletion, or null if its outcome is unknown.
    */
   async finish(revision: Index | null): Promise<void> {
     const { clock } = await this.#context.runtime();
@@ -101,7 +107,7 @@ export class SavedDeletion {
     }
   }
 
-  /** Removes the file: nothing was deleted. */
+  /** Stops the watch and removes the file. Used if nothing was deleted. */
   async discard(): Promise<void> {
     this.#watch.close();
     this.#tellRevision(0);
@@ -110,7 +116,7 @@ export class SavedDeletion {
 
   async #save(prefix: Uint8Array, total: number): Promise<void> {
     const context = this.#context;
-    // A cluster without a history has no watches either.
+    // The watch fails on a cluster that keeps no history. Continue without it.
     const isWatched = await this.#watch.ready().then(() => true, () => false);
     if (isWatched) this.#followed = this.#follow();
     await withProgress(context, "saving the keys", async (progress) => {
@@ -129,11 +135,15 @@ export class SavedDeletion {
     this.#deletedAt = new Promise((resolve) => this.#tellRevision = resolve);
   }
 
-  /** Notes each change; true once the deletion has come, and none was missed. */
+  /**
+   * Collects the changes from the watch. Returns true if it reached the deletion without missing a
+   * change.
+   */
   async #follow(): Promise<boolean> {
     try {
       for await (const { op, key, value, leaseId, revision, deadlineMs = 0 } of this.#watch) {
-        // Only the answer to the deletion tells it from those of others.
+        // Only the revision in the delete response distinguishes this deletion from those of other
+        // clients, so wait for it.
         const mayBeOwn = op === "delete" && this.#deletedAt !== null;
         if (mayBeOwn && revision >= await this.#deletedAt!) return true;
         const state = op === "put" ? { key, value, leaseId, deadlineMs } : { key, value: null };

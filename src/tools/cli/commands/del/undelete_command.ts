@@ -1,5 +1,6 @@
 /**
- * `raft undelete`: puts back what was deleted, from the history or a file of `raft del`.
+ * `raft undelete`: restores deleted keys from the cluster's key history, or from a file that `raft
+ * del` saved.
  *
  * @module
  */
@@ -38,16 +39,16 @@ import {
   readLastEntries,
 } from "./recent_changes.ts";
 
-/** What was asked for. */
+/** The keys that the user selected, and the flags that control the restore. */
 type Wanted = MeantKeys & Pick<PutBackOptions, "withPlaces" | "dryRun">;
 
-/** Keys to put back. */
+/** The keys to restore, read from the history or from a file. */
 interface Source extends PutBackOptions {
   readonly entries: Entries;
   readonly count: number;
-  /** What the source lacks. */
+  /** Warnings for the user, for example that expiry times are missing. */
   readonly notes: readonly string[];
-  /** How to go on where it ends early. */
+  /** Tells the user how to resume after an interruption or a failure. */
   readonly again: string;
 }
 
@@ -104,7 +105,11 @@ const BLIND = "the cluster no longer has all changes since this deletion: if a k
   "recreated and deleted on purpose, it may have been restored too";
 const BACKUP_FIX = "read the old keys from a backup: raft export --snapshot FILE";
 
-/** Saves keys that the history forgets while they are put back; null where that fails. */
+/**
+ * Saves the keys to a file before they are restored, so that an interrupted restore can be resumed.
+ * A large restore needs this because its own writes can push the deleted values out of the history.
+ * Returns null if the file cannot be written.
+ */
 async function saveFirst(
   context: CommandContext,
   { entries, revision, logTimeMs, prefix }: CopiedPage & { readonly prefix: Uint8Array },
@@ -268,7 +273,8 @@ async function fromFile(
     onForgotten: () => isBlind = true,
   };
   const fates = isForeign ? null : await fatesSince(context, wanted).catch((error) => {
-    // No history, or none for this user: keys that are there stay all the same.
+    // The history is unavailable, or this user may not read it. Continuing is safe, because the
+    // restore never overwrites an existing key.
     if (error instanceof RefusedError || error instanceof DeniedError) return null;
     throw error;
   });
@@ -320,7 +326,6 @@ async function showDeletions(
   return { document, text, askedText: text, notes: [...omitted, ...historyNotes, summary] };
 }
 
-/** `raft undelete` */
 export const undelete = declareCommand({
   name: "undelete",
   confirms: true,

@@ -1,7 +1,9 @@
 /**
- * A network on which some addresses cannot be reached, as if a cable were cut. Every connection has
- * been dialed by one of its two ends: where both sides of a split do not dial each other, none is
- * left between them, and clients reach all nodes as before.
+ * A network wrapper that simulates a partition for `raft demo`.
+ *
+ * It blocks only outgoing connections. That is enough, because the nodes on both sides of the
+ * partition block each other's addresses. Incoming connections are not affected, so clients can
+ * still reach every node.
  *
  * @module
  */
@@ -18,19 +20,20 @@ import {
 } from "../../../../base/runtime/runtime.ts";
 import type { Address } from "../../../../base/types.ts";
 
-/** The network of a node that can be cut off from others. */
+/** One node's view of the network, in which chosen addresses are unreachable. */
 export class CutNetwork implements Network {
   readonly #network: Network;
-  /** What was dialed; those that have ended are forgotten with the next cut. */
+  /**
+   * Outgoing connections, including closed ones. An entry is removed when its address is blocked.
+   */
   #dialed: { readonly address: Address; readonly stream: ByteStream }[] = [];
   #lost: readonly Address[] = [];
 
-  /** Creates a network on which everybody is reached. */
   constructor(network: Network) {
     this.#network = network;
   }
 
-  /** Ends the connections to these addresses, and dials them no more; all others are reached. */
+  /** Replaces the list of blocked addresses, and closes the open connections to them. */
   cut(addresses: readonly Address[]): void {
     this.#lost = addresses;
     for (const { address, stream } of this.#dialed) {
@@ -39,17 +42,14 @@ export class CutNetwork implements Network {
     this.#dialed = this.#dialed.filter(({ address }) => !addresses.includes(address));
   }
 
-  /** See {@linkcode Network}. */
   listen(options: ListenOptions): Promise<Listener> {
     return this.#network.listen(options);
   }
 
-  /** See {@linkcode Network}. */
   async examineTls(tls: TlsOptions): Promise<TlsFacts> {
     return await this.#network.examineTls!(tls);
   }
 
-  /** See {@linkcode Network}. */
   async connect(options: ConnectOptions): Promise<ByteStream> {
     const address = joinAddress(options);
     this.#check(address);
@@ -64,7 +64,10 @@ export class CutNetwork implements Network {
     return stream;
   }
 
-  /** Not as if nobody listened there: that would tell the node that the other one is dead. */
+  /**
+   * Throws EHOSTUNREACH if the address is blocked. ECONNREFUSED would be wrong here, because the
+   * node would conclude that its peer has crashed.
+   */
   #check(address: Address): void {
     if (!this.#lost.includes(address)) return;
     throw new NetworkError("EHOSTUNREACH", `Cannot reach ${address}: the demo has cut it off`);

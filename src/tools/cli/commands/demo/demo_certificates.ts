@@ -1,22 +1,22 @@
 /**
- * The certificates of a demo: an authority, one for each node, and one for whoever tries it.
+ * Generates the TLS certificates for `raft demo`: a CA, one certificate per node, and a client
+ * certificate for the user.
  *
  * @module
  */
 import type { UserFiles } from "../../../../base/runtime/process.ts";
 
-/** A demo is over before that. */
+/** Certificates are valid for 30 days, which is longer than any demo runs. */
 const VALID_MS = 30 * 24 * 60 * 60 * 1000;
 
-/** Where the certificate of a node is. */
+/** Returns the directory that contains a node's certificate. */
 export function nodeCertificates(path: string, id: number): string {
   return `${path}/node-${id}`;
 }
 
 /**
- * Makes the certificates in the directory `path`.
- *
- * @returns The directory for commands.
+ * Creates all certificates under the directory `path`. Returns the directory of the client
+ * certificate, which CLI commands use as `--tls-dir`.
  */
 export async function makeDemoCertificates(
   files: UserFiles,

@@ -1,6 +1,6 @@
 /**
- * `raft demo`: a cluster on this machine that loses its leader and nothing else. What happens in it
- * is told in cli/commands/demo.
+ * `raft demo`: starts a local cluster and runs a tour, which shows that no data is lost when the
+ * leader crashes. The steps of the tour are in demo_story.ts.
  *
  * @module
  */
@@ -30,7 +30,7 @@ import { tlsFilesOf } from "../../tls_flags.ts";
 
 const NODES_MIN = 3;
 const NODES_MAX = 9;
-/** With ten nodes in steps of 10 behind it. */
+/** Highest value of `--port`. It leaves space for nine more nodes, whose ports are 10 apart. */
 const PORT_MAX = 65_535 - 10 * NODES_MAX;
 
 const demoSettings = settings({
@@ -65,7 +65,10 @@ const demoSettings = settings({
 
 type DemoOptions = SettingValues<typeof demoSettings.shape>;
 
-/** The lines of a script. A file is read before anything begins: it may not be there. */
+/**
+ * The lines of a script. A script file is read before the cluster starts, so that a missing file is
+ * reported early.
+ */
 type Lines = readonly string[] | AsyncIterable<string>;
 
 async function linesOf(host: HostProcess, script: string): Promise<Lines> {
@@ -73,7 +76,7 @@ async function linesOf(host: HostProcess, script: string): Promise<Lines> {
   return readLines(standardInputOf(host, ["name a file: raft demo --script FILE"]));
 }
 
-/** Refuses a witness that would have no vote, and so nothing to show. */
+/** Rejects `--witness` with an odd number of servers, because the witness would not vote. */
 function checkWitness({ witness, nodes }: DemoOptions): void {
   if (!witness || nodes % 2 === 1) return;
   throw new UsageError(
@@ -82,7 +85,9 @@ function checkWitness({ witness, nodes }: DemoOptions): void {
   );
 }
 
-/** The failure of the demo, with what the nodes said last. */
+/**
+ * Wraps an unexpected error in a `CommandFailure` that includes the last log lines of each node.
+ */
 async function explain(error: unknown, cluster: LocalCluster): Promise<unknown> {
   if (error instanceof CommandFailure) return error;
   const logs = await Promise.all(cluster.nodes.map(({ id }) => cluster.lastLogLines(id)));
@@ -94,18 +99,21 @@ async function explain(error: unknown, cluster: LocalCluster): Promise<unknown> 
   });
 }
 
-/** The nodes of a demo, of which none runs yet, and all that belongs to them. */
+/** A demo cluster that is set up but not started yet. */
 interface Stage {
   readonly cluster: LocalCluster;
   readonly spareAddress: Address;
-  /** What commands prove themselves with; nothing is encrypted where there is none. */
+  /** Directory of the client certificate, or undefined if TLS is off. */
   readonly tlsDir: string | undefined;
 }
 
-/** What is undone at the end, the latest first. */
+/** Cleanup steps, which run in reverse order when the demo ends. */
 type Undo = (() => Promise<void> | void)[];
 
-/** Makes the folder and the certificates; `undo` gets each thing before there is another one. */
+/**
+ * Creates the demo's directory and certificates. Adds a cleanup step to `undo` right after it
+ * creates each resource, so that a later failure leaks nothing.
+ */
 async function prepare(context: CommandContext, options: DemoOptions, undo: Undo): Promise<Stage> {
   const { host, globals } = context;
   const { files } = host;
@@ -124,7 +132,8 @@ async function prepare(context: CommandContext, options: DemoOptions, undo: Undo
   const onStart = (pids: readonly number[]): void => guard.watch(pids);
   const place = { host, runtime, directory, addresses, hasWitness, certificates, onStart };
   const cluster = new LocalCluster(place);
-  // Where this process ends at once, it kills the nodes first, and then removes what they wrote.
+  // On a forced exit, the cluster's exit hook must kill the nodes before this hook removes their
+  // files.
   undo.push(host.onExit(remove), () => cluster.stop());
   const tlsDir = certificates === undefined ? undefined : await makeDemoCertificates(files, {
     path: certificates,
@@ -134,12 +143,15 @@ async function prepare(context: CommandContext, options: DemoOptions, undo: Undo
   return { cluster, spareAddress, tlsDir };
 }
 
-/** Tells the story, and stays for people to try the cluster, until `signaled`. */
+/**
+ * Runs the tour and the script, if there is one. Unless the demo is headless, it then keeps the
+ * cluster running until the user quits or `signaled` resolves.
+ */
 async function play(
   context: CommandContext,
   { cluster, spareAddress, tlsDir, headless, lines, signaled }: Stage & {
     readonly headless: boolean;
-    /** The commands of a script. */
+    /** The lines of `--script`, or null without that flag. */
     readonly lines: Lines | null;
     readonly signaled: Promise<SignalName>;
   },
@@ -194,7 +206,6 @@ async function play(
   return { document, isPrinted: true };
 }
 
-/** `raft demo` */
 export const demo = declareCommand({
   name: "demo",
   summary: "Run a local three-node cluster and watch it survive a crash",
@@ -229,9 +240,10 @@ export const demo = declareCommand({
     const lines = script === undefined ? null : await linesOf(host, script);
     let stop: (signal: SignalName) => void = () => {};
     const signaled = new Promise<SignalName>((resolve) => stop = resolve);
-    // The second one ends this process at once, and with it the nodes.
+    // The first signal stops the demo gracefully. A second signal exits immediately and kills the
+    // nodes.
     const release = onStopSignals(context, (signal) => stop(signal));
-    // The terminal has gone away: nobody will press Ctrl-C any more.
+    // Also stop on SIGHUP: after the terminal is closed, the user cannot press Ctrl-C.
     const undo: Undo = [release, host.onSignal("SIGHUP", () => stop("SIGHUP"))];
     try {
       const stage = await prepare(context, options, undo);
@@ -242,7 +254,8 @@ export const demo = declareCommand({
       }
     } finally {
       for (const step of undo.reverse()) await step();
-      // Standard input may be open still, and is nothing to wait for.
+      // Exit after the output is flushed. An open standard input would otherwise keep the process
+      // alive.
       host.endOnceWritten();
     }
   },

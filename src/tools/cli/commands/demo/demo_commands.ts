@@ -1,6 +1,6 @@
 /**
- * The commands that act on the nodes of a demo: the same words at its prompt and in its script,
- * beside all that a shell has.
+ * The extra shell commands of `raft demo`, such as `kill`, `pause` and `isolate`. They are
+ * available at the demo's prompt and in its script, in addition to the commands of `raft shell`.
  *
  * @module
  */
@@ -25,42 +25,42 @@ import { pageLines } from "./demo_page.ts";
 import { STEP_TIMEOUT_MS, tellStory } from "./demo_story.ts";
 import type { LocalCluster, NodeState } from "./local_cluster.ts";
 
-/** Where the commands are listed. */
+/** Heading of these commands in the help output. */
 const HEADING = "THIS DEMO";
 
-/** How long each step of the story is left to be looked at, in milliseconds. */
+/** Pause after each step when the user repeats the tour, so that there is time to watch it. */
 const STORY_PAUSE_MS = 2_000;
 
-/** The word for whoever leads. */
+/** Argument that selects the current leader instead of a node id. */
 const LEADER = "leader";
 
-/** The word for the witness, where there is one. */
+/** Argument that selects the witness instead of a node id. */
 const WITNESS = "witness";
 
-/** What the commands work with. */
+/** The running demo that the commands act on. */
 export interface DemoStage {
   readonly nodes: LocalCluster;
   readonly cluster: Cluster;
   readonly runtime: Runtime;
-  /** Where another node may listen. */
+  /** Free address for the node that the tour adds. */
   readonly spareAddress: Address;
-  /** Null in a demo that is headless. */
+  /** The web page that shows the cluster live, or null with `--headless`. */
   readonly page: ClusterPages | null;
 }
 
-/** `node 2 is`, `nodes 2 and 3 are` */
+/** Formats node ids with a singular or plural verb: "node 2 is", "nodes 2 and 3 are". */
 function subject(ids: readonly NodeId[], [one, many]: readonly [string, string]): string {
   return ids.length === 1
     ? `node ${listIds(ids, "and")} ${one}`
     : `nodes ${listIds(ids, "and")} ${many}`;
 }
 
-/** The words that name a node, beside its id. */
+/** Returns the names that the user can type instead of a node id. */
 function namesOf({ witness }: LocalCluster): string[] {
   return witness === null ? [LEADER] : [LEADER, WITNESS];
 }
 
-/** The nodes that words name, each once. */
+/** Resolves arguments such as `2` or `leader` to sorted node ids, without duplicates. */
 async function named(words: readonly string[], { nodes, cluster }: DemoStage): Promise<NodeId[]> {
   const ids = new Set<NodeId>();
   const known = [...nodes.nodes.map(({ id }) => String(id)), ...namesOf(nodes)];
@@ -74,12 +74,12 @@ async function named(words: readonly string[], { nodes, cluster }: DemoStage): P
   return [...ids].sort((a, b) => a - b);
 }
 
-/** What people should know of the cluster as it is now. */
+/** Returns notes that explain how the current faults affect the quorum and the witness. */
 export function consequences(
   nodes: Pick<LocalCluster, "nodes" | "witness" | "largestSide">,
 ): string[] {
   const servers = nodes.nodes.map(({ id }) => id).filter((id) => id !== nodes.witness?.id);
-  // Beside an odd number of servers it has no vote.
+  // A witness votes only if the number of servers is even.
   const witness = servers.length % 2 === 0 ? nodes.witness?.id : undefined;
   const voters = witness === undefined ? servers : [...servers, witness];
   const side = nodes.largestSide();
@@ -97,7 +97,7 @@ export function consequences(
   return [`the witness is active: writes continue, and it stores them for ${whom}`];
 }
 
-/** Refuses what needs a process where there is none. */
+/** Throws if any of the nodes has no running process. */
 function requireLiving(ids: readonly NodeId[], { nodes }: DemoStage, verb: string): void {
   const dead = ids.filter((id) => nodes.stateOf(id) === "dead");
   if (dead.length === 0) return;
@@ -110,7 +110,10 @@ function requireLiving(ids: readonly NodeId[], { nodes }: DemoStage, verb: strin
   );
 }
 
-/** Waits until nodes that were just started answer, or fails with what one said before it ended. */
+/**
+ * Waits until the newly started nodes respond. If a node exits or times out, throws an error with
+ * its last log lines.
+ */
 async function answering(ids: readonly NodeId[], { nodes, cluster }: DemoStage): Promise<void> {
   const silent = new Set(ids);
   const answers = nodes.nodes.filter(({ id }) => silent.has(id)).map(async ({ id, address }) => {
@@ -130,13 +133,13 @@ async function answering(ids: readonly NodeId[], { nodes, cluster }: DemoStage):
   });
 }
 
-/** A command of this kind, as it is written below. */
+/** Declares a command that injects or ends a fault on the given nodes. */
 interface FaultDeclaration {
   readonly name: string;
   readonly summary: string;
   readonly description: string;
   readonly examples: Examples;
-  /** What is the case afterwards, behind the nodes. */
+  /** Returns the message to print after the command, such as "node 2 is down". */
   readonly outcome: (ids: readonly NodeId[]) => string;
   readonly state: NodeState | "isolated";
   readonly act: (ids: readonly NodeId[], stage: DemoStage) => Promise<void> | void;
@@ -223,7 +226,7 @@ const declarations: readonly FaultDeclaration[] = [
   },
 ];
 
-/** What was done to nodes and is still so, each with the word that ends it. */
+/** Describes the faults that are still active, each with the command that ends it. */
 export function standingFaults(nodes: LocalCluster): string[] {
   const all = nodes.nodes.map(({ id }) => id);
   return declarations.filter(({ state }) => state !== "running").flatMap(({ state, outcome }) => {
@@ -234,7 +237,6 @@ export function standingFaults(nodes: LocalCluster): string[] {
   });
 }
 
-/** The command that does it to the nodes that are named. */
 function faultCommand(declaration: FaultDeclaration, stage: DemoStage): Command {
   const { name, summary, description, examples, outcome, state, act } = declaration;
   const names = namesOf(stage.nodes);
@@ -310,7 +312,10 @@ function linkCommand({ page }: DemoStage): Command {
   });
 }
 
-/** The commands, for the nodes that there are when one of them is run. */
+/**
+ * Returns the demo's commands. Each command is rebuilt when it is loaded, so that it accepts the
+ * current node ids.
+ */
 export function demoCatalogue(stage: DemoStage): Catalogue {
   const commands = [
     ...declarations.map((declaration) => () => faultCommand(declaration, stage)),

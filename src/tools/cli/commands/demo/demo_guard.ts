@@ -1,17 +1,23 @@
 /**
- * The guard that cleans up after a demo that is killed. Its nodes end by themselves as their input
- * ends, but one that is paused cannot, and nobody would remove the folder. So a shell waits for the
- * end of the demo beside it: nothing smaller is on every machine.
+ * Cleans up if the `raft demo` process is killed.
+ *
+ * A node exits by itself when its standard input closes, but a paused node cannot do that, and the
+ * temporary directory would remain. A watchdog process therefore waits for the demo to exit. The
+ * watchdog is a shell script, because `sh` is small and available on every host.
  *
  * @module
  */
 import type { ChildProcess, HostProcess } from "../../../../base/runtime/process.ts";
 
 /**
- * Each line that it reads has the process ids of all nodes; the end of its input is that of the
- * demo. Nodes write until they have ended, so the folder has to wait for them. One that had only
- * just been started may not have been told of, and makes its folder once more: so it is removed
- * until none can come any more.
+ * The watchdog script. `$1` is the directory to remove, or empty.
+ *
+ * Each input line lists the process ids of all nodes. End of input means that the demo has exited.
+ * The script then resumes the nodes and waits for them to exit, because they write files until
+ * then.
+ *
+ * A node that has just started may be missing from the last line, and may create its directory
+ * again. The script therefore repeats the removal for a few seconds.
  */
 const SCRIPT = `trap '' INT TERM HUP QUIT
 while read -r line; do nodes=$line; done
@@ -28,11 +34,11 @@ for seconds in 0.3 1 3 0; do
   sleep "$seconds"
 done`;
 
-/** Waits beside a demo for the case that it is killed. */
+/** Handle to the watchdog process. */
 export class DemoGuard {
   readonly #shell: ChildProcess;
 
-  /** Starts it; with `folder` null it removes nothing. */
+  /** Starts the watchdog. If `folder` is null, the watchdog removes no files. */
   constructor(host: HostProcess, folder: string | null) {
     this.#shell = host.spawn({
       command: ["sh", "-c", SCRIPT, "raft-demo-guard", folder ?? ""],
@@ -41,12 +47,12 @@ export class DemoGuard {
     });
   }
 
-  /** These processes are the nodes by now. */
+  /** Sends the current process ids of the nodes to the watchdog. */
   watch(pids: readonly number[]): void {
     this.#shell.tell(`${pids.join(" ")}\n`);
   }
 
-  /** Everything is cleared up: there is nothing left to wait for. */
+  /** Stops the watchdog. Call this when the demo cleans up by itself. */
   async end(): Promise<void> {
     this.#shell.kill("SIGKILL");
     await this.#shell.ended;

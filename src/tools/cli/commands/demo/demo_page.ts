@@ -1,5 +1,6 @@
 /**
- * The live page of a demo. The demo serves it itself, so that it stays whichever node is killed.
+ * The web page that shows the demo cluster live. The demo process serves the page, so that it stays
+ * available when any node is killed.
  *
  * @module
  */
@@ -13,7 +14,10 @@ import type { ConnectedCluster } from "../../cluster_client.ts";
 
 const TOKEN_BYTES = 18;
 
-/** Serves the page beside the first node, on the next port, or on any where that one is taken. */
+/**
+ * Serves the page on the first node's port plus one. Falls back to any free port if that port is in
+ * use.
+ */
 export async function openDemoPage(
   runtime: Runtime,
   { client, firstNode }: {
@@ -33,7 +37,10 @@ export async function openDemoPage(
   });
 }
 
-/** What to say of it, the link last; over SSH also how to reach it, as it is on loopback alone. */
+/**
+ * Returns the lines that show the user the link to the page. In an SSH session, a port forwarding
+ * command comes first, because the page listens only on loopback.
+ */
 export function pageLines(
   { address, link }: ClusterPages,
   { environment, machineName }: HostProcess,

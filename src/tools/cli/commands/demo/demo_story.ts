@@ -1,8 +1,12 @@
 /**
- * The story of a demo, step by step: start, elect, write, read through every node, kill the leader,
- * nothing lost, come back, hand leadership over, take a node in and let it go. Every line says what
- * was seen, not what should have been. A witness adds three steps: it has its vote, it stands in
- * for the dead leader, and it rests again.
+ * The tour of `raft demo`, a fixed sequence of steps on a local cluster.
+ *
+ * The tour starts the nodes, writes keys and reads through every server. It kills the leader,
+ * verifies that no data was lost, and restarts the killed node. Finally it transfers leadership,
+ * adds a node and removes that node again. Each step prints the result that it actually observed.
+ *
+ * A witness adds three steps: it gets its vote, it stores entries for the killed leader, and it
+ * becomes idle again.
  *
  * @module
  */
@@ -19,57 +23,56 @@ import { pause } from "../../../../base/runtime/pause.ts";
 import { type Style, wrapText } from "../../format/style.ts";
 import type { LocalCluster, LocalNode } from "./local_cluster.ts";
 
-/** A step that is over. */
+/** A completed step of the tour. */
 export interface DemoStep {
   readonly name: string;
-  /** What was seen. */
+  /** The observed result, as text for the user. */
   readonly detail: string;
   readonly millis: number;
 }
 
-/** What the story is told with. */
 export interface StoryOptions {
   readonly runtime: Runtime;
   readonly nodes: LocalCluster;
   readonly cluster: Cluster;
-  /** Where another node may listen. */
+  /** Free address for the node that the tour adds. */
   readonly spareAddress: Address;
-  /** Called after each step. */
   readonly onStep: (step: DemoStep) => void;
-  /** How long each step is left to be looked at, in milliseconds; 0 unless given. */
+  /** Pause after each step, so that the user has time to watch. Default: 0. */
   readonly pauseMs?: number;
-  /** Aborted where nobody wants to hear the rest. */
+  /** Cancels the remaining steps. */
   readonly signal?: AbortSignal;
 }
 
-/** How long a step may take, in milliseconds. */
+/** Timeout for each operation in a step of the tour. */
 export const STEP_TIMEOUT_MS = 60_000;
 
-/** How long a read through one node may take; pinned reads do not look elsewhere. */
+/**
+ * Timeout for one read attempt. It is short because a read that is pinned to a node does not fail
+ * over to another node.
+ */
 const READ_TIMEOUT_MS = 5_000;
 
 const PAUSE_MS = 20;
 const KEY_COUNT = 100;
 const GREETING = "hello";
 
-/** A step did not show what it should. */
+/** Thrown if a step of the tour observes an unexpected result. */
 export class DemoError extends Error {
   override readonly name = "DemoError";
 }
 
-/** The story and what it remembers from step to step. */
 export class DemoStory {
   readonly #options: StoryOptions;
   readonly #steps: DemoStep[] = [];
   #leader: Leader = { id: 0, address: "", term: 0 };
   #killedMs = 0;
 
-  /** Begins nothing yet. */
   constructor(options: StoryOptions) {
     this.#options = options;
   }
 
-  /** Tells the story; rejects at the first step that does not show what it should. */
+  /** Runs all steps in order. Rejects at the first step that fails. */
   async tell(): Promise<readonly DemoStep[]> {
     const { nodes } = this.#options;
     const { witness } = nodes;
@@ -102,7 +105,7 @@ export class DemoStory {
     const step = { name, detail, millis: Math.round(clock.nowMs() - startMs) };
     this.#steps.push(step);
     onStep(step);
-    // Whoever watches a crash wants to see at once what follows.
+    // Do not pause after the crash, so that the user sees the failover immediately.
     if (name !== "crash") await this.#pause(pauseMs);
     signal?.throwIfAborted();
   }
@@ -113,7 +116,7 @@ export class DemoStory {
     await pause(pauseMs, { clock, signal });
   }
 
-  /** Whatever was done to the nodes before, all of them run and reach each other then. */
+  /** Undoes all earlier faults, so that every node is running and connected. */
   #start(): Promise<string> {
     const { nodes } = this.#options;
     nodes.heal();
@@ -134,14 +137,20 @@ export class DemoStory {
     return `node ${id} is the leader in term ${term}`;
   }
 
-  /** Until it has its vote, one of two servers must not die. */
+  /**
+   * Waits until the witness votes and is idle. Before it votes, killing one of two servers would
+   * lose the quorum.
+   */
   async #meet(witness: LocalNode): Promise<string> {
     await this.#voters(witness, { hasVote: true });
     await this.#atRest(witness);
     return `node ${witness.id} votes but has no copy of the data; it is idle`;
   }
 
-  /** Of four servers three are a majority still: it is called for the election alone. */
+  /**
+   * Checks the witness after the leader was killed. With four or more servers, the remaining
+   * servers are still a majority, so the witness is active only during the election.
+   */
   async #standIn(witness: LocalNode, dead: NodeId): Promise<string> {
     const { nodes } = this.#options;
     const left = nodes.nodes.length - 2;
@@ -164,7 +173,7 @@ export class DemoStory {
     return "all servers have caught up: the witness is idle and stores nothing";
   }
 
-  /** Waits until the witness has let go of what it stored. */
+  /** Waits until the witness is idle and has discarded its log entries. */
   #atRest(witness: LocalNode): Promise<void> {
     return this.#eventually(async () => {
       const { isCalled, storedBytes } = await this.#ask(witness);
@@ -172,7 +181,7 @@ export class DemoStory {
     });
   }
 
-  /** What the witness says of itself. */
+  /** Requests the witness's own status. */
   async #ask({ id, address: endpoint }: LocalNode): Promise<WitnessStatus> {
     const { cluster } = this.#options;
     const { witness } = await cluster.status({ endpoint, timeoutMs: READ_TIMEOUT_MS });
@@ -180,7 +189,10 @@ export class DemoStory {
     return witness;
   }
 
-  /** Waits until a member has a vote, or has none; returns how many have one. */
+  /**
+   * Waits until the member's voting status equals `hasVote` and joint consensus has ended. Returns
+   * the number of voters.
+   */
   #voters({ id }: LocalNode, { hasVote }: { readonly hasVote: boolean }): Promise<number> {
     const { cluster } = this.#options;
     return this.#eventually(async () => {
@@ -299,7 +311,7 @@ export class DemoStory {
     return `node ${leaderId} is the leader in term ${term} and has committed a write`;
   }
 
-  /** One more node, while the others run. */
+  /** Adds a node to the running cluster. */
   async #grow(): Promise<string> {
     const { nodes, spareAddress } = this.#options;
     const node = nodes.add(spareAddress);
@@ -311,7 +323,7 @@ export class DemoStory {
     return `${joined}, all servers; with an odd number of servers, the witness does not vote`;
   }
 
-  /** The newest node goes again. */
+  /** Removes the node that was added last. */
   async #shrink(): Promise<string> {
     const { nodes, cluster } = this.#options;
     const { id } = nodes.nodes.at(-1)!;
@@ -326,7 +338,10 @@ export class DemoStory {
     return `${removed}: ${voters} voters, because the witness votes again`;
   }
 
-  /** Tries until it works: a node that has just started needs a moment to know its leader. */
+  /**
+   * Retries `attempt` until it succeeds or `STEP_TIMEOUT_MS` has passed. Retries are needed because
+   * a newly started node does not know the leader yet.
+   */
   async #eventually<T>(attempt: () => Promise<T>): Promise<T> {
     const { clock } = this.#options.runtime;
     const deadlineMs = clock.nowMs() + STEP_TIMEOUT_MS;
@@ -358,7 +373,7 @@ function stepLine({ name, detail, millis }: DemoStep, position: number, style: S
   return `  ${style.green("ok")}  ${style.bold(label)}  ${seen}${style.dim(time)}`;
 }
 
-/** Tells the story to people, a line a step; see {@linkcode DemoStory.tell}. */
+/** Runs the tour and prints one line per step. See {@linkcode DemoStory.tell}. */
 export function tellStory(
   { show, style }: Pick<CommandContext, "show" | "style">,
   options: Omit<StoryOptions, "onStep">,

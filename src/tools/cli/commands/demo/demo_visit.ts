@@ -1,7 +1,9 @@
 /**
- * The use of a demo's cluster once its story is told: by lines of a script or a prompt on a
- * terminal, both with the commands of a shell and those that act on nodes; or by commands in
- * another terminal.
+ * Lets the user work with the demo cluster after the tour.
+ *
+ * Commands come from a script or from an interactive prompt. Both accept the commands of `raft
+ * shell` and the fault commands in demo_commands.ts. Without a terminal, the demo prints commands
+ * to try in another terminal.
  *
  * @module
  */
@@ -15,20 +17,22 @@ import { demoCatalogue, standingFaults } from "./demo_commands.ts";
 import { pageLines } from "./demo_page.ts";
 import { DEMO_CLUSTER, type LocalCluster } from "./local_cluster.ts";
 
-/** The cluster that is visited. */
 export interface DemoVisitOptions {
   readonly context: CommandContext;
   readonly nodes: LocalCluster;
   readonly cluster: ConnectedCluster;
-  /** Where another node may listen. */
+  /** Free address for the node that the tour adds. */
   readonly spareAddress: Address;
-  /** What commands prove themselves with; nothing is encrypted where there is none. */
+  /** Directory of the client certificate, or undefined if TLS is off. */
   readonly tlsDir: string | undefined;
-  /** Null in a demo that is headless. */
+  /** The web page that shows the cluster live, or null with `--headless`. */
   readonly page: ClusterPages | null;
 }
 
-/** The commands that ask how the cluster is, and how others end where it is not well. */
+/**
+ * Commands that report the cluster's health. The demo lists its active faults after these commands,
+ * and after any command that exits with a code in `UNWELL`.
+ */
 const INQUIRIES: readonly string[] = ["status", "health", "doctor"];
 const UNWELL: readonly number[] = [
   ExitCode.unreachable,
@@ -36,7 +40,10 @@ const UNWELL: readonly number[] = [
   ExitCode.unknownOutcome,
 ];
 
-/** The context of a command that runs lines on the cluster of the demo, faults included. */
+/**
+ * Returns a command context that connects to the demo cluster and includes the demo's extra
+ * commands.
+ */
 async function insideDemo(
   { context, nodes, cluster, spareAddress, tlsDir, page }: DemoVisitOptions,
 ): Promise<CommandContext> {
@@ -56,7 +63,8 @@ async function insideDemo(
           ...(tlsDir === undefined ? {} : { tlsDir }),
         },
       });
-      // Their advice is for real machines and networks.
+      // The command's own advice assumes a real outage, so also list the faults that the user
+      // injected.
       if (options.print && (INQUIRIES.includes(words[0]!) || UNWELL.includes(outcome.exit))) {
         for (const fault of standingFaults(nodes)) context.talk(`in this demo: ${fault}`);
       }
@@ -65,7 +73,7 @@ async function insideDemo(
   };
 }
 
-/** Runs the lines of a script; returns the exit code of the one that failed, or 0. */
+/** Runs the lines of a script. Returns the exit code of the first command that fails, or 0. */
 export async function runScript(
   options: DemoVisitOptions,
   lines: Iterable<string> | AsyncIterable<string>,
@@ -73,17 +81,20 @@ export async function runScript(
   return await runBatch(await insideDemo(options), { lines });
 }
 
-/** The link of the page, set off: what is said last is still in sight when all is said. */
+/**
+ * Returns a blank line and the link to the live page. Callers print these last, so that the link
+ * does not scroll out of view.
+ */
 function lastWords({ context, page }: DemoVisitOptions): string[] {
   return page === null ? [] : ["", ...pageLines(page, context.host)];
 }
 
-/** Whether somebody is there to type. */
+/** True if the demo runs on an interactive terminal and can show a prompt. */
 export function hasPrompt({ host, isJson }: CommandContext): boolean {
   return host.isAtTerminal && host.standardOutput.isTerminal && !isJson;
 }
 
-/** Has people type commands until they leave, or until `ended`. */
+/** Runs the interactive prompt until the user quits or `ended` resolves. */
 export async function openPrompt(
   options: DemoVisitOptions,
   ended: Promise<unknown>,
@@ -113,7 +124,7 @@ export async function openPrompt(
   await runInteractive(await insideDemo(options), { greeting, endsWithInterrupt: true, ended });
 }
 
-/** What to try in another terminal. */
+/** Returns lines that suggest commands to try in another terminal. */
 export function invitation(options: DemoVisitOptions): string[] {
   const { context: { style }, nodes, tlsDir } = options;
   const endpoints = nodes.endpoints.join(",");

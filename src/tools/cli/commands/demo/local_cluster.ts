@@ -1,7 +1,11 @@
 /**
- * A local cluster: nodes of this same program as processes on this machine, and the actions on
- * them. Whatever happens to this process, they end: by signal, by their pid when it exits, and by
- * the pipe that it holds when it is killed; demo_guard.ts sees to those that are paused then.
+ * Runs the nodes of `raft demo` as child processes, and injects faults into them.
+ *
+ * The nodes never outlive the demo process:
+ * - On a graceful stop, the demo sends them SIGTERM.
+ * - On a forced exit, an exit hook sends them SIGKILL.
+ * - If the demo is killed, their standard input closes and they exit. The watchdog in demo_guard.ts
+ *   resumes paused nodes so that they can exit too.
  *
  * @module
  */
@@ -14,47 +18,49 @@ import { ExitCode } from "../../errors/exit_codes.ts";
 import { nodeCertificates } from "./demo_certificates.ts";
 import { cutWords } from "./parent_line.ts";
 
-/** The name of the cluster. */
 export const DEMO_CLUSTER = "demo";
 
-/** How long a node may take to stop in good order before it is killed, in milliseconds. */
+/** Time that a node gets for a graceful shutdown before it is killed. */
 const STOP_TIMEOUT_MS = 3_000;
 
-/** How much of a log is shown when a node fails. */
+/** Number of log lines to show when a node fails. */
 const LOG_LINES_SHOWN_MAX = 5;
 
-/** Variables that would make the executable do something else than run a node. */
+/** Environment variables that could make the executable do something other than run a node. */
 const SCRUBBED_VARIABLES = ["BUN_BE_BUN", "BUN_OPTIONS", "NODE_OPTIONS"];
 
-/** A node of the cluster. */
 export interface LocalNode {
   readonly id: NodeId;
   readonly address: Address;
   readonly dataPath: string;
   readonly logPath: string;
-  /** The flags that say how it comes to the cluster. */
+  /** The `raft start` flags with which the node bootstraps or joins the cluster. */
   readonly formation: readonly string[];
 }
 
-/** What a process does that belongs to a node. */
 export type NodeState = "running" | "paused" | "dead";
 
-/** What a cluster is made of. */
 export interface LocalClusterOptions {
   readonly host: HostProcess;
   readonly runtime: Runtime;
   readonly directory: string;
-  /** Where the nodes are that found the cluster. */
+  /** Addresses of the nodes that the cluster starts with. */
   readonly addresses: readonly Address[];
-  /** Whether the last of them is a witness, which joins the others; none is unless given. */
+  /**
+   * True if the last address belongs to a witness, which joins after the servers bootstrap the
+   * cluster. Default: false.
+   */
   readonly hasWitness?: boolean;
-  /** Where the certificates of the nodes are; they speak plainly unless given. */
+  /** Directory that contains the nodes' certificates. Default: no TLS. */
   readonly certificates?: string | undefined;
-  /** Called with the process of each node whenever one has started. */
+  /** Called each time a node starts, with the process ids of all running nodes. */
   readonly onStart?: (pids: readonly number[]) => void;
 }
 
-/** The environment of a node: nothing that changes what it is. */
+/**
+ * Returns the environment for a node process, without the variables that could change its
+ * configuration.
+ */
 function nodeEnvironment(
   environment: Readonly<Record<string, string | undefined>>,
 ): Record<string, string | undefined> {
@@ -64,22 +70,27 @@ function nodeEnvironment(
   return Object.fromEntries(kept);
 }
 
-/** Starts, kills and restarts nodes. */
 export class LocalCluster {
-  /** Resolves when a node has ended that nobody stopped, killed or removed. */
+  /**
+   * Resolves with the id of the first node that exits unexpectedly, without being stopped, killed
+   * or removed.
+   */
   readonly endedByItself: Promise<NodeId>;
   readonly #options: LocalClusterOptions;
   readonly #children = new Map<NodeId, ChildProcess>();
   readonly #nodes: LocalNode[];
   readonly #paused = new Set<NodeId>();
-  /** Nodes reach each other where they are on one side; 0 unless they are cut off. */
+  /**
+   * Partition number of each isolated node. All other nodes are in partition 0. Nodes can reach
+   * each other only within a partition.
+   */
   readonly #sides = new Map<NodeId, number>();
   #lastSide = 0;
   readonly #releaseExit: () => void;
   #reportEnd: (id: NodeId) => void = () => {};
   #isStopped = false;
 
-  /** Creates a cluster of which no node runs. */
+  /** Does not start any node. Call `start` for each one. */
   constructor(options: LocalClusterOptions) {
     this.#options = options;
     const { addresses, hasWitness = false } = options;
@@ -95,27 +106,26 @@ export class LocalCluster {
     this.#releaseExit = options.host.onExit(() => this.killAll());
   }
 
-  /** Those that belong to the cluster, by ascending id. */
+  /** The current members, in ascending order of id. */
   get nodes(): readonly LocalNode[] {
     return this.#nodes;
   }
 
-  /** The witness; null where there is none, or none any more. */
+  /** The witness, or null if the cluster has none or it was removed. */
   get witness(): LocalNode | null {
     return this.#nodes.find(({ formation }) => formation.includes("--witness")) ?? null;
   }
 
-  /** Every address. */
   get endpoints(): readonly Address[] {
     return this.nodes.map(({ address }) => address);
   }
 
-  /** The process of a node that runs, or null. */
+  /** Returns the process id of a node, or null if the node is not running. */
   pidOf(id: NodeId): number | null {
     return this.#children.get(id)?.pid ?? null;
   }
 
-  /** The most nodes that work and reach each other. */
+  /** Returns the largest group of running, unpaused nodes that can reach each other. */
   largestSide(): readonly NodeId[] {
     const working = this.running().filter((id) => !this.#paused.has(id));
     const sideOf = (id: NodeId): number => this.#sides.get(id) ?? 0;
@@ -123,7 +133,7 @@ export class LocalCluster {
     return sides.sort((a, b) => b.length - a.length)[0] ?? [];
   }
 
-  /** Starts a node; nothing is started any more once the cluster was stopped. */
+  /** Starts the process of a node. Throws if the cluster has been stopped. */
   start(id: NodeId): void {
     if (this.#isStopped) throw new Error(`Cannot start node ${id}: the cluster was stopped`);
     assert(!this.#children.has(id), () => `node ${id} runs already`);
@@ -146,43 +156,43 @@ export class LocalCluster {
     child.ended.then(({ code }) => {
       if (this.#children.get(id) !== child) return;
       this.#forget(id);
-      // So ends a node that was removed from the cluster: it is none of its nodes any more.
+      // A node exits with this code after it is removed from the cluster.
       if (code === ExitCode.denied) this.#drop(id);
       else this.#reportEnd(id);
     });
   }
 
-  /** What the process of a node does. */
   stateOf(id: NodeId): NodeState {
     if (!this.#children.has(id)) return "dead";
     return this.#paused.has(id) ? "paused" : "running";
   }
 
-  /** Has a node stand still, with all its connections, until it is to go on. */
+  /** Suspends the node's process. Its connections stay open. */
   pause(id: NodeId): void {
     this.#paused.add(id);
     this.#child(id).kill("SIGSTOP");
   }
 
-  /** Has it go on. */
   resume(id: NodeId): void {
     this.#paused.delete(id);
     this.#child(id).kill("SIGCONT");
   }
 
-  /** Cuts these nodes off from all others; they reach each other, and clients reach them. */
+  /**
+   * Partitions these nodes from all others. They can still reach each other, and clients can still
+   * reach them.
+   */
   isolate(ids: readonly NodeId[]): void {
     this.#lastSide += 1;
     for (const id of ids) this.#sides.set(id, this.#lastSide);
     for (const id of this.running()) this.#tellSides(id);
   }
 
-  /** The ids of the nodes that are cut off. */
   isolated(): readonly NodeId[] {
     return [...this.#sides.keys()].sort((a, b) => a - b);
   }
 
-  /** All reach each other again; returns those that did not. */
+  /** Ends all partitions. Returns the ids of the nodes that were isolated. */
   heal(): readonly NodeId[] {
     const cutOff = this.isolated();
     this.#sides.clear();
@@ -190,23 +200,23 @@ export class LocalCluster {
     return cutOff;
   }
 
-  /** Describes one more node, which is to join the others; `start` starts it. */
+  /** Registers a new node that will join the cluster. Call `start` to run it. */
   add(address: Address): LocalNode {
     const id = Math.max(...this.#nodes.map((node) => node.id)) + 1;
     const formation = ["--join", this.endpoints.join(",")];
     const node = this.#describe(id, { address, formation });
-    // An id that was removed may join again, with nothing of before.
+    // The id may have belonged to a removed node, so delete any old data.
     this.#options.host.files.removeDirectory(node.dataPath);
     this.#nodes.push(node);
     return node;
   }
 
-  /** Resolves when a node has ended that runs now. */
+  /** Resolves when the node's current process exits. */
   async ended(id: NodeId): Promise<void> {
     await this.#child(id).ended;
   }
 
-  /** Kills a node as a crash would; resolves when it is dead. */
+  /** Kills a node to simulate a crash. Resolves after the process has exited. */
   async kill(id: NodeId): Promise<void> {
     const child = this.#child(id);
     this.#forget(id);
@@ -214,19 +224,18 @@ export class LocalCluster {
     await child.ended;
   }
 
-  /** Stops a node in good order; resolves when it has ended. */
+  /** Stops a node gracefully. Resolves after the process has exited. */
   async end(id: NodeId): Promise<void> {
     const child = this.#child(id);
     this.#forget(id);
     await this.#end([child]);
   }
 
-  /** The ids of the nodes that run. */
+  /** Returns the ids of the nodes that have a process, including paused nodes. */
   running(): readonly NodeId[] {
     return [...this.#children.keys()].sort((a, b) => a - b);
   }
 
-  /** The last lines that a node logged. */
   async lastLogLines(id: NodeId): Promise<readonly string[]> {
     try {
       const bytes = await this.#options.host.files.read(this.#node(id).logPath);
@@ -237,14 +246,14 @@ export class LocalCluster {
     }
   }
 
-  /** Stops every node in good order, and by force what does not. */
+  /** Stops all nodes gracefully, and kills any that do not exit within `STOP_TIMEOUT_MS`. */
   async stop(): Promise<void> {
     this.#isStopped = true;
     await this.#end([...this.#children.values()]);
     this.#releaseExit();
   }
 
-  /** Kills every node at once; for the end of this process, so it does not wait. */
+  /** Kills all nodes without waiting for them, so that it can run in an exit hook. */
   killAll(): void {
     for (const child of this.#children.values()) child.kill("SIGKILL");
   }
@@ -253,7 +262,7 @@ export class LocalCluster {
     const { clock } = this.#options.runtime;
     for (const child of children) {
       child.kill("SIGTERM");
-      // One that is paused hears of it only when it goes on.
+      // A paused process handles SIGTERM only after it is resumed.
       child.kill("SIGCONT");
     }
     const timer = clock.setTimer(
@@ -274,7 +283,7 @@ export class LocalCluster {
     this.#paused.delete(id);
   }
 
-  /** Tells a node which others are not on its side. */
+  /** Sends a node the addresses that are outside its partition, so that it blocks them. */
   #tellSides(id: NodeId): void {
     const side = (of: NodeId): number => this.#sides.get(of) ?? 0;
     const others = this.#nodes.filter((node) => side(node.id) !== side(id));
@@ -306,7 +315,10 @@ const HOST = "127.0.0.1";
 const BASE_PORT = 7238;
 const PORT_STEP = 10;
 
-/** Listens for a moment; the port that was used, or null where it is taken. */
+/**
+ * Checks that a port is free by listening on it briefly. Returns the bound port, or null if the
+ * port is in use.
+ */
 async function tryPort(runtime: Runtime, port: number): Promise<number | null> {
   try {
     const listener = await runtime.network.listen({
@@ -327,13 +339,11 @@ async function tryPort(runtime: Runtime, port: number): Promise<number | null> {
 }
 
 /**
- * Addresses on this machine that nobody listens on: 7238, 7248 and so on, or any free ports where
- * one of those is taken. A port that was asked for is not replaced.
+ * Returns `count` free loopback addresses, with ports that are 10 apart.
  *
- * @param runtime Where to try them.
- * @param count How many.
- * @param first The first port; 7238 unless given.
- * @throws {NetworkError} If a port that was asked for, or every port, is taken.
+ * @param first The first port. Default: 7238. Only with the default is a port that is in use
+ *   replaced by any free port.
+ * @throws {NetworkError} If a port is in use and cannot be replaced.
  */
 export async function findFreeAddresses(
   runtime: Runtime,

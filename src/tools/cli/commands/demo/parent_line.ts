@@ -1,6 +1,9 @@
 /**
- * The control line from a demo to its nodes: a node's standard input, whose end tells that the demo
- * is over. Nobody else can say it, and the network has no such words.
+ * The control channel from `raft demo` to its nodes, which uses each node's standard input.
+ *
+ * The demo writes one command per line to simulate partitions. End of input means that the demo has
+ * exited. Only the parent process can send these commands: they are not part of the network
+ * protocol.
  *
  * @module
  */
@@ -11,23 +14,34 @@ import { CutNetwork } from "./cut_network.ts";
 
 const CUT = "cut ";
 
-/** No line of a demo is longer: what else comes is not kept. */
+/**
+ * Limit for buffering an incomplete line. The demo's commands are shorter, so any excess is
+ * discarded.
+ */
 const LINE_CHARACTERS_MAX = 4_096;
 
-/** Tells a node whom it cannot reach from now on; it reaches all others. */
+/**
+ * Returns the command that makes a node block exactly these addresses. An empty list unblocks all
+ * addresses.
+ */
 export function cutWords(addresses: readonly Address[]): string {
   return `${CUT}${addresses.join(",")}\n`;
 }
 
-/** A node as its parent has it. */
+/** The state of a node process that is controlled by its parent process. */
 export interface ObedientNode {
-  /** The world as far as the parent lets the node reach it. */
+  /**
+   * The runtime that the node must use. Its network blocks the addresses that the parent has sent.
+   */
   readonly runtime: Runtime;
-  /** Resolves when the parent is gone, or wants the node to stop. */
+  /**
+   * Resolves when standard input ends, because the parent has exited or has closed it to stop the
+   * node.
+   */
   readonly released: Promise<void>;
 }
 
-/** Does from now on what the parent of this process says; other words mean nothing. */
+/** Starts to read the parent's commands from `input`. Ignores lines that are not commands. */
 export function heedParent(input: InputStream, runtime: Runtime): ObedientNode {
   const { name, version, files, clock, random } = runtime;
   const network = new CutNetwork(runtime.network);

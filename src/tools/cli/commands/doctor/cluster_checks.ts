@@ -1,6 +1,7 @@
 /**
- * The checks of the nodes at the endpoints, and of those that they name: reached or not, of one
- * cluster and version, with clocks that agree, and a quorum among them.
+ * The cluster checks of `raft doctor`. They probe the endpoints and all members that the endpoints
+ * list. They check that the nodes are reachable, belong to one cluster, run the same version, have
+ * matching clocks and form a quorum.
  *
  * @module
  */
@@ -30,17 +31,22 @@ import { type Check, fine, problem, warning } from "../checks/check.ts";
 import { checkNames } from "./name_checks.ts";
 import { checkWitness } from "./witness_checks.ts";
 
-/** A heartbeat is due every 100 ms unless told otherwise: it should not travel for longer. */
+/** Warning threshold for the round trip time. It equals the default heartbeat interval. */
 const ROUND_TRIP_MS_HIGH = 100;
-/** Logs that end alike end at one time; the nodes are not asked at one moment. */
+/**
+ * Tolerated difference in log time between nodes with the same last index. It is not zero because
+ * the nodes are probed at slightly different times.
+ */
 const LOG_TIME_MS_HIGH = 2_000;
-/** Clocks that are set by ntp are within some milliseconds of each other. */
+/**
+ * Tolerated offset of a node's system clock. Clocks that use NTP differ by only a few milliseconds.
+ */
 const CLOCK_MS_HIGH = 1_000;
 
-/** How long a node may take to answer where others are told that it is, in milliseconds. */
+/** Timeout for probing a node at its advertised address. */
 const TOLD_ADDRESS_MS = 2_000;
 
-/** What a node answered, and how long that took. */
+/** A node's response to a status request, with timing measurements. */
 interface Answer {
   readonly status: NodeStatus;
   readonly address: string;
@@ -48,21 +54,21 @@ interface Answer {
   readonly clockAheadMs: number | null;
 }
 
-/** What a data directory says of its cluster. */
+/** The cluster information that is stored in a data directory. */
 export interface StoredCluster {
-  /** Null where it is not known. */
+  /** Null if unknown. */
   readonly clusterId: string | null;
-  /** Where its members were. */
+  /** The member addresses that the directory has recorded. */
   readonly addresses: readonly string[];
 }
 
-/** Asks every node. */
+/** Requests the status of every node and runs all cluster checks on the responses. */
 export async function checkCluster(
   context: CommandContext,
   { clusterId, addresses }: StoredCluster,
 ): Promise<Check[]> {
   const cluster = await context.cluster();
-  // Twice: the first answer has the time for dialing in it.
+  // Discard the first round of responses, because their round trip times include connection setup.
   await cluster.statusOfAll(leavingTimeForRead(surveyTimes(context)));
   const times = leavingTimeForRead(surveyTimes(context));
   const statuses = await cluster.statusOfAll(times);
@@ -100,7 +106,10 @@ export async function checkCluster(
   ];
 }
 
-/** Nobody answered: bad where nodes were named, and no wonder where none were. */
+/**
+ * Reports that no endpoint responded. This is only a warning if the user gave no endpoints, because
+ * there may be no node at the default endpoint.
+ */
 function nobody(context: CommandContext, silent: readonly MemberStatus[]): Check {
   const reasons = silent.map(({ address, error }) => error?.message ?? `${address}: no response`);
   const message = `no endpoint responded: ${reasons.join("; ")}`;
@@ -124,7 +133,7 @@ function checkAnswer({ status, address, roundTripMs }: Answer): Check {
   const server = status.spares?.includes(status.nodeId) ? "spare" : status.role;
   const role = isOfWitness(status) ? "witness" : server;
   const text = `${address} responded as ${role} in ${time}, version ${status.version}`;
-  // A witness may be far away: that has a check of its own.
+  // A witness may have a higher latency. witness_checks.ts checks its round trip time separately.
   if (isOfWitness(status) || roundTripMs <= ROUND_TRIP_MS_HIGH) return fine(name, text);
   return warning(name, text, [
     "if latency between the nodes is this high, increase --heartbeat and --election-timeout on " +
@@ -132,7 +141,10 @@ function checkAnswer({ status, address, roundTripMs }: Answer): Check {
   ]);
 }
 
-/** Whether each node that answered elsewhere is also there where the others are told that it is. */
+/**
+ * Checks that each node is also reachable at its advertised address, if it responded at a different
+ * address.
+ */
 async function checkAddresses(
   context: CommandContext,
   { answers, view }: { readonly answers: readonly Answer[]; readonly view: ClusterView },
@@ -183,7 +195,7 @@ function checkUnanswered(
   return warning(name, message, found.actions.map(actionText));
 }
 
-/** Whether all nodes, and the data directory, are of one cluster. */
+/** Checks that all nodes and the data directory have the same cluster id. */
 function checkIdentity(answers: readonly Answer[], own: string | null): Check {
   const ids = new Map(answers.map(({ status }) => [status.clusterId, status.nodeId]));
   const name = answers[0]!.status.clusterName;
@@ -207,7 +219,7 @@ function checkIdentity(answers: readonly Answer[], own: string | null): Check {
   return fine("cluster", `all nodes belong to "${name}" (${first})`);
 }
 
-/** Whether a node was started with nodes of another cluster than its own. */
+/** Reports a node that was started with the addresses of another cluster's nodes. */
 function checkNamedNodes({ status }: Answer): Check[] {
   const details = (code: NoteCode): string[] =>
     notesOf(status).filter((note) => note.code === code).map(noteDetail);
@@ -221,7 +233,8 @@ function checkNamedNodes({ status }: Answer): Check[] {
 
 function checkVersions(answers: readonly Answer[]): Check {
   const all = answers.map(({ status }) => status);
-  // That of a server names its state machine too.
+  // A server's version has a `+…` suffix for its state machine, and a witness's version does not.
+  // Ignore a witness that differs from a server only by that suffix.
   const told = all.filter((one) =>
     !isOfWitness(one) || !all.some(({ version }) => version.startsWith(`${one.version}+`))
   );
@@ -232,7 +245,10 @@ function checkVersions(answers: readonly Answer[]): Check {
   ]);
 }
 
-/** The versions of the state machine, where it says any. */
+/**
+ * Reports the state machine versions of the members. Returns no checks if the state machine
+ * declares no versions.
+ */
 function checkMachine({ machine }: ClusterView): Check[] {
   if (machine === null) return [];
   const { version, members, waits, unknown } = machine;
@@ -266,11 +282,15 @@ function checkStuck(view: ClusterView, { status }: HealthVerdict): Check[] {
 }
 
 /**
- * The clock of the log runs at a leader, and stands at the last entry everywhere else: nodes whose
- * logs end alike have the same time, and a leader none that is before theirs.
+ * Checks that the nodes agree on the log time (the cluster's own clock).
+ *
+ * The log time advances continuously only on the leader. Other nodes report the time of their last
+ * entry. So non-leaders with the same last index must report the same time, and the leader must not
+ * report an earlier time.
  */
 function checkLogTime(answers: readonly Answer[]): Check {
-  // The base of a witness has the time at which it was sent.
+  // Skip the witness. Its log time can be the time at which the leader sent its base snapshot,
+  // instead of the time of an entry.
   const statuses = answers.map(({ status }) => status).filter((status) => !isOfWitness(status));
   const lastIndex = Math.max(...statuses.map((status) => status.lastIndex));
   const alike = statuses.filter((status) => status.lastIndex === lastIndex);
@@ -291,7 +311,10 @@ function checkLogTime(answers: readonly Answer[]): Check {
   return warning("log time", text, ["compare their logs: raft log ls DIR --from INDEX"]);
 }
 
-/** Nothing in the cluster goes by the time of the day, but people and certificates do. */
+/**
+ * Compares the system clocks of the nodes with the local clock. Raft does not depend on system
+ * clocks, but log timestamps and certificate validation do.
+ */
 function checkClocks(answers: readonly Answer[]): Check[] {
   const name = "node clocks";
   const clocks = answers.flatMap(({ status, roundTripMs, clockAheadMs }) =>
@@ -335,7 +358,7 @@ const SHOWN_ELSEWHERE: readonly FindingCode[] = [
   "uninitialized_node",
 ];
 
-/** The verdict, with the findings that no other check shows. */
+/** Reports the overall health of the cluster, with the findings that no other check shows. */
 function checkQuorum({ state, leader }: ClusterView, health: HealthVerdict): Check {
   const voters = votersText(state);
   const summary = `${voters}; ${capacityText(health)}`;

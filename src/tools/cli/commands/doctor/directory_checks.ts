@@ -1,6 +1,6 @@
 /**
- * The checks of a data directory, which do not change it: whose it is, whether a node could use it,
- * whether it is sound.
+ * The data directory checks of `raft doctor`: ownership, permissions, node identity and integrity
+ * of the stored data. These checks do not modify the directory.
  *
  * @module
  */
@@ -22,19 +22,18 @@ import { logText, tailText } from "../log/report_fields.ts";
 import { type Check, fine, problem, warning } from "../checks/check.ts";
 import type { StoredCluster } from "./cluster_checks.ts";
 
-/** The bits of a mode that let others in. */
+/** Permission bits for the group and for other users. */
 const OTHERS = 0o077;
 
-/** What was found, and the cluster that the directory belongs to, where it says so. */
+/** The check results for a data directory, and the cluster information stored in it. */
 export interface DirectoryChecks extends StoredCluster {
   readonly checks: readonly Check[];
-  /** Whether there is a directory at all. */
+  /** True if the directory exists. */
   readonly isThere: boolean;
-  /** Whether it is known to be that of a witness. */
+  /** True if the identity file says that the node is a witness. */
   readonly isWitness?: boolean;
 }
 
-/** Looks at the data directory at `path`. */
 export async function checkDirectory(
   context: CommandContext,
   path: string,
@@ -51,7 +50,8 @@ export async function checkDirectory(
     const isThere = exit !== ExitCode.notFound;
     return { checks: owners ?? [check], clusterId: null, addresses: [], isThere };
   }
-  // What could not be read would be told once more, as damage.
+  // If wrong ownership makes files unreadable, report only the ownership. The other checks would
+  // report the same files again as damage.
   const checks = owners !== null && report.problems.some(({ kind }) => kind === "unreadable")
     ? owners
     : [
@@ -65,7 +65,7 @@ export async function checkDirectory(
   return { checks, clusterId: clusterId || null, addresses, isThere: true, isWitness };
 }
 
-/** Who the directory belongs to, and who uses it. */
+/** Reports the node that the directory belongs to, and the process that is using it. */
 function checkUse({ identity, holder }: DirectoryReport, path: string): Check {
   const pid = holder?.pid ?? null;
   const by = pid === null ? "another process" : `process ${pid}`;
@@ -114,7 +114,7 @@ async function checkOwner(host: HostProcess, path: string): Promise<Check[]> {
   ])];
 }
 
-/** Whether all that is stored is sound: every record, and every byte of the snapshots. */
+/** Reports the result of verifying every log record and snapshot. */
 function checkContents(report: DirectoryReport, path: string): Check {
   const { problems, tornTail } = report;
   const [first] = problems;
@@ -139,7 +139,10 @@ function checkContents(report: DirectoryReport, path: string): Check {
   ]);
 }
 
-/** Which program can run on it, once the version of the state machine was raised. */
+/**
+ * Reports the state machine versions that are needed to load the stored data. Returns no checks if
+ * the version was never upgraded.
+ */
 function checkNeededVersions({ log, snapshots, identity }: DirectoryReport): Check[] {
   if (identity?.isWitness === true) return [];
   const needed = versionsNeededBy(log, newestSnapshot(snapshots)?.meta ?? null);

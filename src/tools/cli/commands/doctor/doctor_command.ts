@@ -1,5 +1,6 @@
 /**
- * `raft doctor`: runs the checks of this folder, and ends with the code of the gravest problem.
+ * `raft doctor`: runs the checks in this folder, and exits with the code of the most serious
+ * problem.
  *
  * @module
  */
@@ -16,7 +17,10 @@ import { checkOpenFiles, checkSpace, checkSync, ClockCheck } from "./machine_che
 import { ExitCode } from "../../errors/exit_codes.ts";
 import { tlsFilesOf } from "../../tls_flags.ts";
 
-/** The certificates that flags name, the cluster, and what its nodes show of themselves. */
+/**
+ * Runs the checks for a cluster that uses TLS. Checks the local certificate files, then the
+ * cluster, then the certificate that each node presents.
+ */
 async function checkSecured(
   context: CommandContext,
   files: TlsFiles,
@@ -25,7 +29,7 @@ async function checkSecured(
   const { CredentialChecks } = await import("../tls/credential_checks.ts");
   const checks = new CredentialChecks(context, (await context.runtime()).clock.wallMs());
   await checks.checkNamed(files);
-  // Nobody can be asked with what cannot be read.
+  // The client cannot connect to any node if its certificate files are missing or invalid.
   const isUsable = checks.found.every(({ exit }) =>
     exit !== ExitCode.badData && exit !== ExitCode.notFound
   );
@@ -39,7 +43,6 @@ async function checkSecured(
   return checks.found;
 }
 
-/** `raft doctor` */
 export const doctor = declareCommand({
   name: "doctor",
   summary: "Diagnose this machine, a data directory and the cluster",

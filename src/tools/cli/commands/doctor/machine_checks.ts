@@ -1,6 +1,6 @@
 /**
- * The checks of this machine for a node: room, open files, a disk that syncs, a clock that runs
- * evenly.
+ * The host checks of `raft doctor`: free disk space, the open file limit, fsync latency and jumps
+ * of the system clock.
  *
  * @module
  */
@@ -14,10 +14,13 @@ import { type Check, fine, problem, warning } from "../checks/check.ts";
 
 const FREE_BYTES_LOW = 1024 ** 3;
 const FREE_SHARE_LOW = 0.05;
-/** A node keeps the next segment ready beside the open one, and needs room for a snapshot. */
+/**
+ * Minimum free space. A node preallocates the next log segment, and also needs space for a
+ * snapshot.
+ */
 const FREE_BYTES_LEAST = 64 * 1024 ** 2;
 
-/** Segments, snapshots, and the files that replace others. */
+/** Minimum number of free inodes, for log segments, snapshots and temporary files. */
 const FREE_INODES_LEAST = 16;
 const FREE_INODES_LOW = 1_000;
 
@@ -26,16 +29,23 @@ const OPEN_FILES_LEAST = 256;
 
 const SYNCS = 9;
 const SYNC_BYTES = 4096;
-/** A group commit takes about one sync; a leader abdicates after two election timeouts. */
+/**
+ * Thresholds for the median fsync latency: a warning above `SYNC_MS_HIGH`, a problem above
+ * `SYNC_MS_MOST`. A group commit takes about one fsync, and a stalled leader steps down after two
+ * election timeouts.
+ */
 const SYNC_MS_HIGH = 25;
 const SYNC_MS_MOST = 500;
-/** Flash takes longer to write a page: what is faster has answered from its cache. */
+/**
+ * Flash storage needs longer than this to write a page. A faster fsync has probably reached only
+ * the device's cache.
+ */
 const SYNC_MS_LOW = 0.2;
 
-/** How far the clock of the day may move away from the monotonic one while this runs. */
+/** Tolerated drift between the system clock and the monotonic clock while `raft doctor` runs. */
 const CLOCK_DRIFT_MS = 100;
 
-/** Room in the file system of the data directory. */
+/** Checks the free space and free inodes on the file system of the data directory. */
 export async function checkSpace(host: HostProcess, path: string): Promise<Check> {
   const space = await host.machine.diskSpace(path);
   if (space === null) return fine("disk space", "cannot be measured on this system");
@@ -56,7 +66,10 @@ export async function checkSpace(host: HostProcess, path: string): Promise<Check
   return isLow ? warning("disk space", text, fix) : fine("disk space", text);
 }
 
-/** How many files a node may hold open: its segments, and a connection for each client. */
+/**
+ * Checks the limit on open files. A node needs file descriptors for its log segments and for each
+ * client connection.
+ */
 export async function checkOpenFiles(host: HostProcess): Promise<Check> {
   const count = await host.machine.openFilesMax();
   if (count === null) return fine("open files", "the limit cannot be read on this system");
@@ -66,7 +79,7 @@ export async function checkOpenFiles(host: HostProcess): Promise<Check> {
   return count < OPEN_FILES_LOW ? warning("open files", text, fix) : fine("open files", text);
 }
 
-/** How long the disk of the data directory takes for a sync: by a small file, removed again. */
+/** Measures the fsync latency of the data directory's disk with a small temporary file. */
 export async function checkSync(
   runtime: Runtime,
   directory: string,
@@ -124,20 +137,19 @@ function judgeSync(times: readonly number[], isWitness: boolean): Check {
   return medianMs > SYNC_MS_HIGH ? warning("disk sync", text, fix) : fine("disk sync", text);
 }
 
-/** A clock of the day that is being set moves against the monotonic one. */
+/** Detects jumps of the system clock by comparing it with the monotonic clock. */
 export class ClockCheck {
   readonly #runtime: Runtime;
   readonly #startMs: number;
   readonly #startOffsetMs: number;
 
-  /** Starts to watch. */
   constructor(runtime: Runtime) {
     this.#runtime = runtime;
     this.#startMs = runtime.clock.nowMs();
     this.#startOffsetMs = this.#offsetMs();
   }
 
-  /** What was seen since. */
+  /** Reports whether the system clock has jumped since this object was created. */
   end(): Check {
     const driftMs = Math.abs(this.#offsetMs() - this.#startOffsetMs);
     const watched = formatDuration(this.#runtime.clock.nowMs() - this.#startMs);

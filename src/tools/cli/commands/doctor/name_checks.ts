@@ -1,6 +1,7 @@
 /**
- * The checks for host names that resolve otherwise on this machine than on others: its own name
- * where that is loopback alone, and `localhost`, which is two addresses.
+ * The host name checks of `raft doctor`. They detect two common problems:
+ * - A node's host name resolves only to a loopback address on its own host.
+ * - `localhost` has an IPv4 and an IPv6 address, but the node listens on only one of them.
  *
  * @module
  */
@@ -19,10 +20,13 @@ import type { Network, Routes, Runtime } from "../../../../base/runtime/runtime.
 import type { Address } from "../../../../base/types.ts";
 import { type Check, fine, problem, warning } from "../checks/check.ts";
 
-/** How long an address of this machine may take to accept, or a name to be found; milliseconds. */
+/** Timeout for a DNS lookup, or for a connection to a local address. */
 const PATIENCE_MS = 1_000;
 
-/** Looks at the addresses of nodes; says nothing of those that mean the same everywhere. */
+/**
+ * Checks the host names in the given node addresses. Reports nothing for a name that resolves to a
+ * non-loopback address.
+ */
 export async function checkNames(
   { network, clock }: Pick<Runtime, "network" | "clock">,
   addresses: readonly Address[],
@@ -47,7 +51,7 @@ export async function checkNames(
   return (await Promise.all(checks)).flat();
 }
 
-/** Those of the hosts at which something accepts on the port. */
+/** Returns the hosts that accept a TCP connection on `port`. */
 async function accepting(
   network: Network,
   { hosts, port }: { readonly hosts: readonly string[]; readonly port: number },
@@ -62,7 +66,10 @@ async function accepting(
   return (await Promise.all(dials)).flat();
 }
 
-/** Whether a node is on one loopback, and is looked for on the other. */
+/**
+ * Warns if a node listens on the IPv4 loopback address while clients connect to the IPv6 one, or
+ * the reverse.
+ */
 async function checkLoopbacks(network: Network, { host, port }: HostAndPort): Promise<Check[]> {
   if (!isLocalhost(host) && !LOOPBACKS.includes(host)) return [];
   const open = await accepting(network, { hosts: LOOPBACKS, port });
@@ -81,7 +88,10 @@ async function checkLoopbacks(network: Network, { host, port }: HostAndPort): Pr
   ];
 }
 
-/** Whether the others reach a node whose name leads to loopback alone. */
+/**
+ * If a node's host name resolves only to loopback here, checks that the other nodes can still
+ * connect to that node.
+ */
 async function checkOwnName(
   { host, port }: HostAndPort,
   { network, routes, nodes }: {

@@ -1,5 +1,6 @@
 /**
- * The checks of a cluster's witness: whether it can help when a server fails.
+ * The witness checks of `raft doctor`. They verify that the witness can keep the cluster available
+ * if a server fails.
  *
  * @module
  */
@@ -15,7 +16,7 @@ import { type Check, fine, problem, warning } from "../checks/check.ts";
 
 const NAME = "witness";
 
-/** Nothing for a cluster without one. */
+/** Returns no checks if the cluster has no witness. */
 export function checkWitness(view: ClusterView, { findings }: HealthVerdict): Check[] {
   if (view.witness === null) return [];
   const { id, text, alarms, state } = view.witness;

@@ -1,9 +1,10 @@
 /**
  * Copies keys and leases from a running etcd.
  *
- * Leases keep their ids and what is left of their time, so that clients which keep them alive go on
- * here. They run out while the rest is copied: so keys that belong to one come last. They are held
- * until then, or read a second time where they are too many.
+ * Leases keep their ids and remaining time, so that etcd clients can keep them alive after
+ * switching to this cluster. A copied lease could expire during a long import, so keys with a lease
+ * are copied last. They are buffered in memory until then. Keys that do not fit in the buffer are
+ * read from etcd a second time.
  *
  * @module
  */
@@ -23,17 +24,19 @@ import { LeaseCopies } from "./lease_copies.ts";
 import { PutWindow } from "./put_window.ts";
 
 export class EtcdImport {
-  /** The keys that were put, and the first that was not. */
+  /** Sends the puts, and records the number of successes and the first failure. */
   readonly window = new PutWindow();
   readonly #source: EtcdSource;
   readonly #cluster: Cluster;
   readonly #timeoutMs: number;
-  /** Our ids of leases by theirs; null for one that is gone. */
+  /**
+   * Maps etcd lease ids to lease ids in this cluster. Null means that the lease has expired in
+   * etcd.
+   */
   readonly #leases = new Map<bigint, Index | null>();
   readonly #copies: LeaseCopies;
   #number = 0;
 
-  /** Copies nothing yet. */
   constructor(source: EtcdSource, cluster: Cluster, { timeoutMs }: { readonly timeoutMs: number }) {
     this.#source = source;
     this.#cluster = cluster;
@@ -41,17 +44,20 @@ export class EtcdImport {
     this.#copies = new LeaseCopies(cluster, { timeoutMs });
   }
 
-  /** How many keys went with their leases before they were copied. */
+  /** Number of keys that were skipped because their lease expired before they were copied. */
   get expired(): number {
     return this.#copies.expired;
   }
 
-  /** How many leases were copied, or had been before. */
+  /** Number of copied leases, including leases that an earlier import had already created. */
   get leaseCount(): number {
     return [...this.#leases.values()].filter((id) => id !== null).length;
   }
 
-  /** Copies the keys with a prefix, and all leases where that is empty; tells how many so far. */
+  /**
+   * Copies the keys with the prefix. With an empty prefix, also copies the leases that have no
+   * keys. Calls `told` with the number of keys processed so far.
+   */
   async run(prefix: Uint8Array, told: (count: number) => void): Promise<void> {
     try {
       for await (const entries of this.#leasedLast(prefixRange(prefix))) {
@@ -66,7 +72,7 @@ export class EtcdImport {
     await this.#copyLeases(await this.#source.leases());
   }
 
-  /** The keys without a lease, then the others, some at a time. */
+  /** Yields the keys in batches: first the keys without a lease, then the keys with a lease. */
   async *#leasedLast(keys: KvKeys): AsyncGenerator<readonly KeyValue[], void> {
     const held: (readonly KeyValue[])[] = [];
     let heldBytes = 0;
@@ -89,14 +95,14 @@ export class EtcdImport {
     }
   }
 
-  /** Copies those that were not, several at a time. */
+  /** Copies the given leases with limited concurrency. Skips leases that were already copied. */
   async #copyLeases(etcdIds: readonly bigint[]): Promise<void> {
     const wanted = [...new Set(etcdIds)].filter((id) => id !== 0n && !this.#leases.has(id));
     const copyNext = async (): Promise<void> => {
       try {
         for (let id = wanted.pop(); id !== undefined; id = wanted.pop()) await this.#copyLease(id);
       } finally {
-        // Where one fails, no more are begun.
+        // Empty the queue, so that the other workers stop after a failure.
         wanted.length = 0;
       }
     };
@@ -119,7 +125,8 @@ export class EtcdImport {
 
   async #copyLease(etcdId: bigint): Promise<void> {
     const { ttl, grantedTtl } = await this.#source.lease(etcdId);
-    // What is left is told in whole seconds.
+    // etcd truncates the remaining time to whole seconds. Add one second so that the copy does not
+    // expire early.
     const time = { ttlMs: 1000 * grantedTtl, remainingMs: 1000 * (ttl + 1) };
     const id = ttl < 0 ? null : await this.#copies.grant(etcdId, time);
     this.#leases.set(etcdId, id);

@@ -1,5 +1,6 @@
 /**
- * A running etcd, as an import reads it: by its JSON gateway, page by page, all as of one revision.
+ * Reads keys and leases from a running etcd through its JSON gateway. Keys are read in pages, all
+ * at the same revision.
  *
  * @module
  */
@@ -28,47 +29,53 @@ import { fromJson, parseJson, toJson } from "../../../../core/wire/protobuf/json
 import type { MessageType, Sendable } from "../../../../core/wire/protobuf/message_type.ts";
 import { CommandFailure, type CommandFailureOptions, ExitCode } from "../../errors/exit_codes.ts";
 
-/** How long an answer may take, in milliseconds. */
 const ANSWER_MS_MAX = 30_000;
 
-/** How many keys are asked for first, and at most: their sizes are not known before. */
+/**
+ * Number of keys to request for the first page. It is small because the key sizes are not known
+ * yet. Later pages grow up to `KEYS_MAX`.
+ */
 const KEYS_FIRST = 16;
 const KEYS_MAX = 5_000;
 
-/** The first key that there can be: an etcd takes none that is empty. */
+/** The smallest possible key, a single zero byte. etcd rejects an empty key. */
 const FIRST_KEY = new Uint8Array(1);
 
-/** Said where a token has ended, as it does after minutes, or users or roles have changed. */
+/**
+ * Matches etcd's errors for an invalid auth token. A token expires after a few minutes, or when
+ * users or roles change.
+ */
 const TOKEN_ENDED = /invalid auth token|revision of auth store is old/;
 
-/** Who asks an etcd that has users. */
+/** Credentials for an etcd that has authentication enabled. */
 export interface EtcdUser {
   readonly name: string;
   readonly password: string;
 }
 
-/** Where it is, and how it is asked. */
 export interface EtcdSourceOptions extends Pick<HttpRequestOptions, "host" | "port" | "tls"> {
   readonly request: (options: HttpRequestOptions) => Promise<HttpReply>;
   readonly user?: EtcdUser | undefined;
 }
 
 export class EtcdSource {
-  /** The revision of all that is read: that of the first page. */
+  /** The etcd revision at which all keys are read. `count` sets it. */
   revision = 0;
   readonly #options: EtcdSourceOptions;
   readonly #name: string;
   #limit = KEYS_FIRST;
-  /** What proves the user; null before it was asked for, empty where the etcd has no users. */
+  /**
+   * The auth token. Null before the first login, and an empty string if etcd has authentication
+   * disabled.
+   */
   #token: Promise<string> | null = null;
 
-  /** Asks nothing yet. */
   constructor(options: EtcdSourceOptions) {
     this.#options = options;
     this.#name = joinAddress(options);
   }
 
-  /** Finds out whether an etcd is there that can be read. */
+  /** Throws unless the address belongs to a reachable etcd of version 3.4 or later. */
   async check(): Promise<void> {
     const reply = await this.#request("/version");
     const version = /"etcdserver":\s*"(\d+)\.(\d+)[^"]*"/.exec(reply.text);
@@ -93,14 +100,14 @@ export class EtcdSource {
     });
   }
 
-  /** How many keys there are; sets the revision. */
+  /** Returns the number of keys in the range, and sets `revision` to etcd's current revision. */
   async count(keys: KvKeys): Promise<number> {
     const { count, header } = await this.#range({ ...rangeOf(keys), countOnly: true });
     this.revision = header?.revision ?? 0;
     return count;
   }
 
-  /** The keys of a range, ascending, in pages of a few MiB. */
+  /** Yields the keys of a range in ascending order, in pages of a few MiB. */
   async *pages(keys: KvKeys): AsyncGenerator<readonly KeyValue[], void> {
     let rest = rangeOf(keys);
     for (;;) {
@@ -114,13 +121,16 @@ export class EtcdSource {
     }
   }
 
-  /** What is left of a lease, in seconds; less than 0 where it is gone. */
+  /**
+   * Returns the granted and remaining TTL of a lease, in seconds. The remaining TTL is negative if
+   * the lease no longer exists.
+   */
   lease(id: bigint): Promise<LeaseTimeToLiveResponse> {
     const [request, response] = [LeaseTimeToLiveRequest, LeaseTimeToLiveResponse];
     return this.#ask("lease/timetolive", { request, response }, { id });
   }
 
-  /** The ids of all leases. */
+  /** Returns the ids of all leases. */
   async leases(): Promise<readonly bigint[]> {
     const [request, response] = [LeaseLeasesRequest, LeaseLeasesResponse];
     const { leases } = await this.#ask("lease/leases", { request, response }, {});
@@ -182,12 +192,12 @@ export class EtcdSource {
     const token = this.#token ??= this.#signIn(user);
     const reply = await this.#request(path, body, await token);
     if (reply.status === 200 || !TOKEN_ENDED.test(reply.text)) return reply;
-    // Requests that are under way together get one new token.
+    // Log in again only if no concurrent request has already replaced the token.
     if (this.#token === token) this.#token = this.#signIn(user);
     return await this.#request(path, body, await this.#token);
   }
 
-  /** Asks for a token. */
+  /** Logs in and returns the auth token, or an empty string if authentication is disabled. */
   async #signIn(user: EtcdUser): Promise<string> {
     const body = JSON.stringify(toJson(AuthenticateRequest, user));
     const { status, text } = await this.#request("/v3/auth/authenticate", body);
@@ -228,7 +238,7 @@ export class EtcdSource {
   }
 }
 
-/** What an etcd says is wrong, without the JSON around it. */
+/** Extracts the error message from etcd's JSON response. Falls back to the whole response text. */
 function reasonIn(text: string): string {
   const [, reason] = /"(?:message|error)":\s*"([^"\\]+)"/.exec(text) ?? [];
   return reason ?? text.trim();

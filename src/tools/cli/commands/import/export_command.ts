@@ -1,5 +1,5 @@
 /**
- * `raft export`: every key as a line of JSON, as of one index.
+ * `raft export`: prints each key of a snapshot as one line of JSON.
  *
  * @module
  */
@@ -22,16 +22,18 @@ import { type Progress, withProgress } from "../../output/progress_bar.ts";
 import { interruptible } from "../../terminal.ts";
 import { refuseBase } from "../../../../core/storage/directory/witness_files.ts";
 
-/** What was exported. */
 interface Exported {
-  /** How many keys were printed; null where nobody read to the end. */
+  /** Number of printed keys, or null if the output pipe closed early. */
   readonly keys: number | null;
   readonly index: number;
-  /** Where from, for people. */
+  /** The node or file that supplied the snapshot, as text for the user. */
   readonly origin: string;
 }
 
-/** Prints the keys with the prefix, and counts them; null once nobody reads any more. */
+/**
+ * Prints the keys that have the prefix. Returns their number, or null if the output pipe closed
+ * early.
+ */
 async function print(
   context: CommandContext,
   batches: AsyncIterable<readonly ExportedItem[]>,
@@ -53,7 +55,7 @@ async function print(
   return sink.isAbandoned ? null : keys;
 }
 
-/** The state of a node that sends its snapshot. */
+/** Verifies a snapshot while it is downloaded, and yields the state machine data in it. */
 async function* stateOf(
   bytes: AsyncIterable<Uint8Array>,
   { address, totalBytes }: SnapshotSource,
@@ -86,7 +88,7 @@ async function exportFile(
 ): Promise<Exported> {
   const runtime = await context.runtime();
   return await readSnapshotFile(context, file, async (path) => {
-    // What is printed cannot be taken back: the whole file is verified first.
+    // Verify the whole file first, so that no keys are printed from a corrupt snapshot.
     const { meta } = await verifyBackup(runtime, path);
     refuseBase(file, meta);
     const batches = exportKeyValues(readBackup(runtime, path));
@@ -95,7 +97,6 @@ async function exportFile(
   });
 }
 
-/** `raft export` */
 export const exportKeys = declareCommand({
   name: "export",
   summary: "Print every key as a line of JSON",

@@ -1,6 +1,7 @@
 /**
- * The output of `consul kv export` and `etcdctl get -w json`: one JSON document with all keys in a
- * list, often on one line. It is taken apart as it comes, so that it may be larger than memory.
+ * Parses the output of `consul kv export` and `etcdctl get -w json`. Both are a single JSON
+ * document with an array of all keys, often on one line. The parser is streaming, so the document
+ * may be larger than memory.
  *
  * @module
  */
@@ -11,10 +12,13 @@ import { findRoundedNumber } from "../../json_source.ts";
 import { isJsonObject, type Json, type JsonObject } from "../../format/json.ts";
 import { bytesOf, checkSizes, type ImportedItem, parseObject } from "./key_line.ts";
 
-/** An element of the list, or null where the document is wrong from here on. */
+/**
+ * One element of the array of keys. `bytes` is null if the document is malformed or truncated at
+ * this point.
+ */
 export interface ListElement {
   readonly bytes: Uint8Array | null;
-  /** The bytes up to its end, of the whole input. */
+  /** Offset of the element's end from the start of the input. */
   readonly endBytes: number;
 }
 
@@ -22,32 +26,34 @@ const [QUOTE, BACKSLASH] = [0x22, 0x5c];
 const [OPEN_LIST, CLOSE_LIST, OPEN_OBJECT, CLOSE_OBJECT] = [0x5b, 0x5d, 0x7b, 0x7d];
 const SPACE = 0x20;
 
-/** What a document of etcd's has around its keys. */
+/** The top-level fields of an etcd range response. */
 const ETCD_FIELDS: ReadonlySet<string> = new Set(["header", "kvs", "count", "more"]);
 
-/** Takes documents apart, at any cut of their bytes. */
+/** Scans JSON documents byte by byte, to find where each array element starts and ends. */
 class ListScanner {
-  /** The document at hand, with one empty object in place of all elements of its list. */
+  /** The text of the current document so far, with all array elements replaced by a single `{}`. */
   #frame = "";
-  /** How the first document opens: those behind it are of the same kind. */
+  /**
+   * The first character of the first document, `[` or `{`. Later documents must start with the same
+   * character.
+   */
   #opening = "";
   #depth = 0;
   #isInText = false;
   #isEscaped = false;
-  /** The depth at which the element at hand began, or -1 between them. */
+  /** Nesting depth at which the current element started, or -1 outside an element. */
   #elementDepth = -1;
 
-  /** Whether nothing is open: the input may end. */
+  /** True if no document is open, so the input may end here. */
   get isBetweenDocuments(): boolean {
     return this.#frame === "";
   }
 
-  /** Whether an element is at hand. */
   get isInElement(): boolean {
     return this.#elementDepth >= 0;
   }
 
-  /** Takes the next byte; false where the document cannot be one of those that are read here. */
+  /** Consumes the next byte. Returns false if the input cannot be a Consul or etcd export. */
   take(byte: number): boolean {
     if (this.#isInText) {
       if (this.#isEscaped) this.#isEscaped = false;
@@ -83,7 +89,10 @@ class ListScanner {
   }
 }
 
-/** Whether what was around the elements is a whole document of one of the two kinds. */
+/**
+ * True if `frame`, a document with its array elements removed, has the structure of a Consul or
+ * etcd export.
+ */
 function isListOfKeys(frame: string): boolean {
   let document: Json;
   try {
@@ -92,7 +101,8 @@ function isListOfKeys(frame: string): boolean {
     return false;
   }
   if (!isJsonObject(document)) return isList(document);
-  // One without any key has no list. A line of raft export has none either, and is not passed over.
+  // An etcd export without keys has no `kvs` field, and neither has a line of `raft export`. Check
+  // the field names, so that such a line is rejected instead of silently skipped.
   return Object.keys(document).every((field) => ETCD_FIELDS.has(field)) &&
     isList(document["kvs"] ?? []);
 }
@@ -102,9 +112,8 @@ function isList(elements: Json): boolean {
 }
 
 /**
- * The elements of the lists in one or more documents.
- *
- * @param pieces The bytes, cut at any place.
+ * Yields the array elements of one or more concatenated documents. The input may be split into
+ * chunks at any byte.
  */
 export async function* splitList(
   pieces: AsyncIterable<Uint8Array>,
@@ -137,9 +146,10 @@ export async function* splitList(
 }
 
 /**
- * Reads a key of `consul kv export`, or of its HTTP API, which writes the names with capitals.
+ * Parses one key from `consul kv export`. Also accepts the output of Consul's HTTP API, which
+ * capitalizes the field names.
  *
- * @throws {UsageError} That says what is wrong with it.
+ * @throws {UsageError} If the key is invalid.
  */
 export function parseConsulKey(text: string): ImportedItem {
   const named = Object.entries(parseObject(text)).map((
@@ -147,7 +157,8 @@ export function parseConsulKey(text: string): ImportedItem {
   ) => [name.toLowerCase(), value]);
   const document = Object.fromEntries(named) as JsonObject;
   const flags = document["flags"];
-  // A list of our own lines would have text where consul has base64, and much text is also that.
+  // Require `flags` to be sure that this is a Consul export. An array of `raft export` records has
+  // plain text values, and many of those would be wrongly decoded as base64.
   if (flags === undefined) {
     // Report a long number first, because the jq command below would round it.
     if (findRoundedNumber(text) !== undefined) {
@@ -167,9 +178,9 @@ export function parseConsulKey(text: string): ImportedItem {
 }
 
 /**
- * Reads a key of `etcdctl get -w json`, or of etcd's JSON gateway.
+ * Parses one key from `etcdctl get -w json` or from etcd's JSON gateway.
  *
- * @throws {UsageError} That says what is wrong with it.
+ * @throws {UsageError} If the key is invalid.
  */
 export function parseEtcdKey(text: string): ImportedItem {
   const document = parseObject(text);
@@ -180,7 +191,10 @@ export function parseEtcdKey(text: string): ImportedItem {
   return { key, value, ttlMs: null, etcdLease: null, hadLease, hadFlags: false };
 }
 
-/** Both leave out what is empty, or write null. */
+/**
+ * Decodes a base64 field. A missing or null field counts as empty, because etcd and Consul write
+ * empty values that way.
+ */
 function base64Of(
   document: JsonObject,
   { field, source }: { readonly field: string; readonly source: string },

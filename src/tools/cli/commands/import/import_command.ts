@@ -1,5 +1,6 @@
 /**
- * `raft import`: puts the keys of an export, or of a running etcd, many at a time.
+ * `raft import`: writes the keys from an export file or a running etcd into the cluster, with many
+ * puts in flight.
  *
  * @module
  */
@@ -30,23 +31,27 @@ import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 import { withProgress } from "../../output/progress_bar.ts";
 import { standardInputOf } from "../../terminal.ts";
 
-/** What was read of the file. */
+/** The progress and result of a file import. */
 interface Import {
   readonly window: PutWindow;
   readonly unit: ImportFile["unit"];
-  /** The leases that clients of etcd's API know. */
+  /** Recreates the leases whose ids were chosen by etcd clients. */
   readonly copies: LeaseCopies;
-  /** Keys that belonged to another lease. */
+  /** Number of keys whose lease was not recreated. */
   leases: number;
-  /** Keys that had flags, which are not kept. */
+  /** Number of keys that had Consul flags. The flags are not imported. */
   flags: number;
-  /** What became of the revisions; null before the first key. */
+  /**
+   * Notes for the user about raising the cluster's revision. Null until `raiseRevision` has run.
+   */
   revisionNotes: string[] | null;
-  /** What is wrong with a record; nothing was sent of it and of those behind it. */
+  /** The first invalid record, or null. That record and all later ones were not sent. */
   badRecord: { readonly number: number; readonly fault: UsageError } | null;
 }
 
-/** Sends what the records say, until one is bad or one is not applied. */
+/**
+ * Writes the records of the file to the cluster. Stops at the first invalid record or failed put.
+ */
 async function sendRecords(
   context: CommandContext,
   { file, above }: { readonly file: string; readonly above: number | undefined },
@@ -72,7 +77,8 @@ async function sendRecords(
       for await (const record of records) {
         number = record.number;
         const { key, value, ttlMs, etcdLease, hadLease, hadFlags } = record.read();
-        // Not for a file that is wrong from its first key on.
+        // Raise the revision only after the first record has been parsed, so that a file in the
+        // wrong format changes nothing.
         result.revisionNotes ??= await raiseRevision(context, { source, above });
         const leaseId = etcdLease && await copies.grantIfPossible(etcdLease.etcdId, {
           ttlMs: etcdLease.ttlMs,
@@ -105,7 +111,7 @@ async function sendRecords(
   return result;
 }
 
-/** What could not be kept. */
+/** Returns notes for the user about lost leases, lost flags and the revision. */
 function notesOf({ unit, copies: { expired }, leases, flags, revisionNotes }: Import): string[] {
   const time = unit === "line"
     ? "and now have a TTL equal to the remaining lease time"
@@ -156,7 +162,10 @@ const importSettings = settings({
 
 type EtcdFlags = SettingValues<(typeof importSettings)["shape"]>;
 
-/** Says how to ask an etcd; checks that it is one. */
+/**
+ * Creates the etcd client from the `--etcd-…` flags, and checks that the server is a supported
+ * etcd.
+ */
 async function openEtcd({ host }: CommandContext, flags: EtcdFlags): Promise<EtcdSource> {
   const read = async (path: string | undefined): Promise<string | undefined> =>
     path === undefined ? undefined : new TextDecoder().decode(await host.files.read(path));
@@ -172,7 +181,7 @@ async function openEtcd({ host }: CommandContext, flags: EtcdFlags): Promise<Etc
     ...splitAddress(flags.fromEtcd!)!,
     tls: isPlain ? undefined : { ca, certificate, key },
     request: (options) => host.requestHttp(options),
-    // Editors end a file with a line break, which no password has.
+    // Strip the trailing newline that editors add to the password file.
     user: name === undefined ? undefined : { name, password: password.replace(/\r?\n$/, "") },
   });
   await source.check();
@@ -214,7 +223,10 @@ async function importFromEtcd(context: CommandContext, flags: EtcdFlags): Promis
   };
 }
 
-/** Says what came of a copy that was not completed, and why. */
+/**
+ * Builds the error for an incomplete import from etcd, with the cause and the number of keys
+ * already imported.
+ */
 function endedEarly(
   error: unknown,
   { what, keys }: { readonly what: string; readonly keys: number },
@@ -239,7 +251,7 @@ function expiredNote(expired: number): string[] {
     : [`skipped ${counted(expired, "key")} whose lease expired during the import`];
 }
 
-/** Ends the command where not every record was applied. */
+/** Throws if a put failed or a record was invalid. */
 function checkComplete({ window, unit, badRecord }: Import): void {
   const { applied, failure } = window;
   const count = `${counted(applied, "key")} ${applied === 1 ? "was" : "were"} imported`;
@@ -271,7 +283,6 @@ function checkComplete({ window, unit, badRecord }: Import): void {
   });
 }
 
-/** `raft import` */
 export const importKeys = declareCommand({
   name: "import",
   confirms: true,

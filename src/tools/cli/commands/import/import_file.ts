@@ -1,6 +1,9 @@
 /**
- * The input of `raft import`: the lines of `raft export`, the document that consul or etcd prints,
- * or a map of keys, told apart by how they begin; in UTF-8, or in the UTF-16 that Windows writes.
+ * Detects the format of the input of `raft import` from its first bytes, and splits the input into
+ * records.
+ *
+ * The formats are the lines of `raft export`, a Consul export, an etcd export, and a JSON object
+ * that maps keys to values. The text may be UTF-8 or UTF-16, which Windows tools often write.
  *
  * @module
  */
@@ -14,52 +17,53 @@ import { type KeyMap, readKeyMap } from "./key_map.ts";
 import { MAGIC_BYTES, refuseBinary, refuseText } from "../snapshot/no_export.ts";
 import { numberLines } from "./number_lines.ts";
 
-/** A line, or a key of a list. */
+/** One line of the input, or one key of a JSON document. */
 export interface ImportRecord {
-  /** From 1 on. */
+  /** Position of the record in the input, starting at 1. */
   readonly number: number;
-  /** The bytes up to its end. */
+  /** Byte offset of the record's end, for the progress bar. */
   readonly endBytes: number;
-  /** Reads it; throws a {@linkcode UsageError} that says what is wrong with it. */
+  /** Parses the record. Throws a {@linkcode UsageError} if the record is invalid. */
   readonly read: () => ImportedItem;
 }
 
-/** What a file holds. */
 export interface ImportFile {
-  /** What its records are called. */
+  /** The word that messages use for one record. */
   readonly unit: "line" | "key";
   readonly records: AsyncIterable<ImportRecord>;
-  /** That of the etcd whose keys they are. */
+  /** The revision in the header of an etcd export. Undefined for other formats. */
   readonly revision?: number | undefined;
 }
 
-/** How a text begins that Windows has saved: with a mark, or with the zeros of its first sign. */
+/** Detects an encoding from its byte order mark, or from the zero bytes in the first characters. */
 const ENCODINGS: readonly (readonly [beginning: RegExp, encoding: string])[] = [
   [/^(?:\xff\xfe\0\0|\0\0\xfe\xff|[[{\s]\0\0\0|\0\0\0[[{\s])/, "utf-32"],
   [/^\xef\xbb\xbf/, "utf-8"],
   [/^(?:\xff\xfe|[^\0]\0[^\0]\0)/, "utf-16le"],
   [/^(?:\xfe\xff|\0[^\0]\0[^\0])/, "utf-16be"],
 ];
-/** How much is looked at. */
+/** Format detection stops reading after this many bytes. */
 const HEAD_BYTES = 1024;
 
-/** How the documents of others begin, and what more has to be seen of. */
+/**
+ * Patterns that detect the format from the start of the input. `UNDECIDED` matches if more input is
+ * needed.
+ */
 const CONSUL = /^\s*\[/;
 const ETCD = /^\s*\{\s*"(header|kvs|count|more)"(?!\s*:\s*")/;
 const ETCD_REVISION = /"header"\s*:\s*\{[^}]*"revision"\s*:\s*"?(\d+)["\s,}]/;
 const UNDECIDED = /^\s*(\{\s*("[^"]*("\s*(:\s*)?)?)?)?$/;
 
-/** How {@linkcode openImport} reads. */
 export interface ImportOptions {
-  /** Take a list of etcd's in which no key has a value: all of them are empty. */
+  /** True to accept an etcd export in which no key has a value. */
   readonly areEmptyMeant: boolean;
 }
 
 /**
- * Finds out what the bytes are.
+ * Detects the encoding and format of the input, and returns its records. The input may be split
+ * into chunks at any byte.
  *
- * @param pieces The bytes, cut at any place.
- * @throws {UsageError} If they are no export.
+ * @throws {UsageError} If the input is not in a supported format.
  */
 export async function openImport(
   pieces: AsyncIterable<Uint8Array>,
@@ -90,8 +94,9 @@ export async function openImport(
 }
 
 /**
- * Refuses a list of keys without values. Etcd leaves out a value that is empty, and all of them
- * where only keys are asked for, which would empty the keys that are here.
+ * Rejects an etcd export in which no key has a value. Such an export probably comes from `etcdctl
+ * get --keys-only`, and importing it would overwrite existing values with empty ones. A single
+ * missing value is normal, because etcd omits empty values.
  */
 async function withValues(
   records: AsyncGenerator<ImportRecord, void>,
@@ -103,7 +108,8 @@ async function withValues(
     if (done && held.length === 0) return records;
     if (done) break;
     const isGood = isReadable(record);
-    // What stands before one that is bad may be such a list as well.
+    // Drop the empty records before an invalid record, because they may also come from
+    // `--keys-only`.
     if (!isGood) held.length = 0;
     held.push(record);
     heldBytes = record.endBytes;
@@ -135,7 +141,10 @@ function isReadable({ read }: ImportRecord): boolean {
   }
 }
 
-/** Draws pieces until they tell enough; `all` has them again. */
+/**
+ * Reads chunks until `isEnough` accepts the start of the input, or `HEAD_BYTES` have been read. The
+ * returned `all` yields the whole input, including those chunks.
+ */
 async function peek(
   pieces: AsyncIterable<Uint8Array>,
   isEnough: (head: string) => boolean,

@@ -1,5 +1,5 @@
 /**
- * A key in a line of JSON, as `raft export` prints it, and how `raft import` reads such lines.
+ * The line format of `raft export` and `raft import`: one JSON object per key.
  *
  * @module
  */
@@ -12,33 +12,37 @@ import { fromBase64, keyFields, toBytes, valueFields } from "../../bytes_text.ts
 import { sourceOfMember } from "../../json_source.ts";
 import { isJsonObject, type Json, type JsonObject } from "../../format/json.ts";
 
-/** What is imported of a line. */
+/** A key to import, parsed from any of the input formats. */
 export interface ImportedItem {
   readonly key: Uint8Array;
   readonly value: Uint8Array;
-  /** How long the key lives, or null for ever. */
+  /** Remaining time to live, or null if the key never expires. */
   readonly ttlMs: number | null;
-  /** The lease that a client of etcd's API knows by an id of its choice; null for none. */
+  /** The key's lease, if an etcd client chose the lease id. Null otherwise. */
   readonly etcdLease: { readonly etcdId: bigint; readonly ttlMs: number } | null;
-  /** Whether the key belonged to another lease or a session, which is not imported. */
+  /** True if the key had a lease or a Consul session that the import cannot recreate. */
   readonly hadLease: boolean;
-  /** Whether it had flags of consul, for which there is no room here. */
+  /** True if the key had Consul flags, which the key-value store does not support. */
   readonly hadFlags: boolean;
 }
 
-/** How much of a wrong value is shown. */
+/** Maximum number of characters of an invalid value to quote in an error message. */
 const SHOWN_MAX = 60;
 
-/** Fields that a line may have. The last three say how things were, and are not imported. */
+/**
+ * The allowed fields of a line. `revision`, `createRevision` and `version` are accepted but not
+ * imported.
+ */
 const FIELDS: ReadonlySet<string> = new Set([
   ...["key", "keyEncoding", "value", "encoding", "lease", "ttlMs"],
   ...["revision", "createRevision", "version"],
 ]);
 
 /**
- * A key as the document that its line is. The id that a client of etcd's API has chosen for a lease
- * has no field of its own: the first versions refuse fields that they do not know, and take
- * anything for a lease.
+ * Returns the JSON object that `raft export` prints for a key.
+ *
+ * An etcd lease id is nested inside `lease` instead of getting its own field. This keeps exports
+ * readable by older releases, which reject unknown fields but accept any value for `lease`.
  */
 export function keyDocument(item: ExportedItem): JsonObject {
   const { key, value, revision, createRevision, version, remainingMs, etcdId } = item;
@@ -56,9 +60,9 @@ export function keyDocument(item: ExportedItem): JsonObject {
 }
 
 /**
- * Reads a line.
+ * Parses one line of `raft export`.
  *
- * @throws {UsageError} That says what is wrong with it.
+ * @throws {UsageError} If the line is invalid.
  */
 export function parseKeyLine(line: string): ImportedItem {
   const document = parseObject(line);
@@ -83,13 +87,16 @@ export function parseKeyLine(line: string): ImportedItem {
   return { key, value, ttlMs, etcdLease, hadLease, hadFlags: false };
 }
 
-/** A member of a JSON text. */
+/** Identifies a value in the JSON text `source` by its path of field names. */
 interface Member {
   readonly source: string;
   readonly path: readonly string[];
 }
 
-/** A value as the file has it, for a message. The parsed value may be a rounded number. */
+/**
+ * Returns the original text of a value, for an error message. The parsed value is not used because
+ * parsing can round a number.
+ */
 function showMember({ source, path }: Member): string {
   const text = sourceOfMember(source, path) ?? "missing";
   return text.length > SHOWN_MAX ? `${text.slice(0, SHOWN_MAX)}…` : text;
@@ -119,9 +126,9 @@ function parseEtcdLease(
 }
 
 /**
- * Refuses what no node would take.
+ * Checks the key and the value against the size limits of the key-value store.
  *
- * @throws {UsageError} That says the size and the limit.
+ * @throws {UsageError} If the key is empty, or the key or the value is too large.
  */
 export function checkSizes({ key, value }: Pick<ImportedItem, "key" | "value">): void {
   if (key.length < 1 || key.length > KEY_BYTES_MAX) {
@@ -135,9 +142,9 @@ export function checkSizes({ key, value }: Pick<ImportedItem, "key" | "value">):
 }
 
 /**
- * Reads a JSON document that is an object.
+ * Parses a JSON object.
  *
- * @throws {UsageError} If it is something else.
+ * @throws {UsageError} If the text is not JSON, or not an object.
  */
 export function parseObject(line: string): JsonObject {
   let document: Json;
@@ -150,7 +157,6 @@ export function parseObject(line: string): JsonObject {
   throw new UsageError("it is not a JSON object");
 }
 
-/** Which field {@linkcode bytesOf} reads. */
 interface FieldOptions {
   readonly field: string;
   /** The name of the field that holds the encoding. */
@@ -160,9 +166,10 @@ interface FieldOptions {
 }
 
 /**
- * The bytes of a field that is text, or base64 where the field `encoding` says so.
+ * Returns the bytes of a string field. Decodes the string as base64 if the document's encoding
+ * field is "base64".
  *
- * @throws {UsageError} If it is neither.
+ * @throws {UsageError} If the field is missing, is not a string, or is not valid in its encoding.
  */
 export function bytesOf(
   document: JsonObject,
@@ -179,7 +186,7 @@ export function bytesOf(
     throw new UsageError(`its "${field}" field is ${found}, expected a string${quoted}`);
   }
   const how = document[encoding] ?? "utf-8";
-  // A lone surrogate would become another character.
+  // Reject lone surrogates, because encoding them as UTF-8 would silently replace them.
   if (how === "utf-8" && text.isWellFormed()) return toBytes(text);
   if (how === "utf-8") {
     throw new UsageError(`its "${field}" field is not valid Unicode: encode it as base64`);

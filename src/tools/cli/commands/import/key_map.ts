@@ -1,6 +1,6 @@
 /**
- * One JSON object whose names are keys and whose texts are their values, as most programs write it.
- * It is read whole, so that nothing is imported of one that is not meant as such.
+ * Parses the import format `{"KEY": "VALUE", …}`. The whole document is validated in memory first,
+ * so that nothing is imported from an unrelated JSON file.
  *
  * @module
  */
@@ -15,26 +15,32 @@ import { isJsonObject, type JsonObject } from "../../format/json.ts";
 import { LINE_END } from "../../terminal.ts";
 import { bytesOf, checkSizes, type ImportedItem } from "./key_line.ts";
 
-/** The keys of such a document. */
+/** The keys of a `{"KEY": "VALUE", …}` document. */
 export interface KeyMap {
   readonly items: readonly ImportedItem[];
-  /** How long it is. */
+  /** Size of the document. */
   readonly bytes: number;
 }
 
 const SPACE = 0x20;
 
-/** A field by which a line of `raft export` is known, also one that is at fault. */
+/** Recognizes a line of `raft export` by its field names, even if the line is not valid JSON. */
 const LINE_FIELD = /"(?:key|value)"\s*:/;
 
-/** Makes lines of `raft export` of any document, with the path of each value as its key. */
+/**
+ * Suggested shell command that imports a nested JSON document. The path of each value becomes its
+ * key.
+ */
 const FLATTEN = `jq -c 'paths(type != "object" and type != "array") as $p | ` +
   `{key: ($p | join("/")), value: (getpath($p) | tostring)}' FILE | raft import`;
 
-/** The longest number that a message repeats. */
+/** Maximum number of characters of a number to quote in an error message. */
 const SHOWN_NUMBER_LENGTH_MAX = 60;
 
-/** The given jq commands, unless jq would round a number of the document. */
+/**
+ * Returns the suggested jq commands. If jq would round a number in the document, returns advice to
+ * quote that number instead.
+ */
 function jqAdvice(source: string, commands: readonly string[]): readonly string[] {
   const rounded = findRoundedNumber(source);
   if (rounded === undefined) return commands;
@@ -46,7 +52,10 @@ function jqAdvice(source: string, commands: readonly string[]): readonly string[
   ];
 }
 
-/** What a document is that does not begin with a line of `raft export`. */
+/**
+ * Parses the input as one JSON document. Throws a `UsageError` with advice if the input is not
+ * valid JSON.
+ */
 function parseMap(text: string): JsonObject {
   try {
     return JSON.parse(text);
@@ -127,7 +136,7 @@ function mapOf(bytes: Uint8Array): KeyMap {
   };
 }
 
-/** Whether a first line is one of `raft export`, or is meant to be. */
+/** True if the first line of the input looks like a line of `raft export`, even a malformed one. */
 function isKeyLine(line: Uint8Array): boolean {
   const text = new TextDecoder().decode(line);
   if (text.trim() === "") return true;
@@ -140,10 +149,10 @@ function isKeyLine(line: Uint8Array): boolean {
 }
 
 /**
- * Reads the first line, and all the rest unless it is one of `raft export`.
+ * Reads the input as a key map, unless its first line looks like a line of `raft export`. In that
+ * case `map` is null, and the returned iterable yields the whole input again.
  *
- * @returns The map, or null and all pieces once more.
- * @throws {UsageError} If it is neither.
+ * @throws {UsageError} If the input is in neither format, or the key map is too large.
  */
 export async function readKeyMap(
   pieces: AsyncIterable<Uint8Array>,

@@ -1,6 +1,6 @@
 /**
- * Leases of another cluster, granted anew under the ids by which clients of etcd's API know them:
- * who keeps one alive goes on here.
+ * Recreates the leases of another cluster under their etcd lease ids, so that etcd clients can keep
+ * them alive after switching to this cluster.
  *
  * @module
  */
@@ -14,17 +14,15 @@ import type { Cluster } from "../../cluster_client.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 import type { PutWindow } from "./put_window.ts";
 
-/** How long a lease lives. */
 export interface LeaseTime {
-  /** From each sign of life on. */
+  /** The full TTL, to which each keep-alive resets the lease. */
   readonly ttlMs: number;
-  /** From now on. */
+  /** Time until the lease expires if it is not renewed. */
   readonly remainingMs: number;
 }
 
-/** A key of a lease. */
 export interface LeasedKey {
-  /** Where the import has it. */
+  /** Position of the key in the import, for error messages. */
   readonly number: number;
   readonly key: Uint8Array;
   readonly value: Uint8Array;
@@ -32,21 +30,26 @@ export interface LeasedKey {
 }
 
 export class LeaseCopies {
-  /** How many keys went with their leases before they were copied. */
+  /** Number of keys that were skipped because their lease expired before they were copied. */
   expired = 0;
   readonly #cluster: Cluster;
   readonly #timeoutMs: number;
   readonly #granted = new Map<bigint, Index | null>();
-  /** Those of earlier imports. */
+  /**
+   * The existing leases of this cluster by etcd id, such as those of an earlier import. Loaded
+   * lazily.
+   */
   #known: Promise<ReadonlyMap<string, Index>> | null = null;
 
-  /** Copies to this cluster. */
   constructor(cluster: Cluster, { timeoutMs }: { readonly timeoutMs: number }) {
     this.#cluster = cluster;
     this.#timeoutMs = timeoutMs;
   }
 
-  /** Does so once for each lease; null where the cluster is too old for such leases, or full. */
+  /**
+   * Calls `grant` once per etcd id and caches the result. Returns null if the cluster rejects the
+   * lease, because its version is too old or it has too many leases.
+   */
   async grantIfPossible(etcdId: bigint, time: LeaseTime): Promise<Index | null> {
     const granted = this.#granted.get(etcdId);
     if (granted !== undefined) return granted;
@@ -58,7 +61,10 @@ export class LeaseCopies {
     return id;
   }
 
-  /** Grants a lease, unless an earlier import has; returns its own id here. */
+  /**
+   * Grants a lease with the given etcd id, unless an earlier import already did. Returns the id of
+   * the lease in this cluster.
+   */
   async grant(etcdId: bigint, { ttlMs, remainingMs }: LeaseTime): Promise<Index> {
     const command = encodeKvCommand({
       type: "leaseGrantAs",
@@ -77,12 +83,16 @@ export class LeaseCopies {
           "yes",
         );
       }
-      // Else the index of the command was taken: the next one will be another.
+      // If the conflict is on another id, it is on this command's log index, which would be the
+      // lease's own id. Retry, because the next command gets a new index.
       if (result.etcdId === etcdId) return await this.#knownId(etcdId);
     }
   }
 
-  /** Puts a key, or leaves it out where its lease has ended; false where nothing more is sent. */
+  /**
+   * Sends a put through `window`. The key is counted as expired if its lease no longer exists.
+   * Returns false if an earlier put has failed.
+   */
   async put(window: PutWindow, { number, key, value, leaseId }: LeasedKey): Promise<boolean> {
     const lifetime = { type: "lease", leaseId } as const;
     const send = async (): Promise<void> => {

@@ -1,26 +1,26 @@
 /**
- * A reader of bytes as numbered lines, in bounded memory.
+ * Splits a byte stream into numbered lines, with bounded memory use.
  *
  * @module
  */
 import { IMPORT_LINE_BYTES_MAX } from "../../../../base/limits.ts";
 import { LINE_END, splitLines } from "../../terminal.ts";
 
-/** A line without its end. */
+/** One line of the input, without its line terminator. */
 export interface NumberedLine {
-  /** From 1 on. */
+  /** Line number, starting at 1. */
   readonly number: number;
-  /** What it says; empty where it is at fault. */
+  /** The decoded line. Empty if `fault` is set. */
   readonly text: string;
-  /** Why it cannot be read, or null. */
+  /** The reason why the line cannot be decoded, or null. */
   readonly fault: string | null;
-  /** The bytes up to its end, those of the lines before included. */
+  /** Offset of the line's end from the start of the input. */
   readonly endBytes: number;
 }
 
 /**
- * The lines in pieces of bytes; one that is empty does not count. A line that is too long is the
- * last.
+ * Yields the lines of the input. Blank lines are skipped, but they count in the numbering. Stops
+ * after a line that is longer than `IMPORT_LINE_BYTES_MAX`.
  */
 export async function* numberLines(
   pieces: AsyncIterable<Uint8Array>,

@@ -1,15 +1,14 @@
 /**
- * A window of puts in flight, so many at a time: an import does not wait for each answer.
+ * Pipelines puts, with limits on the number of puts and bytes in flight.
  *
- * Two puts of one key are never under way together, for an attempt that is repeated may overtake
- * another one.
+ * Two puts of the same key are never in flight together, because a retry could change their order.
  *
  * @module
  */
 import { IMPORT_BYTES_UNDER_WAY_MAX, IMPORT_PUTS_UNDER_WAY_MAX } from "../../../../base/limits.ts";
 import { toByteString } from "../../../../core/state_machine/byte_string.ts";
 
-/** A put of a line. */
+/** One put to send. `number` is the position of its record in the input. */
 export interface LinePut {
   readonly number: number;
   readonly key: Uint8Array;
@@ -17,16 +16,18 @@ export interface LinePut {
   readonly send: () => Promise<unknown>;
 }
 
-/** The puts of one import. */
 export class PutWindow {
-  /** How many were applied. */
+  /** Number of successful puts. */
   applied = 0;
-  /** The first line, in the order of the file, that was not. */
+  /** The failed put with the lowest record number, or null if no put has failed. */
   failure: { readonly number: number; readonly error: unknown } | null = null;
   readonly #underWay = new Map<string, Promise<void>>();
   #bytes = 0;
 
-  /** Sends a put as soon as there is room; false where one has failed, and nothing is sent. */
+  /**
+   * Waits for free capacity, then sends the put without waiting for its response. If an earlier put
+   * has failed, sends nothing and returns false.
+   */
   async add(put: LinePut): Promise<boolean> {
     const key = toByteString(put.key);
     await this.#underWay.get(key);
@@ -48,7 +49,7 @@ export class PutWindow {
     return true;
   }
 
-  /** Resolves when nothing is under way. */
+  /** Resolves after all puts in flight have completed. */
   async settled(): Promise<void> {
     await Promise.all(this.#underWay.values());
   }

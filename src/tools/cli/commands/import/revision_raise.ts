@@ -1,6 +1,8 @@
 /**
- * The raise of a cluster's revisions above those of the store that is imported. Clients of that one
- * which go on running remember its revisions, and would wait here until they come.
+ * Raises the cluster's revision above the revision of an imported etcd.
+ *
+ * Running etcd clients remember etcd's revisions. Without the raise, their watches would wait for
+ * revisions that this cluster has not reached, and would miss changes.
  *
  * @module
  */
@@ -15,25 +17,31 @@ import { lastRevision } from "../../cluster/last_revision.ts";
 import type { CommandContext } from "../../command.ts";
 import { typedAgain } from "../../line/typed_again.ts";
 
-/** What speaks against a raise that is as far as a restore leaps, or nearly. */
+/**
+ * Warning for a raise so large that it comes close to the jump in revisions that restoring a backup
+ * makes.
+ */
 const EARLIER_BACKUPS = "after such a large jump in revisions, restoring an earlier backup can " +
   "make revisions and fencing tokens go backwards, unless you pass the last revision to raft " +
   "snapshot restore --above";
 
-/** The revisions to go on above. */
+/** The revisions that the cluster's revision must exceed. */
 export interface OtherRevisions {
-  /** That of the etcd, where the keys are of one. */
+  /** The revision of the source etcd, or undefined if the keys are not from etcd. */
   readonly source: Index | undefined;
-  /** That of `--above`. */
+  /** The value of `--above`. */
   readonly above: Index | undefined;
 }
 
 /**
- * Raises them in an empty store, or in any where the user says so. A raise that a restore would not
- * leap over takes `--above` and `--yes`: no etcd comes so far by its own writes.
+ * Raises the cluster's revision if the store is empty or the user passed `--above`. Returns notes
+ * for the user.
  *
- * @returns What the user is to be told. A cluster that cannot or may not do it fails the import
- * only where the user has asked for it.
+ * A very large raise needs both `--above` and `--yes`, because restoring an earlier backup could
+ * then make revisions go backwards. No etcd reaches such a revision through normal writes.
+ *
+ * If the cluster rejects the raise, this function throws only if the user passed `--above`.
+ * Otherwise it returns a warning.
  */
 export async function raiseRevision(
   context: CommandContext,

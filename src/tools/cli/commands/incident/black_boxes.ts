@@ -1,5 +1,6 @@
 /**
- * The black boxes of a cluster: of the nodes that answer, and of data directories.
+ * Fetches flight recorder data for `raft incident save`, from running nodes and from data
+ * directories.
  *
  * @module
  */
@@ -19,19 +20,24 @@ import type { CommandContext } from "../../command.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 import { describeFailure } from "../../errors/unanswered.ts";
 
-/** A black box that was looked for; `source` is an address or a path. */
+/**
+ * The result of trying to fetch one node's flight recorder data. `source` is an address or a path.
+ */
 export interface SoughtBox extends GivenBox {
-  /** Whose it should be; null where that is not known. */
+  /** The id of the node that was contacted, or null if unknown. */
   readonly nodeId: NodeId | null;
-  /** What is said of it where it holds nothing. */
+  /** The explanation to show if `pages` contains no usable data. */
   readonly reason: string;
-  /** Whether the node has said nothing, so that its data directory may hold more. */
+  /** True if the request to the node failed. Its data directory may still contain a recording. */
   readonly isSilent: boolean;
 }
 
 const NOTHING = new Uint8Array(0);
 
-/** Reads that of a data directory, or a copy of its file; takes no lock, and changes nothing. */
+/**
+ * Reads the flight recorder file from a data directory, or from the path of a copy. Does not lock
+ * or modify the directory.
+ */
 export async function readBox(context: CommandContext, source: string): Promise<SoughtBox> {
   const isFolder = await isDirectory(await context.runtime(), source);
   const path = isFolder ? `${source}/${BLACK_BOX_FILE}` : source;
@@ -68,7 +74,10 @@ export async function readBox(context: CommandContext, source: string): Promise<
   return { source, pages: joinBytes(chunks), nodeId: null, reason, isSilent: false };
 }
 
-/** Asks a member for its own, unless it has not even told its status. */
+/**
+ * Downloads the flight recorder data of a member. Skips a member that did not respond to the status
+ * request.
+ */
 export async function askForBox(
   context: CommandContext,
   { address, id: nodeId, status, failure }: MemberStatus,
@@ -83,7 +92,8 @@ export async function askForBox(
   const link = new Link(runtime, { address, clusterId, clusterName });
   const { timeoutMs } = context.globals;
   try {
-    // A node that does not know the question ends the connection.
+    // Send a status request first, to learn the protocol version. An older node would close the
+    // connection on a `readBlackBox` request.
     await link.ask({ type: "status", requestId: 0 }, { timeoutMs });
     if (link.protocol < BLACK_BOX_PROTOCOL) {
       return {
@@ -107,7 +117,7 @@ async function download(link: Link, timeoutMs: number): Promise<Uint8Array> {
   const parts: Uint8Array[] = [];
   let fromStretch = 0;
   let bytesCount = 0;
-  // A busy node may record faster than a slow line carries it.
+  // Limit the download, because a busy node may record faster than a slow network can transfer.
   while (bytesCount < 2 * BLACK_BOX_BYTES_MAX) {
     const request = { type: "readBlackBox", requestId: 0, fromStretch } as const;
     const answer = await link.ask(request, { timeoutMs });

@@ -1,5 +1,5 @@
 /**
- * Incidents, `raft incident …`: what the nodes have recorded, as one file.
+ * `raft incident save`: collects the flight recorder data of all nodes into one file.
  *
  * @module
  */
@@ -18,7 +18,9 @@ import { openTarget } from "../../output/save_target.ts";
 import { interruptible } from "../../terminal.ts";
 import { askForBox, readBox, type SoughtBox } from "./black_boxes.ts";
 
-/** An incident, and the boxes that its `nodeIds` are of. */
+/**
+ * An incident file and the recordings it was built from. `boxes[i]` corresponds to `nodeIds[i]`.
+ */
 interface Collected extends MadeIncident {
   readonly boxes: readonly SoughtBox[];
 }
@@ -29,7 +31,7 @@ async function collect(
 ): Promise<Collected> {
   const stored = await Promise.all(paths.map((path) => readBox(context, path)));
   const members = await (await context.cluster()).statusOfAll(surveyTimes(context));
-  // It says why nobody has answered.
+  // Throws if no node responded.
   if (stored.length === 0) viewCluster(members);
   const asked = await Promise.all(members.map((member) => askForBox(context, member)));
   const make = async (boxes: readonly SoughtBox[]): Promise<Collected> => {
@@ -42,7 +44,8 @@ async function collect(
     });
   };
   return await make([...stored, ...asked]).catch((error) => {
-    // Somebody else's files are read on a machine that has a cluster of its own.
+    // The files may come from another cluster than the one at the default endpoint. If the user
+    // gave no endpoints and the clusters differ, use only the files.
     const endpoints = context.resolved.find(({ field }) => field.flag === "endpoints");
     const isUnmeant = stored.length > 0 && endpoints?.source === "default";
     if (!(error instanceof InvalidRequestError) || !isUnmeant) throw error;
@@ -59,7 +62,7 @@ function missingText({ nodeId, source, reason }: SoughtBox): string {
   return `${nodeId === null ? "" : `node ${nodeId} at `}${source}: ${reason}`;
 }
 
-/** Roughly, in seconds, minutes or hours. */
+/** Formats a duration, rounded to whole seconds, minutes or hours. */
 function spanText(ms: number): string {
   const unitMs = [3_600_000, 60_000].find((unit) => ms >= 3 * unit) ?? 1_000;
   return formatDuration(Math.max(1, Math.round(ms / unitMs)) * unitMs);
@@ -111,7 +114,6 @@ function resultOf({ header, bytes, nodeIds, boxes }: Collected, file: string): C
   };
 }
 
-/** `raft incident save FILE|-` */
 export const incidentSave = declareCommand({
   name: "incident save",
   confirms: true,

@@ -1,5 +1,5 @@
 /**
- * The reading of the file of an incident that a command is given.
+ * Reads an incident file that was named on the command line.
  *
  * @module
  */
@@ -12,7 +12,10 @@ import type { CommandContext } from "../../command.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 import { readStandardInput } from "../../terminal.ts";
 
-/** The bytes at `path`, or with `-` of standard input; `openIncident` says if they are sound. */
+/**
+ * Reads the file at `path`, or standard input if `path` is `-`. Rejects a directory or a raw flight
+ * recorder file. The caller validates the contents with `openIncident`.
+ */
 export async function readIncidentFile(context: CommandContext, path: string): Promise<Uint8Array> {
   const { host } = context;
   if (path === "-") return await readStandardInput(host, ["pass the path of the incident file"]);

@@ -1,5 +1,6 @@
 /**
- * The replay of an incident as `raft simulate --incident` tells it.
+ * `raft simulate --incident`: replays a saved incident and reports where the replay differs from
+ * the recording.
  *
  * @module
  */
@@ -10,7 +11,10 @@ import type { CommandContext, CommandResult } from "../../command.ts";
 import { ExitCode } from "../../errors/exit_codes.ts";
 import { readIncidentFile } from "./read_incident_file.ts";
 
-/** People are shown so many findings, the last so many inputs of each, and so much of a line. */
+/**
+ * Limits for the text output: findings in total, latest inputs per finding, and characters per
+ * line.
+ */
 const FINDINGS_SHOWN = 10;
 const INPUTS_SHOWN = 3;
 const CHARACTERS_SHOWN = 300;
@@ -21,7 +25,7 @@ const HEADLINES: Readonly<Record<ReplayFinding["kind"], string>> = {
   mended: "the recorded failure does not occur in the replay",
 };
 
-/** Runs the incident at `file` on the core of this program. */
+/** Replays the incident in `file` with the Raft core of this binary. */
 export async function runIncident(context: CommandContext, file: string): Promise<CommandResult> {
   const bytes = await readIncidentFile(context, file);
   const { header } = await openIncident(bytes);
@@ -73,7 +77,10 @@ function findingLines(finding: ReplayFinding, header: IncidentHeader): string[] 
   ];
 }
 
-/** The text is of a file that anybody may have written, and reaches a terminal. */
+/**
+ * Formats one labeled line. Replaces control characters, because the text comes from an untrusted
+ * file and is printed to a terminal.
+ */
 function row(label: string, text: string): string {
   const short = text.length > CHARACTERS_SHOWN ? `${text.slice(0, CHARACTERS_SHOWN)}…` : text;
   return `  ${label.padEnd(10)}${short.replace(/\p{Cc}/gu, "?")}`;

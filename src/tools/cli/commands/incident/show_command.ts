@@ -1,5 +1,6 @@
 /**
- * `raft incident show`: what happened in an incident, in words and as a page that plays it.
+ * `raft incident show`: prints a report of a saved incident, and provides a web page that replays
+ * it.
  *
  * @module
  */
@@ -64,7 +65,7 @@ function resultOf(story: Story): CommandResult & { readonly text: readonly strin
   };
 }
 
-/** Prints the result, and serves the page until a signal comes. */
+/** Prints the result, then serves the page until SIGINT or SIGTERM. */
 async function serve(
   context: CommandContext,
   { page, port, result }: { page: string; port: number; result: CommandResult },
@@ -99,7 +100,6 @@ async function serve(
   }
 }
 
-/** `raft incident show FILE|-` */
 export const incidentShow = declareCommand({
   name: "incident show",
   summary: "Explain a saved incident and replay it in a browser",

@@ -1,5 +1,6 @@
 /**
- * Elections: `raft elect …`.
+ * `raft elect …`: leader election for applications, built on locks. It is unrelated to the election
+ * of the Raft leader.
  *
  * @module
  */
@@ -13,12 +14,10 @@ import { readOptions } from "../../key_value_requests.ts";
 import { onTimeOver } from "../../output/repeated_view.ts";
 import { onStopSignals } from "../../terminal.ts";
 
-/** The argument of what is done to one election. */
 const theElection = settings({
   name: text({ placeholder: "NAME", summary: "The name of the election" }),
 });
 
-/** `raft elect NAME [-- CMD…]` */
 export const elect = declareCommand({
   name: "elect",
   isWrite: true,
@@ -64,7 +63,6 @@ export const elect = declareCommand({
   },
 });
 
-/** `raft elect observe NAME` */
 export const electObserve = declareCommand({
   name: "elect observe",
   summary: "Print the leader of an election, and follow changes",
@@ -85,7 +83,8 @@ export const electObserve = declareCommand({
     let forget: (() => void) | null = null;
     try {
       for await (const leader of observeElection(keyValue, name, options)) {
-        // Who answers has to be found first: that nobody does is an error.
+        // Start the `--timeout` timer only after the first response. A timeout before that response
+        // must be reported as an error, not as a normal end.
         forget ??= onTimeOver(context, clock, () => stop.abort());
         if (leader === null && !context.isJson) {
           context.talk(`election "${name}" has no leader`);

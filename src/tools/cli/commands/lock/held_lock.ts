@@ -1,5 +1,6 @@
 /**
- * A lock as commands use it: they get it, and then run a program or hold it.
+ * Shared code of `raft lock`, `raft elect` and `raft once`: acquires a lock, runs a command while
+ * the lock is held, and formats lock holders for output.
  *
  * @module
  */
@@ -26,23 +27,27 @@ import type { JsonObject } from "../../format/json.ts";
 import { interruptible } from "../../terminal.ts";
 import { TTL_MS_MAX } from "../../../../base/limits.ts";
 
-/** A lock that a command wants. */
 export interface WantedLock {
   readonly name: string;
-  /** What it is called, such as `lock backup`. */
+  /** The description of the lock in messages, such as `lock "backup"`. */
   readonly what: string;
   readonly ttlMs: number;
-  /** What others read of who has it. */
+  /** The value that identifies this holder to other clients. */
   readonly value: string;
-  /** How long to wait for it: 0 for not at all, infinity for as long as it takes. */
+  /** Maximum wait for the lock. 0 means try once, and `Infinity` means no limit. */
   readonly waitMs: number;
-  /** What to run with it; without one it is held until somebody says that it is enough. */
+  /**
+   * The command to run while the lock is held. If undefined, the lock is held until the user stops
+   * this process.
+   */
   readonly command: readonly string[] | undefined;
-  /** How the variables begin that tell the program of it. */
+  /**
+   * Prefix of the environment variables that describe the lock to the command, such as `RAFT_LOCK`.
+   */
   readonly variables: string;
 }
 
-/** `--wait DUR` of the commands that wait for a lock. */
+/** The `--wait` flag of the commands that wait for a lock. */
 export function waitSetting(): Setting<number | undefined> {
   return optional(duration({
     summary: "Maximum time to wait, including for unreachable nodes",
@@ -55,7 +60,10 @@ export function ttlSetting(summary: string): Setting<number> {
   return duration({ summary, min: 1_000, max: TTL_MS_MAX, defaultText: "10s" });
 }
 
-/** Throws what was thrown before a place in the queue was got; says how to wait for a leader. */
+/**
+ * Rethrows an error that occurred before the client entered the lock's queue. If the cluster had no
+ * quorum, adds the advice to use `--wait`.
+ */
 export function explainNoLeader(error: unknown): never {
   if (!(error instanceof NoQuorumError)) throw error;
   const { message, exit, why, fix } = reportError(error, { isWrite: true });
@@ -68,12 +76,15 @@ export function explainNoLeader(error: unknown): never {
   });
 }
 
-/** What the holder of a lock says of itself unless told otherwise. */
+/**
+ * Returns the default value that identifies a lock holder: JSON with the host name, process id and
+ * current time.
+ */
 export function describeHost({ machineName, pid }: HostProcess): string {
   return JSON.stringify({ host: machineName, pid, since: new Date().toISOString() });
 }
 
-/** What {@linkcode describeHost} said; null where others say something else, or nothing. */
+/** Parses a value written by {@linkcode describeHost}. Returns null for any other value. */
 function hostOf(value: Uint8Array): { host: string; pid: number; since: string } | null {
   try {
     const { host, pid, since } = JSON.parse(toText(value) ?? "");
@@ -83,12 +94,12 @@ function hostOf(value: Uint8Array): { host: string; pid: number; since: string }
   }
 }
 
-/** A place in the queue for a lock, in documents. */
+/** Returns the JSON output for one entry of a lock's queue. */
 export function placeFields({ token, leaseId, key, value }: LockPlace): JsonObject {
   return { token, leaseId, key, ...hostOf(value) ?? valueFields(value) };
 }
 
-/** What somebody says of itself, for people. */
+/** Formats the value that identifies a lock holder, for text output. */
 export function holderText(value: Uint8Array): string {
   const said = hostOf(value);
   return said === null
@@ -96,18 +107,21 @@ export function holderText(value: Uint8Array): string {
     : `process ${said.pid} on ${said.host}, since ${said.since}`;
 }
 
-/** A place in the queue for a lock, for people. */
+/** Formats one entry of a lock's queue, for text output. */
 export function placeText({ token, value }: LockPlace): string {
   const text = holderText(value);
   return text === "" ? `token ${token}` : `${text} (token ${token})`;
 }
 
-/** The code where another one has the lock. */
+/** Returns the exit code to use if the lock was not acquired. */
 function notAcquiredExit({ command }: WantedLock): ExitCode {
   return command === undefined ? ExitCode.condition : ExitCode.notAcquired;
 }
 
-/** Says why a lock was not acquired. */
+/**
+ * Builds the error for a lock that was not acquired. The error names the current holder, if the
+ * queue can be read.
+ */
 async function notAcquired(
   store: KeyValueAccess,
   wanted: WantedLock,
@@ -133,8 +147,9 @@ async function notAcquired(
 }
 
 /**
- * Gets the lock; null where another one has it, and nobody wants to read that: cron writes a mail
- * of each word.
+ * Acquires the lock, or throws if that fails. With `--try --quiet` and text output, returns null
+ * instead if the lock is already held. That case must print nothing, because cron sends any output
+ * by email.
  */
 async function acquire(
   context: CommandContext,
@@ -158,7 +173,7 @@ async function acquire(
     const options = { ttlMs, value, runtime, signal: stop.signal, timeoutMs };
     const lock = await (waitMs === 0 ? tryLock : acquireLock)(store, name, options);
     if (!stop.signal.aborted) return lock;
-    // It came when nobody wanted it any more.
+    // The wait was aborted, but the lock may have been granted at the same moment.
     await lock?.release();
     throw new AbortedError(stop.signal, "no");
   };
@@ -176,7 +191,10 @@ async function acquire(
   throw await notAcquired(store, wanted);
 }
 
-/** The variables that tell a program of its lock, whose names begin with `variables`. */
+/**
+ * Returns the environment variables that describe the lock to the command. `variables` is the
+ * prefix of their names.
+ */
 export function lockVariables(
   { name, token, key }: HeldLock,
   variables: string,
@@ -189,9 +207,10 @@ export function lockVariables(
 }
 
 /**
- * Gets a lock, and runs a program as long as it is there, or says what is held and holds it.
+ * Acquires a lock and runs the command while the lock is held. Without a command, prints the
+ * fencing token and holds the lock until the user stops this process.
  *
- * @throws {CommandFailure} If it was not acquired, or lost.
+ * @throws {CommandFailure} If the lock was not acquired, or was lost.
  */
 export async function holdLock(
   context: CommandContext,

@@ -1,5 +1,5 @@
 /**
- * Locks: `raft lock …`.
+ * `raft lock …`: acquires, lists, shows and breaks distributed locks.
  *
  * @module
  */
@@ -21,13 +21,14 @@ import {
 } from "./held_lock.ts";
 import { readOptions } from "../../key_value_requests.ts";
 
-/** How long a holder may take to end its work when its lock is broken, in milliseconds. */
+/**
+ * Time that `raft lock break` gives the holder to release the lock, before it revokes the holder's
+ * lease.
+ */
 const BREAK_PATIENCE_MS = 5_000;
 
-/** The argument of what is done to one lock. */
 const theLock = settings({ name: text({ placeholder: "NAME", summary: "The name of the lock" }) });
 
-/** `raft lock NAME [-- CMD…]` */
 export const lock = declareCommand({
   name: "lock",
   isWrite: true,
@@ -84,14 +85,17 @@ export const lock = declareCommand({
   },
 });
 
-/** The names of all locks that somebody holds: each is above a key that is named for its lease. */
+/**
+ * Returns the sorted names of all held locks. It finds them through the leases, because a lock's
+ * keys are named `<lock name>/<lease id in hex>`.
+ */
 async function lockNames(context: CommandContext): Promise<string[]> {
   const { keyValue } = await context.cluster();
   const names = new Set<string>();
   for await (const { id, keyCount } of keyValue.leases(readOptions(context))) {
     if (keyCount === 0) continue;
     const end = `/${id.toString(16)}`;
-    // One that is gone by now has no lock either.
+    // The lease may have expired since it was listed. It then holds no lock.
     const lease = await keyValue.lease(id, readOptions(context)).catch(() => null);
     for (const { key } of lease?.items ?? []) {
       const name = toText(key) ?? "";
@@ -101,7 +105,6 @@ async function lockNames(context: CommandContext): Promise<string[]> {
   return [...names].sort((a, b) => a < b ? -1 : 1);
 }
 
-/** `raft lock ls` */
 export const lockLs = declareCommand({
   name: "lock ls",
   summary: "List locks and their holders",
@@ -134,7 +137,10 @@ export const lockLs = declareCommand({
   },
 });
 
-/** Who holds a lock, and who waits for it. */
+/**
+ * Returns the queue of a lock: the holder, then the waiting clients. Throws if the lock is not
+ * held.
+ */
 async function readPlaces(
   context: CommandContext,
   name: string,
@@ -148,7 +154,6 @@ async function readPlaces(
   });
 }
 
-/** `raft lock show NAME` */
 export const lockShow = declareCommand({
   name: "lock show",
   summary: "Show the holder of a lock and the waiting clients",
@@ -172,7 +177,6 @@ export const lockShow = declareCommand({
   },
 });
 
-/** `raft lock break NAME --confirm NAME` */
 export const lockBreak = declareCommand({
   name: "lock break",
   confirms: true,

@@ -1,5 +1,5 @@
 /**
- * `raft once`: a command that many machines are told to run, and one does.
+ * `raft once`: several hosts start the same scheduled job, and only one of them runs it.
  *
  * @module
  */
@@ -39,13 +39,16 @@ import {
 } from "./held_lock.ts";
 import { signalExitCode } from "../../terminal.ts";
 
-/** The codes of a program that SIGHUP, SIGINT, SIGKILL or SIGTERM has ended, as in a shutdown. */
+/**
+ * Exit codes of a process that was killed by SIGHUP, SIGINT, SIGKILL or SIGTERM, for example during
+ * a host shutdown.
+ */
 const KILLED = [129, 130, 137, 143];
 
-/** How long it may take to leave the queue, or tell the end of a run, after a signal. */
+/** Time allowed after a signal to leave the lock's queue, or to record the end of the run. */
 const STOP_MS = 3_000;
 
-/** A program has ended with another code than 0. */
+/** Thrown if the job's command exited with a non-zero code, or was interrupted by a signal. */
 class JobFailure extends Error {
   override readonly name = "JobFailure";
   readonly exit: number;
@@ -56,7 +59,7 @@ class JobFailure extends Error {
   }
 }
 
-/** What was typed. */
+/** The parsed arguments of `raft once`. */
 interface WantedRun {
   readonly name: string;
   readonly command: readonly string[];
@@ -122,7 +125,8 @@ async function runIt(context: CommandContext, wanted: WantedRun): Promise<Comman
   const timers: TimerHandle[] = timer === null ? [] : [timer];
   let stoppedBy: SignalName | null = null;
   let isAtWork = false;
-  // A cluster that is away may be waited for much longer.
+  // After a signal, force an exit within `withinMs`. Cleanup could otherwise block for a long time
+  // if the cluster is unreachable.
   const endIfStopped = (withinMs: number): void => {
     if (stoppedBy === null) return;
     const exit = signalExitCode(stoppedBy);
@@ -155,9 +159,9 @@ async function runIt(context: CommandContext, wanted: WantedRun): Promise<Comman
         isAtWork = false;
         endIfStopped(STOP_MS);
       });
-    // That is no failure of the job: the next machine begins anew.
+    // A killed job counts as interrupted, not as failed, so the next host restarts it.
     if (KILLED.includes(exit)) stop.abort();
-    // Who is asked to end, and does so with 0, need not have done its work.
+    // A job that exits with code 0 after a stop signal may not have finished its work.
     if (stoppedBy !== null) throw new JobFailure(exit || signalExitCode(stoppedBy));
     if (exit !== 0) throw new JobFailure(exit);
   };
@@ -184,7 +188,6 @@ async function runIt(context: CommandContext, wanted: WantedRun): Promise<Comman
   }
 }
 
-/** `raft once NAME --within DUR -- CMD…` */
 export const once = declareCommand({
   name: "once",
   isWrite: true,

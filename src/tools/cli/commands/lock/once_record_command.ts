@@ -27,7 +27,7 @@ type JobSummary = {
   readonly name: string;
   readonly state: StoredRun["state"] | "interrupted";
   readonly by: string;
-  /** The start on the wall clock of the job's host, in ISO 8601; null if it was not recorded. */
+  /** Start time by the system clock of the job's host, in ISO 8601. Null if it was not recorded. */
   readonly started: string | null;
   readonly attempts: number;
   readonly failures: number;
@@ -83,7 +83,6 @@ async function jobNames(context: CommandContext, prefix: string): Promise<string
   return names;
 }
 
-/** `raft once ls [PREFIX]` */
 export const onceLs = declareCommand({
   name: "once ls",
   summary: "List the jobs of raft once, and their last runs",
@@ -115,7 +114,6 @@ export const onceLs = declareCommand({
   },
 });
 
-/** `raft once show NAME` */
 export const onceShow = declareCommand({
   name: "once show",
   summary: "Show the last run of a job",
@@ -148,7 +146,6 @@ export const onceShow = declareCommand({
   },
 });
 
-/** `raft once reset NAME` */
 export const onceReset = declareCommand({
   name: "once reset",
   confirms: true,

@@ -1,6 +1,6 @@
 /**
- * The decoding of a log entry, for people and for scripts: the command of the key-value state
- * machine, its id, a configuration. Values may be any bytes; long ones are cut.
+ * Decodes log entries for the `raft log` commands, as text and as JSON. It supports key-value
+ * commands, session commands and configurations. Long values are truncated.
  *
  * @module
  */
@@ -46,22 +46,24 @@ import { keyFields, keyFieldsAs, printable, valueFields } from "../../bytes_text
 import type { JsonObject } from "../../format/json.ts";
 import { transactionFields } from "../txn/transaction_json.ts";
 
-/** The most bytes of a value, or of a key, that are shown of an entry. */
+/** Keys and values longer than this are truncated in the output. */
 const SHOWN_BYTES = 60;
 
-/** What an entry says, twice. */
+/** A decoded log entry, in JSON form and in text form. */
 export interface Decoded {
   readonly document: JsonObject;
   readonly text: string;
 }
 
-/** How much of values is shown. */
 export interface DecodeOptions {
-  /** Whether values are shown as a whole in documents. */
+  /** True to include complete values in the JSON form. The text form always truncates them. */
   readonly isWhole: boolean;
 }
 
-/** What an entry says; null for one that says nothing, or that is no command known here. */
+/**
+ * Decodes a command or configuration entry. Returns null for other kinds of entries, and for
+ * unknown commands.
+ */
 export function decodeEntry(entry: StoredEntry, options: DecodeOptions): Decoded | null {
   const { kind, payload } = entry;
   try {
@@ -79,13 +81,13 @@ export function decodeEntry(entry: StoredEntry, options: DecodeOptions): Decoded
     const { document, text } = keyValueCommand(bytes, options);
     return { document: { requestId, command: document }, text };
   } catch (error) {
-    // Of another state machine, or of a newer program.
+    // The command belongs to a custom state machine, or was written by a newer release.
     if (error instanceof ProtocolError) return null;
     throw error;
   }
 }
 
-/** A configuration in a document. */
+/** Returns the JSON output for a configuration. */
 export function configurationFields(configuration: Configuration): JsonObject {
   const { voters, votersOld, learners, promotions, witness } = configuration;
   const machineVersion = machineVersionOf(configuration);
@@ -101,19 +103,25 @@ export function configurationFields(configuration: Configuration): JsonObject {
   };
 }
 
-/** The version of the state machine behind a text; nothing before the first raise. */
+/**
+ * Returns the state machine version as a suffix for a line of text. Returns an empty string if the
+ * version was never upgraded.
+ */
 export function machineVersionText(configuration: Configuration): string {
   const version = machineVersionOf(configuration);
   return version === MACHINE_VERSION_MIN ? "" : `; state machine version ${version}`;
 }
 
-/** The same as a row with a label. */
+/**
+ * Returns the state machine version as a labeled row. Returns no rows if the version was never
+ * upgraded.
+ */
 export function machineVersionRows(configuration: Configuration): (readonly [string, string])[] {
   const version = machineVersionOf(configuration);
   return version === MACHINE_VERSION_MIN ? [] : [["machine", `version ${version}`]];
 }
 
-/** The members of a configuration in a line. */
+/** Formats the members of a configuration as one line. */
 export function configurationText(configuration: Configuration): string {
   const { voters, votersOld, learners } = configuration;
   const list = (members: readonly Member[]): string =>
@@ -152,7 +160,9 @@ function sessionCommand(
   return { document: { session, sequence, command: document }, text };
 }
 
-/** A command of the key-value store: its fields, and the line that people type for it. */
+/**
+ * Decodes a command of the key-value store. The text form resembles the corresponding CLI command.
+ */
 function keyValueCommand(bytes: Uint8Array, { isWhole }: DecodeOptions): Decoded {
   const command = decodeKvCommand(bytes);
   const { type } = command;
@@ -208,7 +218,9 @@ function keyValueCommand(bytes: Uint8Array, { isWhole }: DecodeOptions): Decoded
   }
 }
 
-/** A command that is made of numbers: the document has them as they are. */
+/**
+ * Formats the commands that have only numeric fields, which need no conversion for the JSON form.
+ */
 function numbersText(
   command: KvLeaseGrant | KvLeaseChange | KvCompact | KvKeepHistory | KvSetQuota,
 ): string {
@@ -243,7 +255,10 @@ function putFields(command: KvPut, isWhole: boolean): JsonObject {
   };
 }
 
-/** A value in a document; a long one is cut, and says how long it is. */
+/**
+ * Returns the JSON fields for a value. Unless `isWhole` is set, a long value is truncated and its
+ * full length is added.
+ */
 function cutValue(value: Uint8Array, isWhole: boolean): JsonObject {
   if (isWhole || value.length <= SHOWN_BYTES) return valueFields(value);
   return { ...valueFields(startOf(value)), valueBytes: value.length, valueIsCut: true };
@@ -257,7 +272,7 @@ function conditionFields(condition: KvCondition, isWhole: boolean): JsonObject {
   return { condition: { ...condition } };
 }
 
-/** `if a = 1, b absent: put a = 2; get b; else get a`, with the steps as they are taken. */
+/** Formats a transaction as one line, such as `if a = 1: put a = 2; get b; else get a`. */
 function transactionText({ compares, then, else: otherwise }: KvTransaction): string {
   const steps = (list: readonly KvOperation[]) => list.map(stepText).join("; ") || "nothing";
   const when = compares.length === 0 ? "" : `if ${compares.map(compareText).join(", ")}: `;
@@ -302,14 +317,14 @@ function conditionText(condition: KvCondition): string {
   return ` if ${condition.type}`;
 }
 
-/** Bytes in a line: control characters are spelt out, and long ones are cut. */
+/** Formats bytes for text output. Escapes control characters and truncates long input. */
 function shown(bytes: Uint8Array): string {
   if (bytes.length === 0) return '""';
   if (bytes.length <= SHOWN_BYTES) return printable(bytes);
   return `${printable(startOf(bytes))}… (${formatSize(bytes.length)})`;
 }
 
-/** The first bytes, cut between two characters where they are text. */
+/** Returns at most the first `SHOWN_BYTES` bytes, without splitting a UTF-8 character. */
 function startOf(bytes: Uint8Array): Uint8Array {
   for (let end = SHOWN_BYTES; end > SHOWN_BYTES - 4; end -= 1) {
     const start = bytes.subarray(0, end);

@@ -1,5 +1,6 @@
 /**
- * The data directory that the offline commands are given.
+ * Helpers for the offline commands, which read a data directory directly instead of contacting a
+ * node.
  *
  * @module
  */
@@ -22,16 +23,15 @@ import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 import type { JsonObject } from "../../format/json.ts";
 import { withProgress } from "../../output/progress_bar.ts";
 
-/** The argument DIR. */
 export const directoryText = text({
   placeholder: "DIR",
   summary: "The data directory of a running or stopped node",
 });
 
-/** The argument DIR, alone. */
+/** The argument list of a command whose only argument is DIR. */
 export const directoryArgument = settings({ directory: directoryText });
 
-/** Refuses a path at which there is no directory, or none of a node. */
+/** Throws if `path` does not exist or is not the data directory of a node. */
 export async function requireDirectory(runtime: Runtime, path: string): Promise<void> {
   const names = await runtime.files.readDirectory(path).catch((error) => {
     if (!isMissing(error)) throw error;
@@ -42,19 +42,23 @@ export async function requireDirectory(runtime: Runtime, path: string): Promise<
       cause: error,
     });
   });
-  // One that has lost its identity alone is damaged, and can still be looked at.
+  // `readOwner` throws a suitable error if there is no identity file. Skip it if the directory has
+  // data, so that a directory that lost only this file can still be inspected.
   const hasData = names.includes("log") || names.includes("hard_state");
   const isNewcomer = names.includes(NEWCOMER_FILE) && !names.includes("identity");
   if (!hasData || isNewcomer) await readOwner(runtime, path);
 }
 
-/** The same for a command that changes it, which needs all that its node does. */
+/**
+ * Like `requireDirectory`, for commands that modify the directory. Also checks that this user has
+ * the file permissions that a node needs.
+ */
 export async function requireUsableDirectory(runtime: Runtime, path: string): Promise<void> {
   await checkUsable(runtime.files, path);
   await requireDirectory(runtime, path);
 }
 
-/** Reads the log of a data directory, which is open while `read` goes on. */
+/** Opens the log of a data directory, calls `read`, and closes the log afterwards. */
 export async function withLog<Result>(
   context: CommandContext,
   path: string,
@@ -73,13 +77,13 @@ export async function withLog<Result>(
   return await read(view).finally(() => view.close());
 }
 
-/** A problem in a document. */
+/** Returns the JSON output for a problem. */
 export function problemFields(problem: Problem): JsonObject {
   const { segment, offset, index, lastIndex, kind, isHarmless, message } = problem;
   return { segment, offset, index, lastIndex, kind, isHarmless, message };
 }
 
-/** A problem in a line. */
+/** Formats a problem as one line, with its file, offset and log indexes. */
 export function problemText({ segment, offset, index, lastIndex, message }: Problem): string {
   const range = index === undefined
     ? ""
@@ -89,13 +93,16 @@ export function problemText({ segment, offset, index, lastIndex, message }: Prob
   return `${segment}, offset ${offset}${range}: ${message}`;
 }
 
-/** What may be sound is not called damage. */
+/**
+ * Returns the label for a problem. Unreadable files and files in a newer format may be intact, so
+ * they are not labeled "damage".
+ */
 export function problemWord({ kind }: Problem): string {
   if (kind === "newer_format") return "newer";
   return kind === "unreadable" ? "unreadable" : "damage";
 }
 
-/** Reads a data directory, with a bar where that takes long. */
+/** Verifies a data directory and returns the report. Shows a progress bar if that takes long. */
 export async function readReport(
   context: CommandContext,
   directory: string,

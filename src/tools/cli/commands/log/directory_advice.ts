@@ -1,5 +1,5 @@
 /**
- * Advice for a data directory in which something is wrong.
+ * Builds the repair advice for a damaged or unreadable data directory.
  *
  * @module
  */
@@ -13,17 +13,19 @@ import { shellPath } from "../../bytes_text.ts";
 import { ExitCode } from "../../errors/exit_codes.ts";
 import { fileFailureFor } from "../../errors/file_failure.ts";
 
-/** What must be put right first: until then nobody can say what else is wrong. */
+/** A problem that must be fixed before the rest of the directory can be diagnosed or repaired. */
 export interface Obstacle {
-  /** The problem that it is. */
   readonly problem: Problem;
-  /** What it makes of the directory, to stand behind its name. */
+  /** A phrase that follows the directory's path in a message, such as "is damaged". */
   readonly verdict: string;
   readonly exit: ExitCode;
   readonly fix: readonly string[];
 }
 
-/** What stands in the way of judging a directory, or of mending it; null where nothing does. */
+/**
+ * Returns the problem that blocks diagnosis and repair: a newer format, an unreadable file or a
+ * damaged identity file. Returns null if there is none.
+ */
 export function obstacleOf(
   { problems }: Pick<DirectoryReport, "problems">,
 ): Obstacle | null {
@@ -48,14 +50,14 @@ export function obstacleOf(
   };
 }
 
-/** What was not read may be sound: nothing is known to be damaged. */
+/** An unreadable file may be intact, so this does not report the directory as damaged. */
 function unreadableObstacle(problem: Problem): Obstacle {
   const failure = fileFailureFor(problem.code ?? "");
   const exit = failure?.exit ?? ExitCode.failed;
   return {
     problem,
     verdict: "cannot be read completely",
-    // The directory is there: something in it is not what it should be.
+    // The directory itself exists, so a missing file inside it counts as bad data.
     exit: exit === ExitCode.notFound ? ExitCode.badData : exit,
     fix: [
       ...(failure?.fix ?? []),
@@ -65,7 +67,7 @@ function unreadableObstacle(problem: Problem): Obstacle {
   };
 }
 
-/** The ways out of damage that the others cannot mend. */
+/** Returns the recovery options for a node that the other members cannot repair. */
 function withoutOthers(path: string, { isAlone }: Menders): string[] {
   return [
     ...(isAlone ? [] : [
@@ -82,8 +84,11 @@ function withoutOthers(path: string, { isAlone }: Menders): string[] {
 }
 
 /**
- * Why the others cannot mend the node of this directory, or null. Being forced helps where the
- * directory may not know of all members, and never where it knows its node for the only voter.
+ * Returns an error if the other members cannot repair this node because they have no quorum without
+ * it. Returns null otherwise.
+ *
+ * `isForced` overrides the check, because the member list in the directory may be out of date. It
+ * has no effect if the node is the only voter.
  */
 export function rejoinObjection(
   report: DirectoryReport,
@@ -106,7 +111,7 @@ export function rejoinObjection(
   });
 }
 
-/** What to do about bytes that changed where no entry, vote or snapshot is. */
+/** Returns the advice for corruption that affects no log entry, vote or snapshot. */
 function harmlessAdvice(problems: readonly Problem[]): string[] {
   return [
     "no log entry, vote or snapshot is affected: the node can start with this directory",
@@ -124,7 +129,7 @@ function harmlessAdvice(problems: readonly Problem[]): string[] {
   ];
 }
 
-/** What to do about everything that is wrong with the directory at `path`, a step an element. */
+/** Returns the advice for all problems in the directory at `path`, with one step per element. */
 export function directoryAdvice(report: DirectoryReport, path: string): readonly string[] {
   const { problems, log, holder } = report;
   if (problems.length === 0) return [];

@@ -1,5 +1,6 @@
 /**
- * The inspection of a data directory: `raft log …`. Its node may be running, but for `repair`.
+ * `raft log …`: inspects and repairs a data directory. The node may be running during all commands
+ * except `raft log repair`.
  *
  * @module
  */
@@ -48,7 +49,6 @@ import { formatJson, type JsonObject } from "../../format/json.ts";
 import { withProgress } from "../../output/progress_bar.ts";
 import { labeledLines } from "../../format/style.ts";
 
-/** `raft log info DIR` */
 export const logInfo = declareCommand({
   name: "log info",
   summary: "Show the node and log details of a data directory, offline",
@@ -80,7 +80,6 @@ export const logInfo = declareCommand({
   },
 });
 
-/** `raft log ls DIR` */
 export const logLs = declareCommand({
   name: "log ls",
   summary: "List the entries of a log, offline",
@@ -115,7 +114,6 @@ export const logLs = declareCommand({
   },
 });
 
-/** `raft log cat INDEX DIR` */
 export const logCat = declareCommand({
   name: "log cat",
   summary: "Print the payload of one entry, offline",
@@ -148,7 +146,6 @@ export const logCat = declareCommand({
   },
 });
 
-/** `raft log verify DIR` */
 export const logVerify = declareCommand({
   name: "log verify",
   confirms: true,
@@ -187,12 +184,15 @@ export const logVerify = declareCommand({
   },
 });
 
-/** A line of the dump, whatever the output format. */
+/** Returns one item of the dump. It is printed as JSON in every output format. */
 function item(document: () => JsonObject): Item {
   return { document, line: () => formatJson(document(), false).trimEnd() };
 }
 
-/** What there is besides the log; what cannot be read is said in its place, and makes it false. */
+/**
+ * Dumps the identity, the hard state and the snapshot headers. A part that cannot be read is
+ * printed with a `fault` field. Returns false if any part had a fault.
+ */
 async function dumpContents(runtime: Runtime, path: string, items: ItemPrinter): Promise<boolean> {
   const parts: readonly (readonly [string, () => Promise<JsonObject[]>])[] = [
     ["identity", async () => [{ ...await readOwner(runtime, path) } as unknown as JsonObject]],
@@ -257,7 +257,6 @@ async function dump(context: CommandContext, directory: string, decode: boolean)
   });
 }
 
-/** `raft log dump DIR` */
 export const logDump = declareCommand({
   name: "log dump",
   summary: "Print everything in a data directory as JSON Lines, offline",
@@ -277,7 +276,7 @@ export const logDump = declareCommand({
     dump(context, directory, decode),
 });
 
-/** Why a node that has lost entries is a danger, and what is better. */
+/** Warning about the risk of truncating entries that the node may have acknowledged. */
 const ACKNOWLEDGED =
   "this node may have acknowledged these entries: if it votes without them, it can elect a " +
   "leader that lacks them, and the cluster loses committed writes";
@@ -294,7 +293,9 @@ function tailLine({ segment, offset, bytes, fault }: BadTail): string {
   return `${formatSize(bytes)} starting at offset ${offset} of ${segment}: ${fault}`;
 }
 
-/** The refusal to cut without consent. */
+/**
+ * Builds the error for a truncation that the user has not confirmed with `--yes` or `--confirm`.
+ */
 function needsConsent(tail: BadTail, directory: string): CommandFailure {
   const command = `raft log repair ${shellPath(directory)} --truncate-tail --yes`;
   if (tail.state === "torn") {
@@ -326,7 +327,7 @@ function needsConsent(tail: BadTail, directory: string): CommandFailure {
   });
 }
 
-/** The refusal to cut where that would not help. */
+/** Builds the error for damage that truncating the tail would not repair. */
 function notAtTail(
   finding: Extract<TailFinding, { type: "elsewhere" }>,
   directory: string,
@@ -353,7 +354,10 @@ function notAtTail(
   });
 }
 
-/** Cuts what was agreed to: `confirm` is the first index that may be lost. */
+/**
+ * Truncates the tail of the log if the user passed `--yes`. For a damaged tail, `confirm` must also
+ * equal the first index that will be lost.
+ */
 async function repair(
   context: CommandContext,
   directory: string,
@@ -412,7 +416,6 @@ function resultOf(finding: TailFinding, file: string | null, directory: string):
   };
 }
 
-/** `raft log repair DIR --truncate-tail` */
 export const logRepair = declareCommand({
   name: "log repair",
   confirms: true,

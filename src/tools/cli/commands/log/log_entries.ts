@@ -1,5 +1,5 @@
 /**
- * The entries of a log as lines and documents.
+ * Formats and prints Raft log entries for the `raft log` commands, as text lines or as JSON.
  *
  * @module
  */
@@ -21,7 +21,6 @@ import { type Progress, withProgress } from "../../output/progress_bar.ts";
 import { problemText, problemWord } from "./data_directory.ts";
 import { decodeEntry } from "./command_decoding.ts";
 
-/** What an entry is called. */
 const KINDS: Readonly<Record<EntryKind, string>> = {
   [EntryKind.noop]: "noop",
   [EntryKind.command]: "command",
@@ -33,13 +32,13 @@ const INDEX_WIDTH = 10;
 const KIND_WIDTH = 13;
 const BYTES_WIDTH = 8;
 
-/** What an entry is, without what it says. */
+/** Returns the metadata of an entry, without the payload. */
 function entryFields(entry: StoredEntry): JsonObject {
   const { index, term, kind, timestampMs, payload, segment, offset } = entry;
   return { index, term, kind: KINDS[kind], timestampMs, bytes: payload.length, segment, offset };
 }
 
-/** An entry in a list: the document or the line that shows it. */
+/** Formats an entry for a listing, as JSON or as one line. Long decoded values are truncated. */
 export function entryItem(entry: StoredEntry, decode: boolean): Item {
   return {
     document: () => ({
@@ -57,32 +56,37 @@ export function entryItem(entry: StoredEntry, decode: boolean): Item {
   };
 }
 
-/** An entry as a document that holds everything: what it says, or its payload as it is. */
+/**
+ * Returns the complete entry as JSON. The payload is decoded if `decode` is true and its format is
+ * known. Otherwise it is included as base64.
+ */
 export function wholeEntry(entry: StoredEntry, decode: boolean): JsonObject {
   const decoded = decode ? decodeEntry(entry, { isWhole: true }) : null;
   if (decoded !== null) return { ...entryFields(entry), ...decoded.document };
   return { ...entryFields(entry), payload: toBase64(entry.payload) };
 }
 
-/** What is printed of a log. */
 export interface ListOptions {
   readonly from: number;
   readonly to: number;
   readonly entry: (entry: StoredEntry) => Item;
-  /** How a problem is printed among the entries; said on stderr alone where this is missing. */
+  /**
+   * Formats a problem so that it is printed among the entries. If omitted, problems are reported
+   * only on stderr.
+   */
   readonly problem?: (problem: Problem) => Item;
   /** The data directory. */
   readonly directory: string;
-  /** Where the items go. */
   readonly items: ItemPrinter;
 }
 
 /**
- * Prints the entries of a log one by one, in the memory of a few. Damage is said on stderr, and
- * what is good behind it is printed.
+ * Prints the entries of a log as it reads them, so that memory use stays small. Corruption is
+ * reported on stderr, and the intact entries after it are still printed.
  *
- * @returns Exit code 9 if there was damage, and the problems in a document. Where the reader went
- * away nobody knows whether there is any.
+ * @returns The number of problems, with exit code 9 if there were any. If the output pipe is closed
+ *   before any problem is found, the exit code is `BROKEN_PIPE_EXIT`, because the rest of the log
+ *   was not checked.
  */
 export async function listEntries(
   context: CommandContext,
@@ -91,7 +95,7 @@ export async function listEntries(
 ): Promise<CommandResult> {
   const { items, directory } = options;
   const print = (progress: Progress) => printEntries(context, view, { ...options, progress });
-  // Lines that run through on the same terminal are progress enough.
+  // No progress indicator is needed if the entries are printed to the terminal.
   const problems = context.host.standardOutput.isTerminal
     ? await print(() => {})
     : await withProgress(context, "reading the log", print);
@@ -102,7 +106,7 @@ export async function listEntries(
   return { document: { ok: problems === 0, problems }, exit, isPrinted: true };
 }
 
-/** Prints the entries, and says how many problems there were. */
+/** Prints the entries, and returns the number of problems found. */
 async function printEntries(
   context: CommandContext,
   view: LogView,

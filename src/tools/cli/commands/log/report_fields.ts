@@ -1,6 +1,6 @@
 /**
- * The contents of a data directory, as the fields and the lines of `raft log info` and
- * `log verify`.
+ * Formats the inspection report of a data directory as JSON and as text, for `raft log info` and
+ * `raft log verify`.
  *
  * @module
  */
@@ -17,7 +17,7 @@ import { alignColumns } from "../../format/style.ts";
 import { problemFields, problemText, problemWord } from "./data_directory.ts";
 import { configurationFields, configurationText, machineVersionRows } from "./command_decoding.ts";
 
-/** The bytes of the files of all segments, and how many of them hold something. */
+/** Returns the total size of the segment files, and the number of those bytes that hold data. */
 function logBytes(
   { log }: DirectoryReport,
 ): { readonly bytes: number; readonly usedBytes: number } {
@@ -28,7 +28,7 @@ function logBytes(
   };
 }
 
-/** The fields that `raft log verify` promises to scripts, and what goes with them. */
+/** Returns the JSON output of `raft log verify`. Scripts depend on these field names. */
 export function verdictFields(report: DirectoryReport): JsonObject {
   const { log, problems, tornTail, holder, snapshots } = report;
   return {
@@ -63,7 +63,7 @@ function snapshotFields({ fileName, name, fileBytes, snapshot }: FoundSnapshot):
   };
 }
 
-/** The document of `raft log info`. */
+/** Returns the JSON output of `raft log info`. */
 export function infoFields(report: DirectoryReport): JsonObject {
   const { identity, hardState, log, holder, snapshots } = report;
   const configuration = latestConfiguration(log, snapshots);
@@ -98,7 +98,7 @@ export function infoFields(report: DirectoryReport): JsonObject {
   };
 }
 
-/** What `raft log info` says of a directory, each with its label. */
+/** Returns the text output of `raft log info` as pairs of label and value. */
 export function infoRows(report: DirectoryReport): (readonly [string, string])[] {
   const { hardState, log, holder, snapshots } = report;
   const configuration = latestConfiguration(log, snapshots);
@@ -126,7 +126,6 @@ export function infoRows(report: DirectoryReport): (readonly [string, string])[]
   ];
 }
 
-/** A table of the segments. */
 export function segmentTable({ log }: DirectoryReport): string {
   const rows = log.segments.map((segment) => [
     segment.name,
@@ -144,7 +143,6 @@ export function segmentTable({ log }: DirectoryReport): string {
   return alignColumns([["SEGMENT", "FIRST", "LAST", "TERM", "USED", "SIZE", "STATE"], ...rows]);
 }
 
-/** What is wrong, a line each. */
 export function problemLines({ problems }: DirectoryReport): string[] {
   return problems.map((problem) => `${problemWord(problem)}: ${problemText(problem)}`);
 }
@@ -159,7 +157,7 @@ function nodeText({ identity }: DirectoryReport): string {
     `${state}${identity.isWitness ? ", a witness" : ""}`;
 }
 
-/** The log in a line. */
+/** Summarizes the log in one line: entry count, index range, terms and log time. */
 export function logText({ log }: DirectoryReport): string {
   if (log.entries === 0) return `no entries, the next index is ${log.lastIndex + 1}`;
   const { firstIndex, lastIndex, lastTerm, termRuns, entries, lastTimestampMs } = log;
@@ -178,7 +176,7 @@ function segmentsText(report: DirectoryReport): string {
   return `${segments.length}${rest}, ${formatSize(bytes)}, ${formatSize(usedBytes)} in use`;
 }
 
-/** What is at the end of the log, in a line. */
+/** Describes the state of the end of the log in one line, for example a torn write. */
 export function tailText({ log, tornTail }: DirectoryReport): string {
   const { state, segment, offset, bytes, fault } = log.tail;
   const where = `${counted(bytes, "byte")} starting at offset ${offset} of ${segment}`;

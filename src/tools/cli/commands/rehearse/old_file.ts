@@ -1,7 +1,9 @@
 /**
- * The file with the code in force. A data directory notes the one that its node was started with,
- * as that was typed: by now it may be gone, or hold another release, even the new one. No code is
- * compared with itself without a word, for that would pass whatever it does.
+ * Finds the file with the old (currently deployed) state machine code for `raft rehearse`.
+ *
+ * A data directory records the path that its node was started with, exactly as it was typed. That
+ * file may since have been deleted, or overwritten with another release, even the new one.
+ * Comparing code with itself would always pass, so that case produces an error or a note.
  *
  * @module
  */
@@ -12,13 +14,13 @@ import { readOwner } from "../../../../core/storage/inspection/directory_content
 import type { CommandContext } from "../../command.ts";
 import { loadUserMachine, notedMachine, type UserMachine } from "../start/user_machine.ts";
 
-/** The file, if it is known, and what there is to say about that. */
+/** The path of the old code (null if unknown), and notes for the user about how it was chosen. */
 interface OldFile {
   readonly path: string | null;
   readonly notes: readonly string[];
 }
 
-/** The new code, and the flags. */
+/** The path of the new code, and the values of `--old` and `--data`. */
 interface Named {
   readonly file: string;
   readonly old: string | undefined;
@@ -63,7 +65,11 @@ export async function oldFile(
   return { path, notes: [`${started}${here}: if that file has changed since then, ${NAME_IT}`] };
 }
 
-/** The name of the last code of a directory, if it is another: it notes that without versions. */
+/**
+ * Returns the name of the code that the node ran last, if that code differs from the given state
+ * machine. Otherwise returns null. A data directory records its code only if the state machine
+ * declares no versions.
+ */
 async function otherCodeAt(
   context: CommandContext,
   data: string,

@@ -1,5 +1,6 @@
 /**
- * `raft rehearse NEW.ts`: a new release of a state machine, tried with what a cluster has done.
+ * `raft rehearse`: tests a new release of a state machine by replaying the real commands of a
+ * cluster.
  *
  * @module
  */
@@ -22,7 +23,10 @@ import { reportText } from "./report_text.ts";
 const KEEP_MORE = "To retain more commands for rehearsals, start the nodes with raft start " +
   "--rehearsal-bytes SIZE";
 
-/** What machines print would come many times, and between the lines of the result. */
+/**
+ * Runs `work` with console output suppressed. Commands are replayed several times, so the state
+ * machine's output would be repeated and mixed into the report.
+ */
 async function withoutConsole<Result>(work: () => Promise<Result>): Promise<Result> {
   const { log, info, debug, warn, error } = console;
   const mute = (): void => {};
@@ -30,7 +34,6 @@ async function withoutConsole<Result>(work: () => Promise<Result>): Promise<Resu
   return await work().finally(() => Object.assign(console, { log, info, debug, warn, error }));
 }
 
-/** `raft rehearse NEW.ts` */
 export const rehearseCommand = declareCommand({
   name: "rehearse",
   summary: "Test new state machine code against a cluster's real commands",
@@ -115,7 +118,8 @@ export const rehearseCommand = declareCommand({
         : readSnapshotFile(context, backup, (backupPath) => run({ backupPath }))
     );
     const more = found.commands === 0 && backup === undefined ? [KEEP_MORE] : [];
-    // What comes through a pipe was read from a copy.
+    // Show the path that the user gave. A backup from a pipe is read through a temporary copy, and
+    // `found.origin` would name that copy.
     const origin = backup === undefined ? found.origin : `the backup ${backup}`;
     const report = { ...found, origin, notes: [...found.notes, ...notes, ...more] };
     return {

@@ -1,5 +1,6 @@
 /**
- * The report of a rehearsal for people: what was tried, each finding, and last the verdict.
+ * Formats the report of `raft rehearse` as text: the tested data first, then each finding, then the
+ * overall result.
  *
  * @module
  */
@@ -14,7 +15,7 @@ import { labeledLines, type Style } from "../../format/style.ts";
 
 type Row = readonly [label: string, text: string];
 
-/** What holds where a check has found nothing. */
+/** The text shown for each check that passed. */
 const PASSED: Readonly<Record<RehearsalCheck, string>> = {
   "old_snapshot": "reads the old snapshots",
   throws: "throws no exceptions",
@@ -27,7 +28,7 @@ const PASSED: Readonly<Record<RehearsalCheck, string>> = {
 
 const SAME_STATE = "has the same state as the old code";
 
-/** Which files were rehearsed, and how text looks. */
+/** The paths of the new and the old code, and the terminal style. */
 interface Setting {
   readonly file: string;
   readonly oldPath: string | null;

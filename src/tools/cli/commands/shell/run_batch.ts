@@ -1,5 +1,6 @@
 /**
- * `raft shell` with piped input: one command a line, cut into words as a shell would.
+ * Batch mode of `raft shell`, used if the input is piped. Each line is one command, and is split
+ * into arguments with shell-like quoting.
  *
  * @module
  */
@@ -9,31 +10,31 @@ import { errorDocument, reportError } from "../../errors/error_report.ts";
 import { ExitCode } from "../../errors/exit_codes.ts";
 import { readLines, standardInputOf } from "../../terminal.ts";
 
-/** The words that end a shell. */
+/** True if the line is `exit` or `quit`. */
 export function isExit(words: readonly string[]): boolean {
   return words.length === 1 && (words[0] === "exit" || words[0] === "quit");
 }
 
-/** The words of a line; people paste lines with the name of the program in front. */
+/**
+ * Splits a line into arguments. Drops a leading `raft`, because users often paste complete
+ * commands.
+ */
 export function wordsOf(line: string): string[] {
   const words = splitWords(line);
   return words[0] === "raft" ? words.slice(1) : words;
 }
 
-/** What a batch runs, and how. */
 export interface BatchOptions {
-  /** Whether it goes on behind an error. */
+  /** True to continue with the next line after an error. Default: false. */
   readonly keepsGoing?: boolean;
-  /** The lines; those of standard input unless given. */
+  /** The lines to run. Default: the lines of standard input. */
   readonly lines?: Iterable<string> | AsyncIterable<string>;
 }
 
 /**
- * Runs one command a line; an empty line and a comment are none.
+ * Runs one command per line. Empty lines and comments are skipped.
  *
- * @param context The command that has the lines.
- * @param options What to run.
- * @returns The exit code of the last error, or 0.
+ * @returns The exit code of the last command that failed, or 0.
  */
 export async function runBatch(context: CommandContext, options: BatchOptions): Promise<number> {
   const { host, isJson } = context;
@@ -53,7 +54,7 @@ export async function runBatch(context: CommandContext, options: BatchOptions): 
       if (isExit(words)) break;
       outcome = await context.runLine(words, { print: !isJson });
     } catch (error) {
-      // The line cannot be cut into words.
+      // The line could not be split into arguments, for example because of an unclosed quote.
       const report = reportError(error);
       if (!isJson) {
         [`error: ${report.message}`, ...report.fix].forEach((text) => context.talk(text));
@@ -73,10 +74,10 @@ export async function runBatch(context: CommandContext, options: BatchOptions): 
   return exit;
 }
 
-/** What a backslash means inside double quotes. */
+/** The backslash escape sequences that are recognized inside double quotes. */
 const ESCAPES: Readonly<Record<string, string>> = { n: "\n", t: "\t", r: "\r", "0": "\0" };
 
-/** A line cut into words, or the reason why it cannot be. */
+/** The tokenizer behind {@link splitWords}. */
 class WordSplitter {
   readonly words: string[] = [];
   readonly #line: string;
@@ -122,7 +123,7 @@ class WordSplitter {
     return character;
   }
 
-  /** The text up to the closing quote. */
+  /** Consumes the input through the closing quote, and returns the quoted text. */
   #until(quote: string, hasEscapes: boolean): string {
     let text = "";
     for (;;) {
@@ -143,10 +144,14 @@ class WordSplitter {
 }
 
 /**
- * Cuts a line of the shell into words: quotes hold words together, a backslash takes the next
- * character as it is (and `\n`, `\t`, `\r`, `\0` inside double quotes), `#` begins a comment.
+ * Splits a line into arguments at spaces and tabs, much like a POSIX shell:
  *
- * @param line What was typed.
+ * - Single or double quotes group text into one argument.
+ * - A backslash escapes the next character, except inside single quotes.
+ * - Inside double quotes, `\n`, `\t`, `\r` and `\0` stand for control characters.
+ * - `#` at the start of an argument begins a comment.
+ *
+ * @throws {UsageError} If a quote is not closed, or the line ends with a backslash.
  */
 export function splitWords(line: string): string[] {
   return new WordSplitter(line).split();

@@ -1,7 +1,9 @@
 /**
- * `raft shell` on a terminal. `cliffy` runs one line after the other: its own tokenizer knows
- * neither `/` nor quotes, so a line reaches it as a number that stands for the words of ours; its
- * streams are pipes, for the terminal belongs to the line editor.
+ * Interactive mode of `raft shell`, used on a terminal.
+ *
+ * The `cliffy` library runs the commands one at a time. Its tokenizer supports neither `/` nor
+ * quotes, so this module parses each line itself, and passes only a ticket number for the line to
+ * `cliffy`. The library reads and writes pipes, because the line editor owns the terminal.
  *
  * @module
  */
@@ -12,13 +14,13 @@ import type { CommandContext } from "../../command.ts";
 import { completeLine, type FindKeys } from "../../line/completion.ts";
 import { isExit, wordsOf } from "./run_batch.ts";
 
-/** The keys that TAB offers at most. */
+/** The maximum number of keys that tab completion offers. */
 const KEYS_OFFERED_MAX = 50;
 
-/** How long TAB may look for keys, in milliseconds. */
+/** The timeout of the key lookup for tab completion. */
 const KEYS_TIMEOUT_MS = 500;
 
-/** Keys for TAB; a cluster that cannot answer has none. */
+/** Returns the key lookup for tab completion. The lookup returns no keys if the request fails. */
 function keyFinder(context: CommandContext): FindKeys {
   return async (prefix) => {
     try {
@@ -29,7 +31,7 @@ function keyFinder(context: CommandContext): FindKeys {
         consistency: "stale",
         timeoutMs: KEYS_TIMEOUT_MS,
       });
-      // What is no text cannot be typed.
+      // Skip keys that are not valid UTF-8, because the user cannot type them.
       return items.map(({ key }) => toText(key)).filter((key) => key !== null);
     } catch {
       return [];
@@ -37,22 +39,19 @@ function keyFinder(context: CommandContext): FindKeys {
   };
 }
 
-/** What a prompt says, and when it ends. */
 export interface PromptOptions {
-  /** Said before the first line. */
+  /** The lines printed before the first prompt. */
   readonly greeting: readonly string[];
-  /** Whether Ctrl-C ends it where nothing runs and nothing is typed. */
+  /**
+   * True if Ctrl-C exits the shell while no command is running and the input line is empty.
+   * Default: false.
+   */
   readonly endsWithInterrupt?: boolean;
-  /** Ends it whatever is typed. */
+  /** The shell exits when this promise resolves, even if a command is running. */
   readonly ended?: Promise<unknown>;
 }
 
-/**
- * Reads and runs lines from the terminal until Ctrl-D or `exit`.
- *
- * @param context The command that has the terminal.
- * @param options What is said.
- */
+/** Reads and runs lines from the terminal until the user presses Ctrl-D or types `exit`. */
 export async function runInteractive(
   context: CommandContext,
   { greeting, endsWithInterrupt = false, ended }: PromptOptions,
@@ -79,7 +78,7 @@ export async function runInteractive(
     isRunning = false;
     editor.prompt();
   };
-  /** Returns true where the line ends the shell. */
+  /** Runs one line. Returns true if the line is `exit` or `quit`. */
   const runLine = async (line: string): Promise<boolean> => {
     try {
       const words = wordsOf(line);
@@ -103,7 +102,8 @@ export async function runInteractive(
         if (endsWithInterrupt && typed === "") editor.close();
         return endsWithInterrupt && typed === "";
       }
-      // What was typed ahead was meant to follow it.
+      // Discard the lines that were typed ahead, because they may depend on the interrupted
+      // command.
       lines.length = 0;
       running.abort();
       return true;
@@ -115,7 +115,8 @@ export async function runInteractive(
     editor.close();
   };
   ended?.then(end);
-  // Who ignores SIGHUP would try to read a terminal that was closed again and again.
+  // Exit if the terminal is closed. Otherwise a process that ignores SIGHUP would retry reading
+  // from it forever.
   const release = host.onReaderGone(end);
   editor.prompt();
   await left;
@@ -123,18 +124,17 @@ export async function runInteractive(
   loop.close();
 }
 
-/** The one command that cliffy knows. */
+/** The only command that is registered with `cliffy`. Its argument is a ticket number. */
 const COMMAND = "run";
 
-/** Runs command lines one after the other. */
+/** Runs command lines one at a time. */
 export interface CommandLoop {
-  /** Resolves when the words have been run. */
+  /** Queues a command line. Resolves after the command has finished. */
   run(words: readonly string[]): Promise<void>;
-  /** Ends the loop. */
   close(): void;
 }
 
-/** A line that waits for its turn. */
+/** A queued command line, and the callback that reports its completion. */
 interface Ticket {
   readonly words: readonly string[];
   readonly done: () => void;
@@ -143,10 +143,10 @@ interface Ticket {
 type CliOptions = NonNullable<ConstructorParameters<typeof CLI>[0]>;
 
 /**
- * Opens the loop.
+ * Starts a `cliffy` loop that runs command lines one at a time.
  *
- * @param pipe What cliffy reads from and writes to.
- * @param execute Runs the words of a line; never rejects.
+ * @param pipe The input and output streams for `cliffy`.
+ * @param execute Runs one command line. Must not reject.
  */
 export function openCommandLoop(
   pipe: LinePipe,

@@ -1,6 +1,6 @@
 /**
- * `raft shell`: the same commands, a line each, on one connection. How lines are taken from people
- * and from files is told in cli/commands/shell.
+ * `raft shell`: runs CLI commands, one per line, over a shared connection. Terminal input is
+ * handled in run_interactive.ts, and piped input in run_batch.ts.
  *
  * @module
  */
@@ -9,7 +9,6 @@ import { declareCommand } from "../../command.ts";
 import type { ExitCode } from "../../errors/exit_codes.ts";
 import { runBatch } from "./run_batch.ts";
 
-/** `raft shell` */
 export const shell = declareCommand({
   name: "shell",
   summary: "Run commands interactively or in a batch, on one connection",

@@ -1,6 +1,7 @@
 /**
- * Files that people mistake for an export or a snapshot, known by how they begin, and how to get
- * one of them.
+ * Detects files that users mistake for a raft export or snapshot, such as archives and etcd or
+ * Consul backups. Files are recognized by their first bytes. Each error explains how to import the
+ * data instead.
  *
  * @module
  */
@@ -9,18 +10,18 @@ import { UsageError } from "../../../../core/config/usage_error.ts";
 import { BadDataError } from "../../../../base/errors.ts";
 import { printable, toBytes } from "../../bytes_text.ts";
 
-/** How much has to be there to know a binary file. */
+/** The number of leading bytes needed to recognize every format in `BINARY_FILES`. */
 export const MAGIC_BYTES = 20;
-/** How much of a text is shown. */
+/** The maximum number of input characters quoted in an error message. */
 const SHOWN_MAX = 40;
 
 const BINARY_FILES: readonly {
   readonly magic: string;
-  /** Where it stands, unless at the beginning. */
+  /** The byte offset of `magic` in the file. Default: 0. */
   readonly offset?: number;
   readonly what: string;
   readonly fix: string | readonly string[];
-  /** A backup of another program, which people take for one of this. */
+  /** True for a backup of etcd or Consul, which users may mistake for a raft snapshot. */
   readonly isBackup?: boolean;
 }[] = [
   { magic: "\x1f\x8b", what: "a gzip-compressed file", fix: "zcat FILE | raft import" },
@@ -29,7 +30,8 @@ const BINARY_FILES: readonly {
   { magic: "BZh", what: "a bzip2-compressed file", fix: "bzcat FILE | raft import" },
   { magic: "PK\x03\x04", what: "a zip archive", fix: "unzip -p FILE | raft import" },
   {
-    // An archive, which begins with the name of its first file; most come packed by gzip.
+    // A Consul snapshot is a tar archive, which starts with the name of its first file. Most
+    // snapshots are also compressed, and match the gzip entry instead.
     magic: "meta.json\0",
     what: "a Consul snapshot",
     fix: "consul snapshot restore FILE, then consul kv export | raft import",
@@ -46,7 +48,7 @@ const BINARY_FILES: readonly {
     fix: "raft undelete --file FILE",
   },
   {
-    // A database of bbolt has its magic number behind the header of its first page.
+    // The magic number of a bbolt database follows the header of its first page.
     magic: "\xed\xda\x0c\xed",
     offset: 16,
     what: "an etcd snapshot or database",
@@ -56,10 +58,10 @@ const BINARY_FILES: readonly {
 ];
 
 /**
- * Refuses a file that has another form.
+ * Rejects input for `raft import` that is in one of the known unsupported formats.
  *
- * @param head How it begins, one character for each byte.
- * @throws {UsageError} That says how its keys get here.
+ * @param head The start of the file, with one character per byte.
+ * @throws {UsageError} With advice on how to import the keys.
  */
 export function refuseBinary(head: string): void {
   const file = formOf(head);
@@ -69,10 +71,10 @@ export function refuseBinary(head: string): void {
 }
 
 /**
- * Refuses the backup of another program where one of raft is wanted.
+ * Rejects an etcd or Consul backup that was passed as a raft snapshot.
  *
- * @param head How it begins, one character for each byte.
- * @throws {BadDataError} That says how its keys get here.
+ * @param head The start of the file, with one character per byte.
+ * @throws {BadDataError} With advice on how to import the keys.
  */
 export function refuseForeignBackup(head: string): void {
   const file = formOf(head);
@@ -85,10 +87,11 @@ function formOf(head: string): typeof BINARY_FILES[number] | undefined {
 }
 
 /**
- * Refuses a text that is no JSON from the beginning: each line would be at fault.
+ * Rejects input that does not start with a JSON object. This gives one clear error instead of an
+ * error for every line.
  *
- * @param head How it begins, one character for each byte.
- * @throws {UsageError} That says how to get an export.
+ * @param head The start of the file, with one character per byte.
+ * @throws {UsageError} With advice on how to create an export.
  */
 export function refuseText(head: string): void {
   const [beginning] = /\S.*/.exec(head) ?? ["{"];

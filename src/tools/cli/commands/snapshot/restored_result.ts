@@ -65,7 +65,10 @@ export async function restoredResult(
   };
 }
 
-/** For a data directory that root has made where no user's directory was around it. */
+/**
+ * Returns advice to change the owner of a data directory that belongs to root. This happens if root
+ * creates the directory outside any other user's directory.
+ */
 export function rootsDirectoryNote(path: string): string {
   return "the directory belongs to root; if the node runs as another user, first run: chown -R " +
     `USER: ${shellText(path)}`;

@@ -1,5 +1,6 @@
 /**
- * Backups, `raft snapshot …`: saved from a cluster, then read, verified and restored offline.
+ * `raft snapshot save`, `restore`, `inspect` and `verify`. `save` downloads a snapshot from a
+ * running cluster. The other commands work offline on a snapshot file.
  *
  * @module
  */
@@ -37,14 +38,13 @@ import { labeledLines } from "../../format/style.ts";
 import { interruptible } from "../../terminal.ts";
 import { BASE_TEXT } from "../../../../core/storage/directory/witness_files.ts";
 
-/** A file that was saved. */
 interface Saved {
-  /** Its SHA-256. */
+  /** The SHA-256 checksum of the saved file. */
   readonly checksum: string;
   readonly configuration: Configuration;
 }
 
-/** Takes the whole file, each byte verified as it comes. */
+/** Streams the snapshot to `target`, and verifies each chunk before writing it. */
 async function save(
   context: CommandContext,
   { download, target }: { readonly download: SnapshotDownload; readonly target: Target },
@@ -66,7 +66,10 @@ async function save(
   return { checksum: sum.digest(), configuration: configuration! };
 }
 
-/** Finds a node and saves its snapshot; a signal leaves nothing behind, whenever it comes. */
+/**
+ * Connects to a node and saves its snapshot. If a signal interrupts this at any point, no partial
+ * file remains.
+ */
 async function take(
   context: CommandContext,
   target: Target,
@@ -97,7 +100,6 @@ async function open(context: CommandContext): Promise<SnapshotDownload> {
   return await cluster.openSnapshot({ consistency, timeoutMs: context.remainingMs() });
 }
 
-/** `raft snapshot save FILE|-` */
 export const snapshotSave = declareCommand({
   name: "snapshot save",
   confirms: true,
@@ -147,7 +149,6 @@ export const snapshotSave = declareCommand({
   },
 });
 
-/** `raft snapshot restore FILE` */
 export const snapshotRestore = declareCommand({
   name: "snapshot restore",
   confirms: true,
@@ -196,7 +197,8 @@ export const snapshotRestore = declareCommand({
             clusterName,
             ...(above === undefined ? {} : { above }),
             aboveOf: (kept) => givenRevisions(runtime, kept),
-            // Each byte is read twice: to verify it, then to copy it.
+            // The file is read twice, first to verify it and then to copy it, so the progress total
+            // is twice its size.
             progressed: (step, { bytes, totalBytes }) =>
               progress(step === "verify" ? bytes : totalBytes + bytes, 2 * totalBytes),
           });
@@ -210,7 +212,10 @@ export const snapshotRestore = declareCommand({
   },
 });
 
-/** A snapshot does not store its cluster's name. Only the file name of a backup has it. */
+/**
+ * Warns that the restored cluster has the default name. A snapshot does not store its cluster's
+ * name, so the old name can only be taken from the file name of a backup.
+ */
 function warnOfDefaultName(context: CommandContext, file: string): void {
   const oldName = parseBackupName(file.slice(file.lastIndexOf("/") + 1))?.clusterName;
   if (oldName === CLUSTER_DEFAULT) return;
@@ -241,7 +246,6 @@ const snapshotArgument = settings({
   file: text({ placeholder: "FILE", summary: "The snapshot file" }),
 });
 
-/** `raft snapshot inspect FILE` */
 export const snapshotInspect = declareCommand({
   name: "snapshot inspect",
   summary: "Show a summary of a snapshot file, offline",
@@ -292,7 +296,7 @@ export const snapshotInspect = declareCommand({
   },
 });
 
-/** The fault that an error, or one behind it, found in a file. */
+/** Returns the first `SnapshotFault` in the error's chain of causes, or null. */
 function faultOf(error: Error): SnapshotFault | null {
   for (let cause: unknown = error; cause instanceof Error; cause = cause.cause) {
     if (cause instanceof SnapshotFault) return cause;
@@ -300,7 +304,9 @@ function faultOf(error: Error): SnapshotFault | null {
   return null;
 }
 
-/** The result for a file that is bad. */
+/**
+ * Returns the result of `raft snapshot verify` for a file that is corrupt or has a newer format.
+ */
 function badFile(file: string, error: BadDataError): CommandResult {
   const kind = error instanceof NewerFormatError ? "newer_format" : "bad_snapshot";
   const offset = faultOf(error)?.offset ?? 0;
@@ -313,7 +319,6 @@ function badFile(file: string, error: BadDataError): CommandResult {
   };
 }
 
-/** `raft snapshot verify FILE` */
 export const snapshotVerify = declareCommand({
   name: "snapshot verify",
   confirms: true,

@@ -1,5 +1,6 @@
 /**
- * A snapshot file that somebody named, wherever it comes from, and what it covers.
+ * Opens a snapshot given on the command line (a file, a pipe or standard input), and formats
+ * snapshot metadata as JSON.
  *
  * @module
  */
@@ -17,12 +18,11 @@ import { machineVersionOf } from "../../../../base/types.ts";
 import { configurationFields } from "../log/command_decoding.ts";
 
 /**
- * Reads the snapshot at `path`. One that comes through a pipe, or with `-` from standard input, is
- * kept in a temporary file as long as that takes: it is read more than once.
+ * Calls `readFile` with the path of a seekable file that contains the snapshot. Input from a pipe
+ * is first copied to a temporary file, because it must be read more than once. The copy is deleted
+ * afterwards.
  *
- * @param context The command.
- * @param path What the user named.
- * @param readFile Gets a path at which the file can be read at any place.
+ * @param path The path given by the user, or `-` for standard input.
  */
 export async function readSnapshotFile<Result>(
   context: CommandContext,
@@ -57,7 +57,7 @@ export async function readSnapshotFile<Result>(
   }
 }
 
-/** How a file begins, one character for each byte. */
+/** Returns the first `MAGIC_BYTES` bytes of a file, as a string with one character per byte. */
 async function headOf(runtime: Runtime, path: string): Promise<string> {
   const file = await runtime.files.open(path, "read");
   try {
@@ -97,7 +97,7 @@ async function requireFile(runtime: Runtime, path: string): Promise<void> {
   });
 }
 
-/** What a snapshot covers, in a document. */
+/** Returns the metadata of a snapshot as JSON. */
 export function snapshotFields(path: string, { meta, totalBytes }: StoredSnapshot): JsonObject {
   return {
     file: path,

@@ -1,6 +1,6 @@
 /**
- * `raft snapshot trigger`, by itself: unlike the other commands of its noun it reads no snapshot,
- * and starts a tenth sooner without the code for that.
+ * `raft snapshot trigger`. Unlike the other snapshot commands, it reads no snapshot file. It has
+ * its own module so that it starts faster, without loading the code that reads snapshots.
  *
  * @module
  */
@@ -22,7 +22,6 @@ function silent({ id, address }: ClusterMember, cause: UnreachableError): Comman
   });
 }
 
-/** `raft snapshot trigger [ID]` */
 export const snapshotTrigger = declareCommand({
   name: "snapshot trigger",
   confirms: true,

@@ -1,5 +1,5 @@
 /**
- * The flags of `raft start` about backups: which fit together, and what they mean.
+ * Validates the backup flags of `raft start`, and converts them to autopilot options.
  *
  * @module
  */
@@ -15,7 +15,10 @@ import { bucketOf, openPlace } from "../backup/named_place.ts";
 
 type Values = SettingValues<(typeof startSettings)["shape"]>;
 
-/** Refuses those that do not. */
+/**
+ * Throws a usage error if the backup destination is malformed, or if another backup flag is given
+ * without `--backup`.
+ */
 export function checkBackupFlags(values: Values): void {
   const { backup, backupEveryMs, backupKeep, restore } = values;
   if (backup !== undefined) return void bucketOf(backup, values);
@@ -30,7 +33,10 @@ export function checkBackupFlags(values: Values): void {
   });
 }
 
-/** Does not access the destination, because a member must start without it. */
+/**
+ * Returns the backup options, or undefined without `--backup`. Does not access the destination,
+ * because a member must be able to start while the destination is unavailable.
+ */
 export async function backupOptionsOf(
   context: CommandContext,
   values: Values,
@@ -46,7 +52,7 @@ export async function backupOptionsOf(
   };
 }
 
-/** The command line of this process without `--restore-after`, quoted for a shell. */
+/** Returns the command line of this process without `--restore-after`, quoted for a shell. */
 export function startCommandOf(resolved: readonly ResolvedField[]): string {
   const words = resolved.flatMap(({ field: { flag }, raw, source }) => {
     if (source !== "flag" || flag === "restore-after") return [];

@@ -1,6 +1,7 @@
 /**
- * The advice for a node that runs with --find. Errors tell how a node is given an id and a place by
- * hand; this one gets both from its cluster, with the command that it has.
+ * Adapts error advice for a node that runs with `--find`. The standard advice explains how to
+ * assign an id and add a member manually. With `--find` the cluster does both automatically, so the
+ * user can restart the node with the same command.
  *
  * @module
  */
@@ -22,7 +23,10 @@ const COME_BACK =
   "to rejoin with a new id, restart the node with the same command: it moves its old files to a " +
   "replaced-… subdirectory";
 
-/** The same error, with a way out that fits a node with --find on the directory `dataPath`. */
+/**
+ * Returns the error with its advice rewritten for a node that uses `--find`. Returns the original
+ * error if the advice already applies.
+ */
 export function withFindAdvice(error: unknown, dataPath: string): unknown {
   if (!(error instanceof RaftError)) return error;
   const anew = `if the other nodes have a leader, rename "${dataPath}" and restart this node ` +

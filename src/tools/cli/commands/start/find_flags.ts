@@ -1,6 +1,6 @@
 /**
- * The flags of `raft start` by which a node finds the others: which fit together, and what they
- * mean to the autopilot.
+ * Validates the discovery flags of `raft start` (`--find`, `--expect`, `--voters`,
+ * `--replace-after`), and converts them to autopilot options.
  *
  * @module
  */
@@ -20,10 +20,13 @@ import { REPLACE_AFTER_MS_DEFAULT } from "../../../../base/limits.ts";
 
 type Values = SettingValues<(typeof startSettings)["shape"]>;
 
-/** Less is no death, but an election that takes long. */
+/**
+ * The minimum for `--replace-after`, in election timeouts. With a shorter time, a slow election
+ * could be mistaken for a failed node.
+ */
 const ELECTION_TIMEOUTS_OF_SILENCE_MIN = 3;
 
-/** Refuses those that do not fit together. */
+/** Throws a usage error if the discovery flags are incomplete or conflict with other flags. */
 export function checkFindFlags(values: Values): void {
   const { find, expect, voters, replaceAfterMs, electionTimeoutMs, learner, witness } = values;
   if (voters === undefined && replaceAfterMs !== REPLACE_AFTER_MS_DEFAULT) {
@@ -90,7 +93,10 @@ export function checkFindFlags(values: Values): void {
   if (!isFile(find)) parseEntries(find, port);
 }
 
-/** How the node finds its cluster; the flags were checked. */
+/**
+ * Returns the discovery settings for the autopilot. The flags must have passed
+ * {@link checkFindFlags}.
+ */
 export function findingOf(
   values: Values,
   options: Omit<DiscoveryOptions, "advertise">,
@@ -105,7 +111,7 @@ export function findingOf(
   };
 }
 
-/** The error for a flag that cannot be used, with one fix. */
+/** Returns the usage error "Cannot use …", with one suggested fix. */
 export function refusal(what: string, fix: string): UsageError {
   return new UsageError(`Cannot use ${what}`, { fix: [fix] });
 }

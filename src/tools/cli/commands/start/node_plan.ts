@@ -1,7 +1,7 @@
 /**
- * The plan that a node is started with, made of the flags of `raft start`: addresses that agree,
- * and how the cluster comes about. What does not fit together is refused, also before anybody types
- * it.
+ * Converts the flags of `raft start` into a start plan: the node's addresses, and how it bootstraps
+ * or joins a cluster. Conflicting flags are rejected. `raft config` uses the same checks to report
+ * problems before a node is started.
  *
  * @module
  */
@@ -28,36 +28,51 @@ import { checkBackupFlags } from "./backup_flags.ts";
 import { checkFindFlags, refusal } from "./find_flags.ts";
 import { BUILT_IN } from "./user_machine.ts";
 
-/** The checked flags of `raft start`. */
+/** The parsed flags of `raft start`. */
 export type StartValues = SettingValues<(typeof startSettings)["shape"]>;
 
-/** How the cluster comes about, for a data directory without an identity. */
+/**
+ * How a node with a new data directory bootstraps or joins a cluster. `existing` means that the
+ * directory must already belong to a cluster.
+ */
 export type Formation =
   | { readonly kind: "bootstrap" }
   | { readonly kind: "peers"; readonly peers: readonly Peer[] }
   | { readonly kind: "join"; readonly endpoints: readonly Address[]; readonly learner: boolean }
   | { readonly kind: "existing" };
 
-/** What a node is started with. */
+/** The identity, addresses and cluster formation of a node that is about to start. */
 export interface NodePlan {
   readonly nodeId: NodeId;
   readonly dataPath: string;
   readonly clusterName: string;
   readonly listen: Address;
   readonly advertise: Address;
-  /** Where the cluster knows the node, if elsewhere: kept if the node is reached there. */
+  /**
+   * The node's address in the cluster configuration, if it differs from `advertise`. The node keeps
+   * this address if it is still reachable there.
+   */
   readonly knownAs?: Address;
-  /** Where members may be as well. */
+  /**
+   * Fallback addresses for members that are not at their configured addresses. An entry without an
+   * id may be any member.
+   */
   readonly otherAddresses: readonly { readonly id?: NodeId; readonly address: Address }[];
   readonly formation: Formation;
 }
 
 const LISTEN_DEFAULT = "127.0.0.1:7238";
 
-/** Who looks for other machines has to be reached by them. */
+/**
+ * The default listen address with `--find`. It covers all interfaces, because other hosts must be
+ * able to connect.
+ */
 const LISTEN_FOUND = "0.0.0.0:7238";
 
-/** An election needs to outlast a few heartbeats. */
+/**
+ * The election timeout must cover several heartbeats, so that one late heartbeat does not start an
+ * election.
+ */
 const HEARTBEATS_IN_ELECTION_TIMEOUT_MIN = 3;
 
 function formationOf({ bootstrap, peers, join, learner }: StartValues): Formation {
@@ -85,7 +100,10 @@ function formationOf({ bootstrap, peers, join, learner }: StartValues): Formatio
   return bootstrap ? { kind: "bootstrap" } : { kind: "existing" };
 }
 
-/** Refuses what only a witness can do for a server, and the other way round. */
+/**
+ * Rejects server-only flags on a witness and witness-only flags on a server. Also rejects a new
+ * witness that does not join an existing cluster.
+ */
 function checkWitness(values: StartValues, known: KnownAs | null): void {
   const { id, witness, witnessStoreBytes, etcd, stateMachine, learner, bootstrap, peers } = values;
   if (witness && known !== null && !known.isWitness) {
@@ -132,7 +150,10 @@ function checkWitness(values: StartValues, known: KnownAs | null): void {
   );
 }
 
-/** This node's entry in --peers. */
+/**
+ * Returns this node's entry in `--peers`, or undefined without that flag. Throws if the list omits
+ * this node.
+ */
 function ownEntry({ id, peers }: StartValues): Peer | undefined {
   const own = peers?.find((peer) => peer.id === id);
   if (peers !== undefined && own === undefined) {
@@ -175,8 +196,9 @@ function advertiseOf(
 }
 
 /**
- * This node's place in a list that was written after its cluster was founded: it has moved. The
- * list that founded the cluster, which may stay in a unit for ever, says nothing new.
+ * Returns this node's address from `--peers` if that list was edited after the cluster was
+ * bootstrapped, because the node may have moved. The original list is ignored: it may stay in a
+ * systemd unit forever, with outdated addresses.
  */
 function listedAnew({ id, peers }: StartValues, known: KnownAs | null): Address | undefined {
   if (known === null || peers === undefined) return undefined;
@@ -184,22 +206,32 @@ function listedAnew({ id, peers }: StartValues, known: KnownAs | null): Address 
   return isFounding ? undefined : peers.find((peer) => peer.id === id)?.address;
 }
 
-/** Where a node that its cluster knows is now, by its --listen; null for one that is not known. */
+/**
+ * Returns the address that an existing member advertises, based on `--listen` and its recorded
+ * address. Returns null if the data directory has no recorded address.
+ */
 function movedTo({ listen }: StartValues, known: KnownAs | null): Address | null {
   const address = known?.address ?? null;
   if (address === null || listen === undefined || !isWildcard(listen)) {
     return address === null ? null : listen ?? address;
   }
-  // Every interface of the same machine, at a port that may be another one.
+  // A wildcard address cannot be advertised. Keep the recorded host, and take the port from
+  // `--listen`.
   return joinAddress({ host: parseAddress(address).host, port: parseAddress(listen).port });
 }
 
-/** The addresses in flags that found no cluster any more. */
+/**
+ * Returns the addresses of other nodes in `--peers` and `--join`. A node that already has a cluster
+ * uses them as fallback addresses for the members.
+ */
 function otherAddressesOf({ id, peers = [], join = [] }: StartValues): NodePlan["otherAddresses"] {
   return [...peers.filter((peer) => peer.id !== id), ...join.map((address) => ({ address }))];
 }
 
-/** A node that joins must be reached by the members, and is none of them itself. */
+/**
+ * Rejects a join through the node's own address, and a join from a loopback address that remote
+ * members could not reach.
+ */
 function checkJoin(endpoints: readonly Address[], advertise: Address): void {
   if (endpoints.includes(advertise)) {
     throw new UsageError(`Cannot join at ${advertise}: that is this node's own address`, {
@@ -226,7 +258,10 @@ function checkJoin(endpoints: readonly Address[], advertise: Address): void {
   );
 }
 
-/** Each of a node's services has a port of its own: the system would blame another process. */
+/**
+ * Rejects conflicting ports in `--listen`, `--etcd` and `--http`. Otherwise the "address in use"
+ * error would wrongly suggest that another process has the port.
+ */
 function checkPorts(listen: Address, { http, etcd }: StartValues): void {
   const taken = [{ flag: "--listen", address: listen }];
   for (const [flag, address] of [["--etcd", etcd], ["--http", http]] as const) {
@@ -242,7 +277,10 @@ function checkPorts(listen: Address, { http, etcd }: StartValues): void {
   }
 }
 
-/** Whether the system lets only one of them be listened on; port 0 is any that is free. */
+/**
+ * True if the two addresses cannot both be bound. Port 0 never conflicts, because it selects any
+ * free port.
+ */
 function meets(one: Address, other: Address): boolean {
   const { host, port } = parseAddress(one);
   const second = parseAddress(other);
@@ -250,12 +288,18 @@ function meets(one: Address, other: Address): boolean {
   return isSameHost && port === second.port && port !== 0;
 }
 
-/** Whether an address stands for this host, too: all of IPv4 leaves IPv6 to others. */
+/**
+ * True if `address` is a wildcard that includes `host`. The IPv4 wildcard does not include IPv6
+ * hosts.
+ */
 function covers(address: Address, host: string): boolean {
   return isWildcard(address) && !(address.startsWith("0.0.0.0:") && host.includes(":"));
 }
 
-/** Where the data directory is. */
+/**
+ * Returns the path of the data directory. Default: `raft-data/ID`, or `raft-data/CLUSTER` with
+ * `--find`.
+ */
 export function dataPathOf({ data, id, find, cluster = CLUSTER_DEFAULT }: StartValues): string {
   return data ?? `raft-data/${find === undefined ? id : cluster.replace(/[^\w-]/g, "_")}`;
 }
@@ -269,9 +313,9 @@ function checkTiming({ heartbeatMs, electionTimeoutMs }: StartValues): void {
 }
 
 /**
- * Refuses flags that say nothing, or two things, of who a node is.
+ * Validates the discovery and backup flags, and requires exactly one of `--id` and `--find`.
  *
- * @returns Whether it is told its id.
+ * @returns True if the node's id is set with `--id`.
  */
 export function isNamed(values: StartValues): boolean {
   checkFindFlags(values);
@@ -286,7 +330,10 @@ export function isNamed(values: StartValues): boolean {
   });
 }
 
-/** What a node that finds the others is started with, but for what it finds out. */
+/**
+ * Returns the partial plan for a node that uses `--find`. The autopilot supplies the id, the
+ * advertised address and the formation later.
+ */
 export function planFound(
   values: StartValues,
   known: KnownAs | null,
@@ -305,19 +352,22 @@ export function planFound(
 }
 
 /**
- * Works out what is not said and refuses what does not fit together.
+ * Returns the plan for a node that has an `--id`. Fills in defaults, and throws a usage error if
+ * flags conflict.
  *
- * @param values The checked flags.
- * @param known What the data directory says of the node; null before it has a cluster.
+ * @param known The cluster and address recorded in the data directory, or null if the directory
+ *   belongs to no cluster yet.
  */
 export function planNode(values: StartValues, known: KnownAs | null = null): NodePlan {
   const { id } = values;
   assert(id !== undefined, "a node that is planned has an id");
   checkTiming(values);
   checkWitness(values, known);
-  // A node that has a cluster keeps it: --peers and --bootstrap found one, and change none.
+  // Ignore `--peers`, `--bootstrap` and `--join` if the node already has a cluster. They apply only
+  // to the first start.
   const formation: Formation = known === null ? formationOf(values) : { kind: "existing" };
-  // One that has restored its cluster is where the list has it, until that cluster knows better.
+  // A restored node has no recorded address before its first start. Like a new node, it takes its
+  // address from `--peers`.
   const isUnplaced = known === null || (known.address === null && values.restore !== undefined);
   const own = isUnplaced ? ownEntry(values) : undefined;
   const listen = values.listen ?? listedAnew(values, known) ?? known?.address ?? own?.address ??
@@ -338,12 +388,18 @@ export function planNode(values: StartValues, known: KnownAs | null = null): Nod
   };
 }
 
-/** The flags that say who a node is, where, and in which cluster. */
+/**
+ * The flags that set a node's identity, addresses and cluster. They are omitted from suggested
+ * `raft start` commands.
+ */
 const FLAGS_OF_PLACE: ReadonlySet<string> = new Set(
   ["id", "data", "listen", "advertise", "cluster", "bootstrap", "peers", "join", "restore", "new"],
 );
 
-/** What a node needs of its command line to advise another one. */
+/**
+ * Returns the nodes listed in `--peers` or `--join`, and the flags that do not depend on the
+ * cluster. The node uses them to suggest a corrected `raft start` command.
+ */
 export function commandLineOf(
   { peers = [], join = [] }: StartValues,
   resolved: readonly ResolvedField[],
@@ -357,8 +413,9 @@ export function commandLineOf(
 }
 
 /**
- * Where a node listens. One that joins with --advertise alone is not reached at the default: where
- * that address is this machine's it listens there, as it will at every later start.
+ * Returns the address to listen on. A joining node that has `--advertise` but no `--listen` would
+ * be unreachable at the default loopback address. If the advertised address belongs to this host,
+ * the node listens there instead, as it will on every later start.
  */
 export async function listenOf(
   { listen, advertise, formation }: NodePlan,
@@ -367,7 +424,8 @@ export async function listenOf(
   if (formation.kind !== "join" || values.listen !== undefined || routes === undefined) {
     return listen;
   }
-  // A tunnel may lead from another port of loopback to the default.
+  // Keep the default for an advertised loopback address, because a tunnel may forward that port to
+  // the default port.
   if (isLoopback(advertise)) return listen;
   for (const address of await routes.lookUpOwn(hostOf(advertise)).catch(() => [])) {
     if (isLoopbackHost(address) || await routes.sourceFor(address) === address) return advertise;
@@ -375,13 +433,18 @@ export async function listenOf(
   return listen;
 }
 
-/** How a message calls a setting: as whoever wrote it did. */
+/**
+ * Returns the name of a setting as the user wrote it: an environment variable, a configuration file
+ * key or a flag.
+ */
 function nameOf({ field, source }: ResolvedField): string {
   if (source === "environment") return field.environment ?? field.flag;
   return source === "file" ? field.fileKey : `--${field.flag}`;
 }
 
-/** The refusal of a call, or null where it refuses nothing. */
+/**
+ * Runs `call`, and returns the message of the `UsageError` that it throws, or null if it succeeds.
+ */
 async function refusalOf(call: () => unknown): Promise<string | null> {
   try {
     await call();
@@ -393,9 +456,10 @@ async function refusalOf(call: () => unknown): Promise<string | null> {
 }
 
 /**
- * A line for each value that cannot be used, else for the first that does not fit the others.
+ * Returns the errors that `raft start` would report for these settings: one message per invalid
+ * value. If all values are valid, returns the first conflict between them, if any.
  *
- * @param resolved The settings of a node; others are passed over.
+ * @param resolved The settings to check. Settings that `raft start` does not use are ignored.
  */
 export async function startRefusals(
   context: Pick<CommandContext, "runtime">,
@@ -414,7 +478,8 @@ export async function startRefusals(
     const message = await refusalOf(check);
     if (message !== null) refusals.push(message);
   }
-  // Without an id nothing says yet which node is meant: it comes with the command.
+  // Without `--id` or `--find`, the checks for conflicts cannot run. This is not an error, because
+  // the user may pass the id on the command line.
   if (refusals.length > 0 || (raw["id"] ?? raw["find"]) === undefined) return refusals;
   const values = checkSettings({ group: startSettings, raw, nameOf: ({ flag }) => `--${flag}` });
   const known = await readKnownAs(await context.runtime(), dataPathOf(values)).catch(() => null);

@@ -1,6 +1,8 @@
 /**
- * The parts of `raft start` that only some flags need. Each is loaded once: on Node even a second
- * `import()` takes real time, so whoever starts nodes on virtual time loads them before.
+ * Lazily loads the modules that `raft start` needs only with certain flags.
+ *
+ * The import is cached, because on Node.js even a repeated `import()` takes real time. Code that
+ * starts nodes in virtual time must load these modules first.
  *
  * @module
  */
@@ -8,7 +10,7 @@ import type * as autopilot from "../../../../server/autopilot/autopilot.ts";
 
 let autopilotLoaded: Promise<typeof autopilot> | null = null;
 
-/** Needed by --find, --self-repair and --backup. */
+/** Loads the autopilot, which `--find`, `--self-repair` and `--backup` need. */
 export function loadAutopilot(): Promise<typeof autopilot> {
   return autopilotLoaded ??= import("../../../../server/autopilot/autopilot.ts");
 }

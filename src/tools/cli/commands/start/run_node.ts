@@ -1,6 +1,6 @@
 /**
- * One node of `raft start`, run to its end: with its plan, its state machine, the signals that it
- * heeds, and the word to whoever waits for it.
+ * Runs one node for `raft start` until it stops. This module plans the start, loads the state
+ * machine, handles signals and reports readiness.
  *
  * @module
  */
@@ -34,19 +34,22 @@ import { onStopSignals } from "../../terminal.ts";
 import { tlsFilesOf } from "../../tls_flags.ts";
 import { BUILT_IN, explainMachineFailure, noteMachine, openMachine } from "./user_machine.ts";
 
-/** So long before the end of --stop-timeout a stop in good order is given up, in milliseconds. */
+/** A graceful shutdown is abandoned this long before `--stop-timeout` expires. */
 const GIVE_UP_AHEAD_MS = 500;
 
-/** So long before the end of --stop-timeout the process ends in any case, in milliseconds. */
+/** The process is forced to exit this long before `--stop-timeout` expires. */
 export const END_AHEAD_MS = 300;
 
-/** Whether people read the log: then the next commands to type are printed between its lines. */
+/**
+ * True if the log format is text and not JSON. A text log is read by a person, so suggested next
+ * commands are printed with it.
+ */
 export function isTextLog(context: CommandContext, { logFormat }: StartValues): boolean {
   if (logFormat === "auto") return context.host.standardError.isTerminal;
   return logFormat === "text";
 }
 
-/** What to type next, for a person who has just started a node. */
+/** Returns the commands to suggest to a user who has just started a node. */
 function nextSteps(
   { formation }: NodePlan,
   node: Raft,
@@ -80,7 +83,7 @@ function nextSteps(
   ];
 }
 
-/** Tells whoever waits for it that the node is ready. */
+/** Reports readiness to the ready file, the service manager and (with JSON output) stdout. */
 async function announce(
   context: CommandContext,
   { node, values, http }: { node: Raft; values: StartValues; http: HttpPages },
@@ -98,18 +101,24 @@ async function announce(
   if (values.readyFile !== undefined) {
     await context.host.files.replace(values.readyFile, `${JSON.stringify(document)}\n`);
   }
-  // One that waits in a unit file may start what needs this node.
+  // With systemd's `Type=notify`, this lets the units that depend on this node start.
   await context.host.notifyServiceManager(`READY=1\nSTATUS=Node ${nodeId} at ${address}`);
   if (context.isJson) await context.emit(document);
 }
 
-/** SIGHUP: takes a new certificate. What is new or wrong is in the log already. */
+/**
+ * Reloads the TLS certificate on SIGHUP. The node itself logs a new certificate or an error, so
+ * only the unchanged case is logged here.
+ */
 async function reloadCertificate(node: Raft, logger: LogtapeLogger): Promise<void> {
   const isNew = await node.renewCertificate().catch(() => true);
   if (!isNew) logger.info("SIGHUP: no new certificate found");
 }
 
-/** Stops the node in good order, and the process anyway when that takes too long. */
+/**
+ * Stops the node gracefully. Exits the process with code 1 if that does not finish within
+ * `--stop-timeout`.
+ */
 function stopInTime(
   context: CommandContext,
   { node, logger, values }: { node: Raft; logger: LogtapeLogger; values: StartValues },
@@ -131,14 +140,14 @@ function stopInTime(
 
 type NodeSettingName = keyof typeof nodeSettings;
 
-/** What the node does as it is told, word by word. */
+/** Returns the flags that are passed to the node unchanged, as options of the same name. */
 export function nodeSettingsOf(values: StartValues): Pick<NodeOptions, NodeSettingName> {
   const names = Object.keys(nodeSettings) as NodeSettingName[];
   const chosen = Object.fromEntries(names.map((name) => [name, values[name]]));
   return chosen as Pick<StartValues, NodeSettingName>;
 }
 
-/** Where and how clients of etcd are answered; undefined for nowhere. */
+/** Returns the options of the etcd gateway, or undefined without `--etcd`. */
 function etcdOptionsOf(values: StartValues): NodeOptions["etcd"] {
   return values.etcd === undefined ? undefined : {
     ...parseAddress(values.etcd),
@@ -147,7 +156,10 @@ function etcdOptionsOf(values: StartValues): NodeOptions["etcd"] {
   };
 }
 
-/** What the flags mean for the data directory as it is, with what the autopilot has found. */
+/**
+ * Builds the start plan from the flags, the current state of the data directory and the autopilot's
+ * overrides.
+ */
 async function planStart(
   runtime: Runtime,
   { values, logger, place }: Pick<NodeRun, "values" | "logger" | "place">,
@@ -167,20 +179,26 @@ async function planStart(
   return { ...plan, listen, ...place };
 }
 
-/** What one node is run with. */
+/** The inputs of {@link runNode}. */
 export interface NodeRun {
   readonly values: StartValues;
   readonly logger: LogtapeLogger;
   readonly http: HttpPages;
   readonly runtime: Runtime;
-  /** Resolves when it is to stop. */
+  /** The node stops when this promise resolves. */
   readonly released?: Promise<void> | undefined;
-  /** What the autopilot has found out, and hears; left out where there is none. */
+  /**
+   * The node options determined by the autopilot, such as the id. Omitted if the autopilot is not
+   * used.
+   */
   readonly place?: Place;
   readonly started?: (node: Raft) => void;
 }
 
-/** Has `stop` be called by the first signal that asks for it. */
+/**
+ * Calls `stop` on the first stop signal (SIGINT or SIGTERM). Returns a function that removes the
+ * handlers.
+ */
 export function heedStopSignals(
   context: CommandContext,
   { logger, stop }: { readonly logger: LogtapeLogger; readonly stop: () => void },
@@ -192,7 +210,7 @@ export function heedStopSignals(
   });
 }
 
-/** Runs the node until a signal or a failure stops it; returns its id. */
+/** Runs the node until a signal or a failure stops it. Returns the node id. */
 export async function runNode(context: CommandContext, run: NodeRun): Promise<NodeId> {
   const { host, program } = context;
   const { values, logger, http, runtime, released } = run;
@@ -230,14 +248,15 @@ export async function runNode(context: CommandContext, run: NodeRun): Promise<No
     isLeaving = values.leaveOnStop;
     if (!isOver) stopInTime(context, { node, logger, values });
   };
-  // The autopilot heeds them between two nodes as well.
+  // With the autopilot, run_piloted.ts handles the stop signals, because they must also work
+  // between node restarts.
   const releaseSignals = run.place === undefined
     ? heedStopSignals(context, { logger, stop })
     : null;
   const releaseReload = host.onSignal("SIGHUP", () => void reloadCertificate(node, logger));
   released?.then(stop);
   try {
-    // A node that stops before it is ready never becomes ready.
+    // Also wait for the node to stop, because it may stop before it becomes ready.
     await Promise.race([tellWhenReady(context, { ...run, node, plan }), node.stopped]);
     const { error } = await node.stopped;
     if (error !== null) throw error;
@@ -254,7 +273,7 @@ export async function runNode(context: CommandContext, run: NodeRun): Promise<No
   }
 }
 
-/** The pause between two checks of the replay, in milliseconds. */
+/** The interval at which {@link waitForReplay} polls the node's status. */
 const REPLAY_CHECK_MS = 20;
 
 /** Resolves when the state machine has caught up, or is stuck. Rejects if the node stops. */
@@ -268,7 +287,7 @@ async function waitForReplay(context: CommandContext, node: Raft): Promise<void>
   }
 }
 
-/** Resolves when the node is ready, and whoever waits for that was told. */
+/** Waits until the node is ready, then reports its readiness. */
 function tellWhenReady(
   context: CommandContext,
   { node, plan, values, logger, http }: NodeRun & { readonly node: Raft; readonly plan: NodePlan },
@@ -279,10 +298,11 @@ function tellWhenReady(
     return announce(context, { node, values, http });
   });
   if (isTextLog(context, values)) {
-    // What to type next works once there is a leader: a node that listens may still be refused.
+    // Print the suggested commands only after a leader exists. A node that is listening may still
+    // be rejected by the cluster.
     ready.then(() => node.ready("leader"))
       .then(() => nextSteps(plan, node, { ...values, ...context.globals }).forEach(context.talk))
-      // Whoever cannot be told needs no telling: `ready` itself is waited for.
+      // Ignore errors here, because the caller awaits `ready` and handles its failure.
       .catch(() => {});
   }
   return ready;

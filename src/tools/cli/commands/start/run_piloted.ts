@@ -1,5 +1,6 @@
 /**
- * The nodes of `raft start` under the autopilot, which --find, --self-repair and --backup need.
+ * Runs the node of `raft start` under the autopilot, which `--find`, `--self-repair` and `--backup`
+ * need.
  *
  * @module
  */
@@ -27,7 +28,10 @@ import {
   runNode,
 } from "./run_node.ts";
 
-/** Runs one node after the other, as the autopilot says; returns the id of the last, if any ran. */
+/**
+ * Runs the node, and restarts it whenever the autopilot requires. Returns the id of the last node
+ * that ran, or null if none ran.
+ */
 export async function runPiloted(context: CommandContext, given: NodeRun): Promise<NodeId | null> {
   const absoluteNames = new Set<string>();
   const network = withAbsoluteNames(given.runtime.network, absoluteNames);
@@ -38,7 +42,7 @@ export async function runPiloted(context: CommandContext, given: NodeRun): Promi
   const known = await readKnownAs(runtime, dataPathOf(values)).catch(() => null);
   const named = isNamed(values) ? planNode(values, known) : null;
   const plan = named ?? planFound(values, known);
-  // A witness takes no backups, so it needs no credentials.
+  // A witness takes no backups, so it needs no credentials for the backup destination.
   const backups = values.witness || known?.isWitness
     ? undefined
     : await backupOptionsOf(context, values);
@@ -46,7 +50,8 @@ export async function runPiloted(context: CommandContext, given: NodeRun): Promi
   const listen = parseAddress(plan.listen);
   const readText = (path: string): Promise<string> => readTextFile(host.files, path);
   const machine = await openMachine(context, { dataPath, path: values.stateMachine });
-  // A newcomer shows its certificate before any node does.
+  // Wait for a valid certificate here, because discovery presents the certificate before the node
+  // starts.
   if (!await awaitValidCertificate(context, { ...run, nodeId: ANY_ID })) return null;
   const stopping = new AbortController();
   const stop = (): void => stopping.abort();
@@ -82,12 +87,14 @@ export async function runPiloted(context: CommandContext, given: NodeRun): Promi
     },
     run: async (place, started) => {
       nodeId = await runNode(context, { ...run, released, place, started }).finally(() => {
-        // The process is alive while it looks at what the node has left, however long that takes.
+        // Keep reporting the process as alive while the autopilot inspects the data directory,
+        // however long that takes.
         if (!signal.aborted) http.waits("the node has stopped, and may restart automatically");
       });
     },
   }).catch((error) => {
-    // A restoring that was stopped begins anew at the next start.
+    // A restore that was aborted by a stop signal is not a failure. It runs again at the next
+    // start.
     if (signal.aborted && error instanceof AbortedError) return;
     throw values.find === undefined ? error : withFindAdvice(error, dataPath);
   }).finally(releaseSignals);

@@ -1,6 +1,6 @@
 /**
- * `raft start`: its log lines and its pages, around one node (run_node.ts) or one after the other
- * (run_piloted.ts). What the flags mean together is decided in cli/commands/start/node_plan.ts.
+ * `raft start`: sets up logging and the HTTP server, then runs the node directly (run_node.ts) or
+ * under the autopilot (run_piloted.ts). The flags are validated and interpreted in node_plan.ts.
  *
  * @module
  */
@@ -31,8 +31,8 @@ import { isTextLog, runNode } from "./run_node.ts";
 import { runPiloted } from "./run_piloted.ts";
 
 /**
- * How long the process lives on once its node has stopped, in milliseconds: for last answers that
- * wait for a client, and last lines that wait for whoever reads the log.
+ * The maximum time that the process keeps running after its node has stopped, to flush pending
+ * responses and log lines.
  */
 const LEFTOVERS_TIMEOUT_MS = 2_000;
 
@@ -54,8 +54,9 @@ function createLogger(context: CommandContext, values: StartValues): LogtapeLogg
 }
 
 /**
- * Removes the file that tells readiness, as the last run left it: who waits for it would take this
- * node for ready. That of a node that runs on the same data stays, for this start will be refused.
+ * Removes a stale ready file from an earlier run, so that this node is not considered ready too
+ * early. Keeps the file if another node is running on the same data directory, because this start
+ * will then fail.
  */
 async function clearReadyFile(context: CommandContext, values: StartValues): Promise<void> {
   if (values.readyFile === undefined) return;
@@ -63,7 +64,10 @@ async function clearReadyFile(context: CommandContext, values: StartValues): Pro
   await context.host.files.remove(values.readyFile);
 }
 
-/** Duplicate keys do not stop a node, because earlier releases accepted them. */
+/**
+ * Logs a warning for each duplicate key. Duplicates are not an error, because earlier releases
+ * accepted them.
+ */
 function warnOfDuplicateKeys(logger: LogtapeLogger, file: ConfigurationFile | null): void {
   if (file === null) return;
   for (const { key, previousLine, line } of file.duplicates) {
@@ -78,7 +82,7 @@ function warnOfDuplicateKeys(logger: LogtapeLogger, file: ConfigurationFile | nu
   }
 }
 
-/** SIGHUP: reads the level from the configuration file again. */
+/** Reloads the log level from the configuration file on SIGHUP. */
 async function reloadLogLevel(context: CommandContext, logger: LogtapeLogger): Promise<void> {
   const { host, globals } = context;
   const path = globals.config ?? readVariable(host.environment, "RAFT_CONFIG");
@@ -99,7 +103,7 @@ async function reloadLogLevel(context: CommandContext, logger: LogtapeLogger): P
   }
 }
 
-/** What the pages are encrypted with; undefined where they are not. */
+/** Returns the TLS credentials of the HTTP server, or undefined without `--http-tls`. */
 async function pageCredentials(
   context: CommandContext,
   { http, httpTls }: StartValues,
@@ -113,7 +117,10 @@ async function pageCredentials(
   return new Credentials(source, { ...await context.runtime(), holder: "node" });
 }
 
-/** The world around the node; where a parent runs it, also when that one lets go of it. */
+/**
+ * Returns the runtime for the node. With `--stop-with-input`, the parent process can control the
+ * node through standard input, and `released` resolves when that input closes.
+ */
 async function worldOf(
   { host, runtime }: CommandContext,
   { stopWithInput }: StartValues,
@@ -123,7 +130,6 @@ async function worldOf(
   return heedParent(host.standardInput, await runtime());
 }
 
-/** `raft start` */
 export const start = declareCommand({
   name: "start",
   summary: "Run a node",
@@ -178,10 +184,11 @@ export const start = declareCommand({
     isNamed(values);
     const logger = createLogger(context, values);
     warnOfDuplicateKeys(logger, context.configurationFile);
-    // Before anything of the directory is read: that would tell of the first file only.
+    // Check the permissions of all files first. Reading the directory would report only the first
+    // inaccessible file.
     await checkUsable((await context.runtime()).files, dataPathOf(values));
     await clearReadyFile(context, values);
-    // The pages can be asked before the node is there, and are gone with it.
+    // Start the HTTP server first, so that it responds while the node is still starting.
     const http = await openHttpPages(context.host, {
       listen: values.http,
       tokenPath: values.httpToken,
@@ -191,7 +198,8 @@ export const start = declareCommand({
       clock: (await context.runtime()).clock,
       logger,
     });
-    // Before the node is there: who has renewed the certificate that it waits for sends one.
+    // Handle SIGHUP before the node starts. An operator may send it after renewing a certificate
+    // that the node is waiting for, and an unhandled SIGHUP would kill the process.
     const release = context.host.onSignal("SIGHUP", () => void reloadLogLevel(context, logger));
     try {
       const run = { values, logger, http, ...await worldOf(context, values) };
@@ -200,7 +208,8 @@ export const start = declareCommand({
       const nodeId = await (isPiloted ? runPiloted : runNode)(context, run);
       return { document: { nodeId, stopped: true }, isPrinted: true };
     } finally {
-      // Also where the node stopped by itself: a supervisor waits for the end of the process.
+      // Also force an exit if the node stopped by itself, because a supervisor reacts only after
+      // the process has exited.
       context.host.endWithin(LEFTOVERS_TIMEOUT_MS);
       await http.close();
       release();

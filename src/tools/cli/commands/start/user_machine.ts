@@ -1,6 +1,5 @@
 /**
- * `raft start --state-machine FILE`: a state machine that a user has written, in a file that this
- * program imports.
+ * Loads a custom state machine from the module given with `raft start --state-machine FILE`.
  *
  * @module
  */
@@ -15,15 +14,15 @@ import { decodeKvCommand } from "../../../../core/wire/messages/kv_request_decod
 import type { CommandContext } from "../../command.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 
-/** The value of the flag that means the built-in store. */
+/** The value of `--state-machine` that selects the built-in key-value store. */
 export const BUILT_IN = "kv";
 
-/** A state machine, and how its nodes name it. */
+/** A loaded custom state machine, with the version string and checksum that identify its code. */
 export interface UserMachine {
   readonly stateMachine: StateMachine;
   /**
-   * The version of the program, with the name of the file and the checksum of its code behind a
-   * `+`: so `raft status` shows which nodes run another one.
+   * The node's version string, `VERSION+FILE.CHECKSUM`. It lets `raft status` show which nodes run
+   * different state machine code.
    */
   readonly version: string;
   readonly code: Code;
@@ -31,17 +30,20 @@ export interface UserMachine {
 
 const METHODS = ["apply", "query", "takeSnapshot", "restoreSnapshot"] as const;
 
-/** What a machine looks like, for whoever has another one. */
+/** The advice that is shown if a module does not export a valid state machine. */
 const FORM = "expected `export default class " +
   "{ apply(command, context) … query(query) … *takeSnapshot() … async restoreSnapshot(chunks) … }`, " +
   "an object with these methods, or a function that returns one";
 
-/** What a runtime says of a text that it cannot read. */
+/** An error from importing a module. Some runtimes add the source position of a syntax error. */
 interface TextError extends Error {
   readonly position?: { readonly file: string; readonly line: number; readonly column: number };
 }
 
-/** Why a module could not be imported: where in which file, or where it threw. */
+/**
+ * Converts an import failure to a usage error, with the position of the syntax error or the stack
+ * of the exception.
+ */
 function explainImport(path: string, thrown: unknown): UsageError {
   const error = (thrown instanceof AggregateError ? thrown.errors[0] : thrown) as TextError;
   const { position, message = String(thrown), name } = error ?? {};
@@ -63,20 +65,23 @@ function explainImport(path: string, thrown: unknown): UsageError {
   });
 }
 
-/** A class, or a function. */
+/** A default export that is a state machine class or a factory function. */
 interface MachineMaker {
   readonly prototype?: Partial<StateMachine>;
   new (): unknown;
   (): unknown;
 }
 
-/** Whether a function is a class of machines, and not one that makes them. */
+/** True if the function is a class and needs `new`. False for a factory function. */
 function isClass(value: MachineMaker): boolean {
   return /^class\b/.test(Function.prototype.toString.call(value)) ||
     typeof value.prototype?.apply === "function";
 }
 
-/** The machine that the default export of a module means. */
+/**
+ * Creates and validates the state machine from a module's default export, which can be a class, a
+ * factory function or an object.
+ */
 async function makeMachine(path: string, exported: unknown): Promise<StateMachine> {
   if (exported === undefined) {
     throw new UsageError(`Cannot use ${path} as the state machine: it has no default export`, {
@@ -108,11 +113,12 @@ async function makeMachine(path: string, exported: unknown): Promise<StateMachin
 }
 
 /**
- * Says what a machine of the user's own threw at a lone node, where, and what to do: its command
- * is in the log, and comes again. Every other error is given back as it is.
+ * Adds the stack location and repair advice to an exception from a custom state machine. Such an
+ * exception stops the node of a single-node cluster, and repeats on every start because the command
+ * stays in the log. Other errors are returned unchanged.
  *
- * @param path The file that the user named.
- * @param error What stopped the node.
+ * @param path The value of `--state-machine`.
+ * @param error The error that stopped the node.
  */
 export function explainMachineFailure(path: string, error: unknown): unknown {
   if (!(error instanceof StateMachineError) || path === BUILT_IN) return error;
@@ -128,11 +134,11 @@ export function explainMachineFailure(path: string, error: unknown): unknown {
   });
 }
 
-/** Whether the bytes are what `raft put` and its like send. */
+/** True if the bytes decode as a command of the key-value store, such as `raft put` sends. */
 function isKeyValueCommand(bytes: Uint8Array): boolean {
   try {
     const command = decodeKvCommand(bytes);
-    // An empty message is a put of no key, and may be anybody's.
+    // An empty message decodes as a put with an empty key, but it may be a valid custom command.
     return command.type !== "put" || command.key.length > 0;
   } catch {
     return false;
@@ -140,8 +146,9 @@ function isKeyValueCommand(bytes: Uint8Array): boolean {
 }
 
 /**
- * Has a leader refuse the commands of the key-value store. They would come to every node, and to
- * each of its starts: a machine that throws at them would never run again.
+ * Extends the state machine's `refusal` hook, so that the leader rejects key-value commands before
+ * they enter the log. Otherwise an accidental `raft put` could make the state machine throw on
+ * every node, and again after every restart.
  */
 function refuseKeyValueCommands(machine: StateMachine, path: string): void {
   if (machine instanceof KeyValueStore) return;
@@ -153,8 +160,8 @@ function refuseKeyValueCommands(machine: StateMachine, path: string): void {
 }
 
 /**
- * What makes one machine of a file after the other, each of a module of its own: so none has what
- * another one has left in a variable of that file.
+ * Returns a factory for instances of the state machine in `path`. Each call imports a separate copy
+ * of the module, so that the instances share no module-level variables.
  */
 export function machineMaker(
   { host, program: { library } }: CommandContext,
@@ -171,10 +178,13 @@ export function machineMaker(
   };
 }
 
-/** The file in a data directory that says whose state machine made the data. */
+/** The name of the file in a data directory that records the path of its custom state machine. */
 const NOTE = "state-machine";
 
-/** The file that the node of a data directory was started with, as it was typed; null for none. */
+/**
+ * Returns the `--state-machine` path recorded in a data directory, exactly as it was typed, or null
+ * if none is recorded.
+ */
 export async function notedMachine(
   { host }: Pick<CommandContext, "host">,
   dataPath: string,
@@ -183,7 +193,10 @@ export async function notedMachine(
   return note && new TextDecoder().decode(note).trim();
 }
 
-/** Notes in the data directory which machine it belongs to, for a start without the flag. */
+/**
+ * Records the path of a custom state machine in the data directory, so that a later start without
+ * `--state-machine` can be rejected.
+ */
 export async function noteMachine(
   { host }: Pick<CommandContext, "host">,
   dataPath: string,
@@ -192,7 +205,11 @@ export async function noteMachine(
   if (path !== BUILT_IN) await host.files.replace(`${dataPath}/${NOTE}`, `${path}\n`);
 }
 
-/** What a node of `raft start` runs: nothing for the built-in machine, which needs no word. */
+/**
+ * Returns the node options for `--state-machine`. The result is empty for the key-value store,
+ * which is the node's default. Throws if the key-value store is selected but a custom state machine
+ * wrote the data.
+ */
 export async function openMachine(
   context: CommandContext,
   { dataPath, path }: { readonly dataPath: string; readonly path: string },
@@ -208,14 +225,15 @@ export async function openMachine(
 }
 
 /**
- * Loads a state machine.
+ * Imports and creates the state machine in `path`, and computes the checksum of its code.
  *
- * @param path The file that the user named.
- * @throws {UsageError} If it cannot be imported, or its default export is none.
+ * @throws {UsageError} If the module cannot be imported, or its default export is not a state
+ *   machine.
  */
 export async function loadUserMachine(context: CommandContext, path: string): Promise<UserMachine> {
   const { host, program } = context;
-  // One that is not there, or is no file, is told as every other file is.
+  // Read the file first, so that a missing or unreadable file gives the usual file error and not an
+  // import error.
   await host.files.read(path);
   const options = { path, libraryName: "raft", library: program.library };
   const module = await host.importModule(options).catch((thrown) => {

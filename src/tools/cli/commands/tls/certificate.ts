@@ -1,5 +1,5 @@
 /**
- * A certificate, and what of it matters to nodes and clients.
+ * A wrapper around an X.509 certificate that exposes the fields that the `raft tls` commands need.
  *
  * @module
  */
@@ -18,102 +18,107 @@ import {
   X509Certificate,
 } from "./x509_library.ts";
 
-/** A certificate that was read. */
 export class Certificate {
   readonly #read: X509Certificate;
 
-  /** Reads one; throws where it is none. */
+  /** Parses a DER-encoded certificate. Throws if it is malformed. */
   constructor(content: ArrayBuffer) {
     this.#read = new X509Certificate(content);
   }
 
-  /** The common name, the last one where there are several; empty for none. */
+  /**
+   * The common name (CN), or an empty string if there is none. If the subject has several, the last
+   * is used.
+   */
   get commonName(): string {
     return this.#read.subjectName.getField("CN").at(-1) ?? "";
   }
 
-  /** The organization: the cluster, in a certificate of ours. */
+  /** The organization (O). Certificates issued by `raft tls` store the cluster name here. */
   get organization(): string {
     return this.#read.subjectName.getField("O").at(-1) ?? "";
   }
 
-  /** The organizational units, of which one may be a role. */
+  /** The organizational units (OU). A client certificate stores its role here. */
   get units(): readonly string[] {
     return this.#read.subjectName.getField("OU");
   }
 
-  /** The whole subject. */
   get subject(): string {
     return this.#read.subject;
   }
 
-  /** The same as it was encoded, for those that this one signs. */
+  /**
+   * The subject in its original encoding, for use as the issuer name of certificates that this CA
+   * signs.
+   */
   get subjectName(): Name {
     return this.#read.subjectName;
   }
 
-  /** The subject of the certificate that has signed this one. */
   get issuer(): string {
     return this.#read.issuer;
   }
 
-  /** The DNS names and IP addresses that it is valid for. */
+  /** The DNS names and IP addresses in the subject alternative names. */
   get hosts(): readonly string[] {
     const names = this.#read.getExtension(SubjectAlternativeNameExtension)?.names.items ?? [];
     return names.filter(({ type }) => type === "dns" || type === "ip").map(({ value }) => value);
   }
 
-  /** From when on it is valid, in milliseconds since 1970. */
+  /** The start of the validity period, in milliseconds since the Unix epoch. */
   get startsAtMs(): number {
     return this.#read.notBefore.getTime();
   }
 
-  /** Until when it is valid, likewise. */
+  /** The end of the validity period, in milliseconds since the Unix epoch. */
   get expiresAtMs(): number {
     return this.#read.notAfter.getTime();
   }
 
-  /** Whether it may sign others. */
+  /** True if the basic constraints mark this certificate as a CA. */
   get isAuthority(): boolean {
     return this.#read.getExtension(BasicConstraintsExtension)?.ca ?? false;
   }
 
-  /** How many authorities may stand between it and a certificate of no authority. */
+  /**
+   * The maximum number of intermediate CAs allowed below this CA. `Infinity` if there is no limit.
+   */
   get pathLengthMax(): number {
     return this.#read.getExtension(BasicConstraintsExtension)?.pathLength ?? Infinity;
   }
 
-  /** Whether it is its own authority, as a root is. */
+  /** True if the subject equals the issuer, as in a root CA. The signature is not checked. */
   get isRoot(): boolean {
     return this.subject === this.issuer;
   }
 
-  /** Whether it may prove who a server is. */
+  /** True if the extended key usage allows TLS server authentication. */
   get isForServers(): boolean {
     return this.#isFor(ExtendedKeyUsage.serverAuth);
   }
 
-  /** Whether it may prove who a client is. */
+  /** True if the extended key usage allows TLS client authentication. */
   get isForClients(): boolean {
     return this.#isFor(ExtendedKeyUsage.clientAuth);
   }
 
-  /** Whether its key may sign the beginning of a connection, as TLS 1.3 has it. */
+  /** True if the key usage allows digital signatures, which the TLS 1.3 handshake requires. */
   get isForSigning(): boolean {
     return this.#mayBeUsedFor(KeyUsageFlags.digitalSignature);
   }
 
-  /** Whether its key may sign certificates. */
+  /** True if the key usage allows signing certificates. */
   get isForCertificates(): boolean {
     return this.#mayBeUsedFor(KeyUsageFlags.keyCertSign);
   }
 
-  /** Its public key (SPKI). */
+  /** The public key in SPKI format. */
   get publicKey(): Uint8Array {
     return new Uint8Array(this.#read.publicKey.rawData);
   }
 
-  /** The algorithm of its key, as Web Cryptography names it. */
+  /** The algorithm of the public key, in Web Crypto form. */
   get keyAlgorithm(): Algorithm & {
     readonly namedCurve?: string;
     readonly modulusLength?: number;
@@ -121,33 +126,41 @@ export class Certificate {
     return this.#read.publicKey.algorithm;
   }
 
-  /** By way of which hash it is signed; empty where the signature needs none. */
+  /**
+   * The hash algorithm of the signature, such as `SHA-256`. Empty if the signature algorithm has no
+   * separate hash.
+   */
   get signatureHash(): string {
     return this.#read.signatureAlgorithm.hash?.name ?? "";
   }
 
-  /** The name that it gives its key; null for none. */
+  /** The subject key identifier, or null if the certificate has none. */
   get keyId(): string | null {
     return this.#read.getExtension(SubjectKeyIdentifierExtension)?.keyId ?? null;
   }
 
-  /** The certificate as PEM. */
   get pem(): string {
     return `${this.#read.toString("pem")}\n`;
   }
 
-  /** Whether it is about this public key (SPKI). */
+  /** True if the certificate contains this public key (in SPKI format). */
   hasKey(publicKey: Uint8Array): boolean {
     return isSameBytes(this.publicKey, publicKey);
   }
 
-  /** Whether the key of `other` has signed it. */
+  /**
+   * True if this certificate's signature verifies with the public key of `other`. Validity dates
+   * are not checked.
+   */
   async isSignedBy(other: Certificate): Promise<boolean> {
     const { publicKey } = other.#read;
     return await this.#read.verify({ publicKey, signatureOnly: true }).catch(() => false);
   }
 
-  /** What RFC 5280 wants and this certificate lacks: `openssl verify -x509_strict` refuses it. */
+  /**
+   * Messages for the RFC 5280 rules that this certificate violates. `openssl verify -x509_strict`
+   * rejects such a certificate.
+   */
   get faults(): readonly string[] {
     const read = this.#read;
     const constraints = read.getExtension(BasicConstraintsExtension);
@@ -186,7 +199,7 @@ export class Certificate {
   }
 }
 
-/** The certificates of a PEM text, in their order. */
+/** Parses all certificates in a PEM text, in order. */
 export function parseCertificates(pem: string): Certificate[] {
   return PemConverter.decode(pem).map((content) => new Certificate(content));
 }

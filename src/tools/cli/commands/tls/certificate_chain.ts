@@ -1,28 +1,29 @@
 /**
- * The chain from a certificate to an authority that is trusted, as both sides of a connection look
- * for it.
+ * Builds and checks the chain from a certificate to a trusted CA, in the same way as a TLS peer
+ * does.
  *
  * @module
  */
 import { counted } from "../../../../base/counted.ts";
 import type { Certificate } from "./certificate.ts";
 
-/** Where a certificate leads. */
 export interface Chain {
-  /** From the certificate itself up to the last that was found. */
+  /** The leaf certificate, followed by each issuer that was found. */
   readonly certificates: readonly Certificate[];
-  /** Why it leads to no authority that is trusted; null where it does. */
+  /** The reason why the chain does not reach a trusted CA, or null if it does. */
   readonly gap: string | null;
 }
 
-/** What a chain is built of. */
 export interface ChainParts {
-  /** The certificate, and those that are shown with it. */
+  /** The leaf certificate, followed by the intermediate certificates that are sent with it. */
   readonly shown: readonly Certificate[];
   readonly trusted: readonly Certificate[];
 }
 
-/** Goes from one certificate to the one that has signed it, until a root or the last trusted. */
+/**
+ * Follows the issuers from the leaf certificate. Stops at a root CA, at the highest trusted CA, or
+ * at a missing issuer.
+ */
 export async function findChain({ shown, trusted }: ChainParts): Promise<Chain> {
   const certificates = [shown[0]!];
   const pool = [...trusted, ...shown.slice(1)];
@@ -55,7 +56,10 @@ function nameOf({ commonName, subject }: Certificate): string {
   return `"${commonName || subject}"`;
 }
 
-/** What is wrong with the authorities of a chain, from the lowest up. */
+/**
+ * Returns a message for each issuer in the chain that was not allowed to sign, starting at the
+ * leaf's issuer.
+ */
 export function authorityFaults({ certificates }: Chain): string[] {
   return certificates.slice(1).flatMap((one, below) => {
     if (!one.isAuthority) return [`${nameOf(one)} signed a certificate, but is not a CA`];

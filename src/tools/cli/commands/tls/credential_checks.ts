@@ -1,6 +1,6 @@
 /**
- * The checks of credentials in `raft tls check` and `raft doctor`: of the files of a node, a client
- * or an authority, one file, or a node that runs.
+ * The TLS checks of `raft tls check` and `raft doctor`. They can examine a directory of a node,
+ * client or CA, a single file, or the certificate of a running node.
  *
  * @module
  */
@@ -19,33 +19,38 @@ import { authoritiesFileOf } from "../../tls_flags.ts";
 import { Certificate, parseCertificates } from "./certificate.ts";
 import { judgeAuthorities, judgeCertificate, judgeKey } from "./judge_certificate.ts";
 
-/** What the pairs of a directory may be called, and whom they are for. */
+/**
+ * The base names of the certificate and key files in a TLS directory, each with its expected
+ * holder. `tls.crt` can belong to a node or a client.
+ */
 const PAIRS = [["node", "node"], ["client", "client"], ["tls", undefined]] as const;
 
-/** The bits of a mode that let others read. */
+/** The file mode bits that grant read access to the group and to other users. */
 const OTHERS_READ = 0o044;
 
-/** A certificate and its key. */
+/** The paths of a certificate and its private key. */
 interface Pair {
   readonly certificate: string;
   readonly key: string;
   readonly holder?: "node" | "client" | undefined;
 }
 
-/** Looks at files and servers, and keeps what it finds. */
+/** Runs checks on TLS files and servers, and collects the results. */
 export class CredentialChecks {
-  /** What was found. */
+  /** The results of all checks so far. */
   readonly found: Check[] = [];
   readonly #context: CommandContext;
   readonly #nowMs: number;
 
-  /** Has looked at nothing yet. */
   constructor(context: CommandContext, nowMs: number) {
     this.#context = context;
     this.#nowMs = nowMs;
   }
 
-  /** Looks at the files that flags name, and at the directory where they name no other. */
+  /**
+   * Checks the certificate and key files given by the TLS flags. Checks the TLS directory instead
+   * unless both files are given.
+   */
   async checkNamed({ directory = ".", caFile, certificateFile, keyFile }: TlsFiles): Promise<void> {
     if (certificateFile === undefined || keyFile === undefined) {
       return await this.checkDirectory(directory).catch((error) => this.#keep(directory, error));
@@ -54,7 +59,10 @@ export class CredentialChecks {
     await this.#checkFiles(caFile ?? `${directory}/ca.crt`, [pair]);
   }
 
-  /** Looks at all that a directory holds. Rejects with a FileError where there is none. */
+  /**
+   * Checks all known TLS files in a directory. Rejects with a `FileError` if the directory cannot
+   * be listed.
+   */
   async checkDirectory(directory: string): Promise<void> {
     const names = await (await this.#context.runtime()).files.readDirectory(directory);
     const pairs = PAIRS.filter(([name]) => names.some((one) => one.startsWith(`${name}.`)))
@@ -69,7 +77,10 @@ export class CredentialChecks {
     }
   }
 
-  /** Looks at certificates with their keys, and at the authorities that they are to trust. */
+  /**
+   * Checks a CA file, then each certificate and key against it. Returns the CA certificates, or
+   * null if the CA file is unusable.
+   */
   async #checkFiles(ca: string, pairs: readonly Pair[]): Promise<Certificate[] | null> {
     const trusted = await this.#read(ca, "certificate", parseCertificates);
     if (trusted !== null) {
@@ -88,7 +99,9 @@ export class CredentialChecks {
     return trusted;
   }
 
-  /** Looks at one file, whatever it is. */
+  /**
+   * Checks a single file, which may contain a private key, CA certificates or a leaf certificate.
+   */
   async checkFile(path: string): Promise<void> {
     const { name, nowMs } = { name: baseName(path), nowMs: this.#nowMs };
     const content = await this.#context.host.files.read(path);
@@ -108,7 +121,7 @@ export class CredentialChecks {
     );
   }
 
-  /** Looks at what a node shows to whoever dials it. */
+  /** Connects to a node and checks the certificate chain that it presents. */
   async checkServer(
     address: HostAndPort,
     { name, files }: { readonly name: string; readonly files: TlsFiles | undefined },
@@ -140,14 +153,17 @@ export class CredentialChecks {
     this.found.push(...await judgeCertificate(shown, trusted, options));
   }
 
-  /** What this side can show; null where that cannot be used, which is judged elsewhere. */
+  /**
+   * Loads the client's own credentials. Returns null if they are unusable, because the file checks
+   * report that problem.
+   */
   async #readOwn(source: TlsFiles): Promise<TlsOptions | null> {
     const runtime = await this.#context.runtime();
     const credentials = new Credentials(source, { ...runtime, holder: "client" });
     return await credentials.latest().catch(() => null);
   }
 
-  /** What `parse` makes of a file; null where that fails, which is then among what was found. */
+  /** Reads and parses a PEM file. On failure, records a problem and returns null. */
   async #read<T>(path: string, wanted: PemContent, parse: (pem: string) => T): Promise<T | null> {
     try {
       const content = await this.#context.host.files.read(path);
@@ -158,7 +174,7 @@ export class CredentialChecks {
     }
   }
 
-  /** Keeps why a file cannot be used. */
+  /** Records an error from reading or parsing a file as a failed check. */
   #keep(path: string, error: unknown): void {
     if (!(error instanceof Error)) throw error;
     const name = baseName(path);
@@ -179,7 +195,10 @@ export class CredentialChecks {
     }
   }
 
-  /** Whether a key is that of one of these certificates, and whether others may read it. */
+  /**
+   * Checks that the private key matches one of the certificates in `of`, and that other users
+   * cannot read the key file.
+   */
   async #checkKey(path: string, of: readonly Certificate[] | null, file: string): Promise<void> {
     const key = await this.#read(path, "private key", readPrivateKey);
     if (key === null) return;

@@ -1,8 +1,8 @@
 /**
- * The issuing of authorities, and of the certificates that they sign.
+ * Creates CA certificates, and issues node and client certificates.
  *
- * Keys are those of P-256, which every runtime signs with fastest. The fields are what
- * `openssl verify -x509_strict` wants to see.
+ * New keys use the curve P-256, for which signing is fastest on every runtime. The certificates
+ * have all the extensions that `openssl verify -x509_strict` requires.
  *
  * @module
  */
@@ -24,46 +24,45 @@ import {
 
 const CURVE = { name: "ECDSA", namedCurve: "P-256" };
 
-/** The clocks of other machines may be late. */
+/** Certificates are backdated by this much, so that hosts with a slow clock accept them. */
 const CLOCK_TOLERANCE_MS = 3_600_000;
 
-/** Who signs. */
+/** A CA certificate with its private key. */
 export interface Authority {
   readonly certificate: Certificate;
   readonly key: PrivateKeyForms;
 }
 
-/** The subject of a certificate. */
 export interface Subject {
   readonly name: string;
   readonly cluster: string;
   readonly units: readonly string[];
 }
 
-/** When a certificate is valid. */
+/** A validity period that starts at `nowMs` and lasts `validMs`. */
 export interface Validity {
   readonly nowMs: number;
   readonly validMs: number;
 }
 
-/** What a certificate is to say. */
+/** The contents of a certificate to issue. */
 export interface CertificateOrder extends Subject, Validity {
-  /** DNS names and IP addresses; none for a client. */
+  /** The DNS names and IP addresses for the subject alternative names. Empty for a client. */
   readonly hosts: readonly string[];
-  /** Whether it is for a node, which takes connections. */
+  /** True for a node certificate, which must also allow TLS server authentication. */
   readonly isForServers: boolean;
-  /** The key that it is about (SPKI). */
+  /** The holder's public key in SPKI format. */
   readonly publicKey: Uint8Array;
 }
 
-/** A new private key, as PEM. */
+/** Generates a P-256 private key, and returns it as PKCS #8 PEM. */
 export async function newPrivateKey(): Promise<string> {
   const { privateKey } = await crypto.subtle.generateKey(CURVE, true, ["sign", "verify"]);
   const content = await crypto.subtle.exportKey("pkcs8", privateKey);
   return `${PemConverter.encode(content, "PRIVATE KEY")}\n`;
 }
 
-/** A new authority of a cluster, which signs itself. */
+/** Creates a self-signed CA certificate for a cluster. */
 export function createAuthority(
   key: PrivateKeyForms,
   cluster: string,
@@ -73,7 +72,10 @@ export function createAuthority(
   return signSelf(key, { subject, algorithm: CURVE, validity });
 }
 
-/** The same authority for longer: what it has signed stays valid. */
+/**
+ * Reissues a CA certificate with a new validity period. The key and subject stay the same, so
+ * existing certificates remain valid.
+ */
 export function renewAuthority(
   { certificate, key }: Authority,
   validity: Validity,
@@ -107,7 +109,7 @@ async function signSelf(
   return new Certificate(made.rawData);
 }
 
-/** A certificate by `authority`, which is valid no longer than that is. */
+/** Issues a certificate signed by the given CA. The certificate expires no later than the CA. */
 export async function issueCertificate(
   { certificate, key }: Authority,
   order: CertificateOrder,
@@ -145,7 +147,10 @@ function subjectOf({ name, cluster, units }: Subject): Record<string, string[]>[
   return [...organization, ...units.map((unit) => ({ OU: [unit] })), { CN: [name] }];
 }
 
-/** What signs with a key of any kind that Web Cryptography knows. */
+/**
+ * Imports a private key for signing, and returns it with the signing algorithm. Supports any key
+ * type that Web Crypto can sign with.
+ */
 async function signing(
   { pkcs8 }: PrivateKeyForms,
   keyAlgorithm: Algorithm,
@@ -161,12 +166,13 @@ async function signing(
   return { signingKey, signingAlgorithm };
 }
 
-/** The bytes as Web Cryptography takes them: not those of a memory that threads share. */
+/**
+ * Copies the bytes into a plain `ArrayBuffer`, because Web Crypto does not accept shared memory.
+ */
 function asSource(bytes: Uint8Array): Uint8Array<ArrayBuffer> {
   return new Uint8Array(bytes);
 }
 
-/** Whether a host is an IP address. */
 function isAddress(host: string): boolean {
   return host.includes(":") || /^\d+(?:\.\d+){3}$/.test(host);
 }

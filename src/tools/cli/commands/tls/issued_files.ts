@@ -1,7 +1,9 @@
 /**
- * The directories of an authority, of nodes and of clients: what is there already, and what is
- * written. Nothing is replaced unless the user says so. A renewed certificate keeps its key, so
- * that one file changes, in one step: whoever reads meanwhile always finds a pair that fits.
+ * Reads and writes the TLS directories of CAs, nodes and clients. Existing files are replaced only
+ * with `--renew`.
+ *
+ * By default a renewed certificate keeps its private key. Only the certificate file then changes,
+ * atomically, so a concurrent reader always finds a matching certificate and key.
  *
  * @module
  */
@@ -24,31 +26,33 @@ import {
   type Validity,
 } from "./issue_certificate.ts";
 
-/** A node can always be reached from its own machine. */
+/** Added to every node certificate, so that the node can always be reached from its own host. */
 const OWN_HOSTS = ["localhost", "127.0.0.1", "::1"];
 
-/** What is written, and where. */
 export interface IssueOptions extends Validity {
-  /** The directory that is written to. */
+  /** The output directory. */
   readonly out: string;
-  /** Whether what is there is made anew. */
+  /** True to replace an existing certificate. False to create the first certificate. */
   readonly renew: boolean;
 }
 
-/** Whom a certificate is for. What is left out is that of the one before, where there is one. */
+/**
+ * The node or client to issue a certificate to. On renewal, omitted fields are copied from the
+ * previous certificate.
+ */
 export interface Holder {
   /** The common name. */
   readonly name: string;
-  /** What the files are called. */
+  /** The kind of holder, which is also the base name of the files, as in `node.crt`. */
   readonly kind: "node" | "client";
   readonly hosts?: readonly string[] | undefined;
   readonly role?: string | undefined;
   readonly cluster?: string | undefined;
-  /** Whether a renewed certificate gets another key. */
+  /** True to generate a new private key on renewal. */
   readonly newKey: boolean;
 }
 
-/** What a file holds, or null where there is none. */
+/** Returns the contents of a file, or null if it does not exist. */
 async function readIfThere(files: UserFiles, path: string): Promise<Uint8Array | null> {
   try {
     return await files.read(path);
@@ -66,7 +70,10 @@ function keyIn(content: Uint8Array, path: string): PrivateKeyForms {
   return readPrivateKey(readPem(content, { path, wanted: "private key" }));
 }
 
-/** The certificates that are to be renewed, null where there must be none. */
+/**
+ * Returns the existing certificates with `renew`, and null without it. Throws if there is nothing
+ * to renew, or if a file would be overwritten without `renew`.
+ */
 async function readBefore(
   files: UserFiles,
   kind: string,
@@ -96,7 +103,10 @@ async function readBefore(
   });
 }
 
-/** An authority in its directory, and whom those that it signs are to trust. */
+/**
+ * Reads a CA's certificate and key. `trusted` holds all certificates in `ca.crt`, which the CA's
+ * nodes and clients must trust.
+ */
 async function readAuthority(
   files: UserFiles,
   directory: string,
@@ -125,9 +135,9 @@ async function readAuthority(
 }
 
 /**
- * Whom a node or client is to trust besides those that its directory names already; null where it
- * names them all. What it trusted before it goes on to trust, so that one authority can take the
- * place of another.
+ * Returns the certificates to write to the `ca.crt` of a node or client, or null if that file
+ * already contains all of `wanted`. On renewal, previously trusted CAs stay in the file, so that
+ * the CA can be rotated without downtime.
  */
 async function newlyTrusted(
   files: UserFiles,
@@ -152,7 +162,10 @@ async function newlyTrusted(
   );
 }
 
-/** Makes an authority, or renews it: all that it has signed stays valid. */
+/**
+ * Creates or renews a CA, and writes its files. Certificates that the CA has issued stay valid
+ * after a renewal.
+ */
 export async function writeAuthority(
   files: UserFiles,
   cluster: string,
@@ -165,7 +178,8 @@ export async function writeAuthority(
     const key = await newPrivateKey();
     trusted = [await createAuthority(readPrivateKey(key), cluster, options)];
     await files.makeDirectory(out);
-    // No node needs it, and whoever has it makes operators.
+    // Keep the CA key private to the current user. Nodes do not need it, and anyone who has it can
+    // issue operator certificates.
     await files.replace(`${out}/ca.key`, key, { isPrivate: true, staysOwn: true });
   } else {
     const authority = await readAuthority(files, out);
@@ -176,7 +190,9 @@ export async function writeAuthority(
   return resultOf(trusted[0]!, { out, written: ["ca.crt", ...before === null ? ["ca.key"] : []] });
 }
 
-/** Makes a certificate by the authority in `ca`, or renews it. */
+/**
+ * Issues or renews a certificate with the CA in the directory `ca`, and writes the holder's files.
+ */
 export async function writeCertificate(
   files: UserFiles,
   { ca, ...options }: IssueOptions & { readonly ca: string },
@@ -245,7 +261,7 @@ function pemOf(certificates: readonly Certificate[]): string {
   return certificates.map(({ pem }) => pem).join("");
 }
 
-/** What is said of a certificate that was written. */
+/** Returns the command output for a certificate that was written. */
 function resultOf(
   certificate: Certificate,
   { out, written }: { readonly out: string; readonly written: readonly string[] },

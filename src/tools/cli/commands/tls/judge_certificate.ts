@@ -1,6 +1,6 @@
 /**
- * The judgement of certificates and keys, as nodes and clients will make it: whom they name,
- * whether the other side would trust them, and for how long.
+ * Checks certificates and keys by the rules that nodes and clients apply: the holder's identity,
+ * the allowed usage, the chain of trust and the validity period.
  *
  * @module
  */
@@ -23,29 +23,34 @@ import { ExitCode } from "../../errors/exit_codes.ts";
 import type { Certificate } from "./certificate.ts";
 import { authorityFaults, findChain } from "./certificate_chain.ts";
 
-/** Shorter keys are refused by the runtimes. */
+/** The runtimes reject shorter RSA keys. */
 const RSA_BITS_MIN = 2048;
 
-/** The keys that all runtimes take, as {@linkcode describeKey} calls them. */
+/** Matches the key types that all runtimes support, as formatted by {@linkcode describeKey}. */
 const KEY_KINDS = /^(?:RSA with|ECDSA P-|Ed25519$)/;
 
-/** What a certificate is judged by. */
 export interface JudgeOptions {
-  /** What it is called in the checks, such as `node.crt`. */
+  /** The label of the check results, such as `node.crt`. */
   readonly name: string;
   readonly nowMs: number;
-  /** What it is for; unless told, that is read from it. */
+  /** The expected holder of the certificate. Default: derived from the certificate. */
   readonly holder?: "node" | "client" | undefined;
-  /** Where the node that showed it was reached. */
+  /**
+   * The address of the node that presented the certificate. If set, the certificate must be valid
+   * for this host.
+   */
   readonly address?: Address | undefined;
 }
 
-/** Something for which the other side would refuse the connection. */
+/** Returns a failed check for a problem that would make a peer reject the connection. */
 function refusal(name: string, message: string, ...fix: readonly string[]): Check {
   return problem(name, { message, fix, exit: ExitCode.denied });
 }
 
-/** Whom a certificate names, as nodes read it. */
+/**
+ * Describes the identity that nodes derive from the certificate: one node, any node on a host, or a
+ * client with its role.
+ */
 function describeHolder(certificate: Certificate): string {
   const { commonName, organization, hosts, isForServers } = certificate;
   const id = nodeNamedBy(certificate);
@@ -58,12 +63,12 @@ function describeHolder(certificate: Certificate): string {
   return `client "${commonName}"${cluster}, ${role}${orNode}`;
 }
 
-/** `364 days left, until 2027-01-31`. */
+/** Returns a text such as `364 days left, until 2027-01-31`. */
 function timeLeft({ expiresAtMs }: Certificate, nowMs: number): string {
   return `${formatTimeLeft(expiresAtMs - nowMs)} left, until ${dayOf(expiresAtMs)}`;
 }
 
-/** How whoever has a certificate gets one that is valid for longer. */
+/** Returns advice on how to renew the certificate. */
 function renewalOf(certificate: Certificate): string {
   const { commonName, isAuthority } = certificate;
   const node = isAuthority ? null : nodeNamedBy(certificate) ?? hostNamedBy(certificate);
@@ -72,7 +77,7 @@ function renewalOf(certificate: Certificate): string {
     "certificate";
 }
 
-/** Whether a certificate is valid now, and for how long. */
+/** Checks that the certificate is valid now. Returns a warning if it is due for renewal. */
 function judgeTime(
   certificate: Certificate,
   { name, nowMs }: JudgeOptions,
@@ -95,7 +100,7 @@ function judgeTime(
   return isDue ? warning(name, text, [renewalOf(certificate)]) : fine(name, text);
 }
 
-/** What keeps a certificate from being used for what it is there for. */
+/** Returns a failed check for each property that makes the certificate unusable for its holder. */
 function judgeUse(certificate: Certificate, { name, holder, address }: JudgeOptions): Check[] {
   const { hosts, isForServers, isForClients, isAuthority } = certificate;
   const isNode = holder === "node" || nodeNamedBy(certificate) !== null;
@@ -103,7 +108,7 @@ function judgeUse(certificate: Certificate, { name, holder, address }: JudgeOpti
   const kind = describeKey(certificate);
   const { modulusLength = RSA_BITS_MIN } = certificate.keyAlgorithm;
   const purposes = isNode ? "serverAuth and clientAuth" : "clientAuth";
-  /** Whether it is so, what is said, and with what it has to be made anew. */
+  /** Each rule is: true if violated, the error message, and what a reissued certificate needs. */
   const rules: readonly (readonly [boolean, string, string])[] = [
     [
       isAuthority,
@@ -145,10 +150,10 @@ function judgeUse(certificate: Certificate, { name, holder, address }: JudgeOpti
 }
 
 /**
- * Judges the certificate of a node or a client.
+ * Checks the certificate of a node or client: its validity period, its usage and its chain.
  *
- * @param shown The certificate, and those that are shown with it.
- * @param trusted The authorities of the other side; null where they are not known.
+ * @param shown The leaf certificate, followed by any intermediate certificates.
+ * @param trusted The CAs that the peer trusts, or null to skip the chain check.
  */
 export async function judgeCertificate(
   shown: readonly Certificate[],
@@ -160,7 +165,7 @@ export async function judgeCertificate(
   return trusted === null ? checks : [...checks, ...await judgeChain(shown, trusted, options)];
 }
 
-/** Whether the other side would trust a certificate. */
+/** Checks that the certificate has a valid chain to one of the trusted CAs. */
 async function judgeChain(
   shown: readonly Certificate[],
   trusted: readonly Certificate[],
@@ -181,7 +186,8 @@ async function judgeChain(
   if (fault !== undefined) {
     return [refusal(name, fault, "contact the operator of that certificate authority")];
   }
-  // Those that are trusted were looked at before.
+  // Check the dates of the intermediate CAs only. The trusted CAs are checked by
+  // {@link judgeAuthorities}.
   const times = certificates.slice(1).filter((one) => !trusted.includes(one))
     .map((one) => judgeTime(one, { ...options, name }, `authority "${one.commonName}"`))
     .filter(({ status }) => status !== "ok");
@@ -198,7 +204,7 @@ async function judgeChain(
   return [fine(name, `signed by ${authorities.join(", by ")}, which is trusted`)];
 }
 
-/** Judges the authorities that a node or a client trusts. */
+/** Checks that each trusted certificate is a CA and is currently valid. */
 export function judgeAuthorities(trusted: readonly Certificate[], options: JudgeOptions): Check[] {
   return trusted.map((one) => {
     if (one.isAuthority) return judgeTime(one, options, `authority "${one.commonName}"`);
@@ -210,7 +216,7 @@ export function judgeAuthorities(trusted: readonly Certificate[], options: Judge
   });
 }
 
-/** Judges whether a key is that of one of the certificates in a file. */
+/** Checks that a private key matches one of the certificates from `file`. */
 export function judgeKey(
   { publicKey }: PrivateKeyForms,
   certificates: readonly Certificate[],
@@ -225,7 +231,7 @@ export function judgeKey(
   });
 }
 
-/** `ECDSA P-256`, `RSA with 2048 bits`. */
+/** Returns a text such as `ECDSA P-256` or `RSA with 2048 bits`. */
 function describeKey({ keyAlgorithm: { name, namedCurve, modulusLength } }: Certificate): string {
   if (modulusLength !== undefined) return `RSA with ${modulusLength} bits`;
   return namedCurve === undefined ? name : `${name} ${namedCurve}`;

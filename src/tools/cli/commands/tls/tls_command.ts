@@ -1,6 +1,6 @@
 /**
- * Certificates: `raft tls …`. The library that makes and reads them is loaded by these commands
- * alone.
+ * The `raft tls` commands, which issue and check certificates. The X.509 library is imported
+ * lazily, so that other commands do not load it.
  *
  * @module
  */
@@ -29,13 +29,13 @@ import { tlsFilesOf } from "../../tls_flags.ts";
 
 const DAY_MS = 86_400_000;
 
-/** Where an authority is that nobody named. */
+/** The default directory of the CA. */
 const DIRECTORY_DEFAULT = "tls";
 
-/** What fits into the fields of a subject. */
+/** The X.509 length limit for the common name and the organization. */
 const NAME_CHARACTERS_MAX = 64;
 
-/** The flags of what writes certificates. */
+/** Declares the `--valid` flag, with a default of `days` days. */
 const validity = (days: number) =>
   duration({
     summary: "How long the certificate is valid",
@@ -44,7 +44,7 @@ const validity = (days: number) =>
   });
 const renew = toggle({ summary: "Replace the existing certificate with one that expires later" });
 
-/** The flags of what an authority signs. */
+/** The flags shared by `raft tls issue`, `host` and `client`. */
 const issueSettings = {
   ca: text({
     placeholder: "DIR",
@@ -66,7 +66,7 @@ const issueSettings = {
   newKey: toggle({ summary: "With --renew: also create a new private key" }),
 };
 
-/** Refuses a name that a subject cannot hold. */
+/** Rejects a name that is too long for a certificate subject. */
 function checkName(name: string, what: string): void {
   if ([...name].length <= NAME_CHARACTERS_MAX) return;
   throw new UsageError(`Cannot use "${name}" as ${what}: it is too long`, {
@@ -82,7 +82,10 @@ async function issueOptions(
   return { out, validMs: valid, renew, nowMs: clock.wallMs() };
 }
 
-/** Issues a certificate. `usage` is the command that uses it, without its `--tls-dir` flag. */
+/**
+ * Issues a certificate and writes its files. `usage` is the command to suggest for using the
+ * certificate, without the `--tls-dir` flag.
+ */
 async function issueFor(
   context: CommandContext,
   options: SettingValues<typeof issueSettings>,
@@ -96,7 +99,6 @@ async function issueFor(
   return { ...result, notes: [...result.notes ?? [], use] };
 }
 
-/** `raft tls ca` */
 export const tlsCa = declareCommand({
   name: "tls ca",
   confirms: true,
@@ -132,7 +134,6 @@ export const tlsCa = declareCommand({
   },
 });
 
-/** `raft tls issue ID` */
 export const tlsIssue = declareCommand({
   name: "tls issue",
   confirms: true,
@@ -165,7 +166,6 @@ export const tlsIssue = declareCommand({
   },
 });
 
-/** `raft tls host HOST` */
 export const tlsHost = declareCommand({
   name: "tls host",
   confirms: true,
@@ -202,7 +202,6 @@ export const tlsHost = declareCommand({
   },
 });
 
-/** `raft tls client NAME` */
 export const tlsClient = declareCommand({
   name: "tls client",
   confirms: true,
@@ -248,7 +247,10 @@ export const tlsClient = declareCommand({
   },
 });
 
-/** What there is at the path that the user named, or the address that it is. */
+/**
+ * Checks `target` as a directory, a file or a node address, in that order. Without a target, checks
+ * the files from the TLS flags, or else the default directory.
+ */
 async function checkTarget(
   context: CommandContext,
   checks: CredentialChecks,
@@ -278,7 +280,6 @@ async function checkTarget(
   }
 }
 
-/** `raft tls check` */
 export const tlsCheck = declareCommand({
   name: "tls check",
   summary: "Check certificates: names, role, key, authorities, days left",

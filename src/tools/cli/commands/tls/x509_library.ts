@@ -1,5 +1,5 @@
 /**
- * The library for certificates, imported after the polyfill that it needs.
+ * Re-exports the X.509 library, and ensures that the polyfill that it needs is loaded first.
  *
  * @module
  */

@@ -2,15 +2,15 @@
  * Splits the lines of a transaction into words with the quoting rules of `etcdctl txn`.
  *
  * Unlike in a shell, a quote is special only at the start of a word. An unquoted word ends at the
- * next blank and keeps its quotes and backslashes, so `{"a":1}` is stored unchanged. Double quotes
- * enclose a Go string literal. Single quotes enclose literal text.
+ * next white space and keeps its quotes and backslashes, so `{"a":1}` is stored unchanged. Double
+ * quotes enclose a Go string literal. Single quotes enclose literal text.
  *
  * @module
  */
 import { UsageError } from "../../../../core/config/usage_error.ts";
 import { escapeBytes } from "../../../../base/runtime/escaped_text.ts";
 
-/** A word without its quotes, and the offset in the line after it. */
+/** A parsed word: its unquoted text, and the offset of the first character after it. */
 interface Word {
   readonly text: string;
   readonly end: number;
@@ -24,7 +24,7 @@ export interface CompareWords {
   readonly operand: string;
 }
 
-/** etcdctl splits only at ASCII white space: a no-break space is part of a word. */
+/** etcdctl splits only at ASCII white space, so a no-break space is part of a word. */
 const BLANK = /[ \t\f\r]|$/g;
 const NOT_BLANK = /[^ \t\f\r]|$/g;
 const QUOTE_OR_ESCAPE = /["\\]|$/g;
@@ -42,7 +42,8 @@ const SIMPLE_ESCAPES: Readonly<Record<string, string>> = {
   "v": "\v",
   "\\": "\\",
   '"': '"',
-  // etcdctl rejects the remaining escapes. Files written for earlier releases may contain them.
+  // etcdctl rejects the following escapes. They are accepted because files written for earlier raft
+  // releases may contain them.
   "0": "\0",
   "'": "'",
   "$": "$",
@@ -50,10 +51,11 @@ const SIMPLE_ESCAPES: Readonly<Record<string, string>> = {
 };
 
 /**
- * The words of a step, such as `put KEY VALUE`.
+ * Splits a step, such as `put KEY VALUE`, into words.
  *
- * @param isComplete Whether the given words are a complete step. An unquoted `#` starts a comment
- * only after a complete step, because etcdctl stores the value in `put color #fff`.
+ * @param isComplete Returns true if the words so far form a complete step. An unquoted `#` starts a
+ *   comment only after a complete step, because etcdctl treats `#fff` in `put color #fff` as the
+ *   value.
  */
 export function splitStep(
   line: string,
@@ -69,7 +71,10 @@ export function splitStep(
   return words;
 }
 
-/** The parts of a compare, which a comment may follow. Returns null if the line is malformed. */
+/**
+ * Splits a comparison into its parts, ignoring a trailing comment. Returns null if the line is
+ * malformed.
+ */
 export function splitCompare(line: string): CompareWords | null {
   const [opening, target] = /^(\w+)\([ \t]*/.exec(line) ?? [];
   if (opening === undefined || target === undefined) return null;
@@ -85,7 +90,10 @@ export function splitCompare(line: string): CompareWords | null {
   return { target, key: key.text, relation, operand: operand.text };
 }
 
-/** The offset of the next match. Each pattern also matches the end of the line. */
+/**
+ * Returns the offset of the next match from `start`. There is always a match, because each pattern
+ * also matches the end of the line.
+ */
 function find(pattern: RegExp, line: string, start: number): number {
   pattern.lastIndex = start;
   return pattern.exec(line)!.index;
@@ -98,12 +106,12 @@ function readWord(line: string, start: number): Word {
   return { text: line.slice(start, end), end };
 }
 
-/** In a compare, etcdctl also accepts Go's raw strings in backquotes. */
+/** Reads a word in a comparison. Here etcdctl also accepts Go raw strings in backquotes. */
 function readCompareWord(line: string, start: number): Word {
   return line[start] === "`" ? readLiteral(line, start) : readWord(line, start);
 }
 
-/** The key of a compare, without the closing parenthesis. */
+/** Reads the key of a comparison, up to but not including the closing parenthesis. */
 function readCompareKey(line: string, start: number): Word {
   const word = readCompareWord(line, start);
   const isQuoted = /["'`]/.test(line.charAt(start));

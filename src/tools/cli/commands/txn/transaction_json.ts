@@ -1,7 +1,9 @@
 /**
- * Transactions as JSON: the objects that `KeyValueClient.transaction` takes. Keys and values that
- * are not UTF-8 are base64, with `keyEncoding` or `encoding` beside them; what lets a key go away
- * is `ttlMs` or `leaseId`. The log shows transactions in the same form.
+ * Parses and formats transactions as JSON. The format mirrors the objects that
+ * `KeyValueClient.transaction` accepts. `raft txn` reads this format, and `raft log` prints it.
+ *
+ * A key or value that is not UTF-8 is written as base64, and marked with `keyEncoding` or
+ * `encoding`. The lifetime of a key is set with `ttlMs` or `leaseId`.
  *
  * @module
  */
@@ -28,7 +30,7 @@ import { describeJsonFault } from "../../errors/json_fault.ts";
 import { isJsonObject, type Json, type JsonObject } from "../../format/json.ts";
 import { lifetimeFields } from "../../key_value_requests.ts";
 
-/** Where keys stand. */
+/** The JSON fields whose value is a key or a key prefix. */
 const KEY_FIELDS = ["key", "prefix", "put", "get", "list", "delete", "deletePrefix"];
 
 const COMPARE_FIELDS = [
@@ -42,7 +44,7 @@ const STEP_FIELDS = [
   ...["compare", "then", "else"],
 ];
 
-/** Reads a transaction; throws a {@linkcode UsageError} that says what is wrong. */
+/** Parses a transaction from JSON. Throws a {@linkcode UsageError} if the input is invalid. */
 export function parseTransactionJson(text: string): Transaction {
   let document: Json;
   try {
@@ -82,7 +84,10 @@ function listOf(value: Json | undefined, name: string): readonly Json[] {
   throw new UsageError(`Invalid "${name}": expected a list`);
 }
 
-/** The fields of an object; refuses those that are unknown, as a typing error would do harm. */
+/**
+ * Checks that `document` is an object with only known fields. Unknown fields are rejected, because
+ * ignoring a misspelled field could change what the transaction does.
+ */
 function fieldsOf(document: Json, known: readonly string[]): JsonObject {
   if (!isJsonObject(document)) {
     throw new UsageError(`Cannot use ${JSON.stringify(document)} here: expected an object`);
@@ -99,7 +104,7 @@ function fieldsOf(document: Json, known: readonly string[]): JsonObject {
   return document;
 }
 
-/** The same, with keys and values as bytes. */
+/** Validates an object like {@link fieldsOf}, and decodes its keys and values to bytes. */
 function readBytes(document: Json, known: readonly string[]): Record<string, unknown> {
   const { keyEncoding, encoding, ...fields } = fieldsOf(document, known);
   const read: Record<string, unknown> = { ...fields };
@@ -117,10 +122,10 @@ function readBytes(document: Json, known: readonly string[]): Record<string, unk
   return read;
 }
 
-/** How values are shown; long ones may be cut. */
+/** Converts a value to JSON fields. May truncate a long value. */
 type ShowValue = (value: Uint8Array) => JsonObject;
 
-/** A transaction of the log as a document. */
+/** Converts a transaction from a log entry to JSON. */
 export function transactionFields(transaction: KvTransaction, showValue: ShowValue): JsonObject {
   const { compares, then, else: otherwise } = transaction;
   const steps = (list: readonly KvOperation[]) => list.map((step) => stepFields(step, showValue));
@@ -177,7 +182,10 @@ function rangeFields({ keys, revision, limit, withValues }: KvRange): JsonObject
   };
 }
 
-/** Keys by the field that names one of them or a prefix; any others with the `end` of the wire. */
+/**
+ * Converts a key range to JSON. Uses the field name `one` for a single key, and `prefix` for a
+ * prefix. Any other range uses `one` for its start, plus an `end` field.
+ */
 function keysFields(
   { key, end }: KvKeys,
   { one, prefix }: { readonly one: string; readonly prefix: string },

@@ -1,17 +1,19 @@
 /**
- * Transactions as lines of text:
+ * Parses the text format of `raft txn`:
  *
  * ```
- * if balance/ada = 7           one compare a line; all of them must hold
+ * if balance/ada = 7           one condition per line; all must be true
  * if balance/bob absent
- * then put balance/ada 3       what is done then, in this order
+ * then put balance/ada 3       steps to run, in order, if they are true
  * then put balance/bob 4
- * else get balance/ada         what is done if not
+ * else get balance/ada         steps to run otherwise
  * ```
  *
- * Words are quoted as in `raft shell`. The form of etcdctl is accepted too: compares such as
- * `value("key") = "7"`, an empty line, steps, an empty line, other steps. That form uses etcdctl's
- * quoting (etcdctl_words.ts).
+ * Arguments are quoted as in `raft shell`.
+ *
+ * The format of `etcdctl txn` is also accepted. It has three sections separated by empty lines:
+ * comparisons such as `value("key") = "7"`, success steps and failure steps. That format uses the
+ * quoting rules of etcdctl (etcdctl_words.ts).
  *
  * @module
  */
@@ -40,20 +42,23 @@ import { lifetimeFields } from "../../key_value_requests.ts";
 
 type Words = readonly string[];
 
-/** The parts of a transaction, while it is read. */
+/** A mutable transaction that the parser fills line by line. */
 interface Parts {
   readonly compare: Compare[];
   readonly then: TransactionStep[];
   readonly else: TransactionStep[];
 }
 
-/** Reads a transaction; throws a {@linkcode UsageError} that names the line. */
+/**
+ * Parses a transaction in either text format. Throws a {@linkcode UsageError} with the line number
+ * if the input is invalid.
+ */
 export function parseTransactionText(text: string): Transaction {
   const parts: Parts = { compare: [], then: [], else: [] };
   const lines = text.split(/\r?\n/);
   const first = lines.find((line) => /^\s*[^\s#]/.test(line)) ?? "";
   const isOurs = /^\s*(if|then|else)\s/.test(first);
-  // In the form of etcdctl an empty line begins the next part.
+  // The current section of the etcdctl format. Each empty line starts the next section.
   let part = 0;
   for (const [position, line] of lines.entries()) {
     try {
@@ -88,7 +93,10 @@ function addEtcdctlLine(parts: Parts, part: number, line: string): void {
     );}
 }
 
-/** What a compare may name, in the words of the command line and of etcdctl. */
+/**
+ * Maps the names of numeric comparison targets, in both raft and etcdctl spelling, to fields of
+ * `Compare`.
+ */
 const NUMBERS = {
   revision: "revision",
   mod: "revision",
@@ -195,14 +203,14 @@ function parseEtcdctlStep(line: string): TransactionStep {
   return parseStep(words[0] === "put" ? withDecimalLeaseId(words) : words);
 }
 
-/** Whether a step has all its operands. Flags and their values do not count. */
+/** True if the step has all its operands. Flags and their values do not count as operands. */
 function isCompleteStep([name, ...words]: Words): boolean {
   if (name === "put") return readFlags(withDecimalLeaseId(words), PUT).operands.length >= 2;
   const flags: Settings = name === "del" ? DELETE : GET;
   return readFlags(words, flags).operands.length >= 1;
 }
 
-/** The words of a `put` step, with the value of `--lease` in decimal. */
+/** Returns the arguments of a `put` step, with the value of `--lease` converted to decimal. */
 function withDecimalLeaseId(words: Words): Words {
   const flagsEnd = words.includes("--") ? words.indexOf("--") : words.length;
   return words.map((word, at) => {
@@ -248,7 +256,10 @@ function parseStep([name, ...words]: Words): TransactionStep {
   }
 }
 
-/** The flags of a step, and as many other words as its usage has. */
+/**
+ * Parses the flags and operands of a step. Throws unless the number of operands matches `usage`,
+ * such as `put KEY VALUE`.
+ */
 function parseWords<S extends SettingShape>(
   words: Words,
   group: Settings<S>,

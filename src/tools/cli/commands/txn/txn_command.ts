@@ -1,5 +1,5 @@
 /**
- * `raft txn`: reads and changes several keys at once.
+ * `raft txn`: reads and changes several keys in one atomic transaction.
  *
  * @module
  */
@@ -30,7 +30,7 @@ import { readAllLines, standardInputOf } from "../../terminal.ts";
 import { parseTransactionJson } from "./transaction_json.ts";
 import { parseTransactionText } from "./transaction_text.ts";
 
-/** The transaction in a file, or on standard input. */
+/** Reads and parses a transaction from `file`, or from standard input if `file` is `-`. */
 async function readTransaction(context: CommandContext, file: string): Promise<Transaction> {
   const { host, isInShell } = context;
   const isInput = file === "-";
@@ -46,7 +46,8 @@ async function readTransaction(context: CommandContext, file: string): Promise<T
     ? standardInputOf(host, ["pass a file name, or redirect standard input: raft txn < FILE"])
     : host.files.chunks(file);
   const words = (await readAllLines(pieces)).join("\n");
-  // An empty transaction does nothing and succeeds: whoever lost its words has to hear of it.
+  // Reject empty input. An empty transaction would succeed, and hide a failure of the script that
+  // should have produced the input.
   if (words.trim() === "") {
     const source = isInput ? "standard input" : `"${file}"`;
     throw new UsageError(`Cannot read a transaction: ${source} is empty`, {
@@ -58,11 +59,14 @@ async function readTransaction(context: CommandContext, file: string): Promise<T
     : parseTransactionText(words);
 }
 
-/** What a step answered, as a document and as lines for people. */
+/** The result of one step, formatted as JSON and as text lines. */
 interface Described {
   readonly document: JsonObject | null;
   readonly lines: readonly string[];
-  /** Those that do more than confirm; all unless told. */
+  /**
+   * The lines that contain data and not just a confirmation. They are printed even with `--quiet`.
+   * Default: all of `lines`.
+   */
   readonly asked?: readonly string[];
 }
 
@@ -77,7 +81,7 @@ function describeSteps(
   return results.map((result, place) => describeStep(steps[place]!, result));
 }
 
-/** The type of a result is that of its step. */
+/** Formats the result of a step. The kind of `step` determines the type of `result`. */
 function describeStep(step: TransactionStep, result: unknown): Described {
   if ("put" in step) {
     const { created, previous } = result as PutStepResult;
@@ -119,7 +123,6 @@ function entryLine({ key, value }: KvEntry): string {
   return `${printable(key)} = ${printable(value)}`;
 }
 
-/** `raft txn [FILE]` */
 export const txn = declareCommand({
   name: "txn",
   confirms: true,

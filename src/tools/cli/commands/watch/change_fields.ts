@@ -1,6 +1,6 @@
 /**
- * A change of a key in all its forms: a document, a line for people, and what a program gets that
- * reacts to it.
+ * Formats a key change for `raft watch`: as JSON, as a text line, or as the input of a command that
+ * runs for each change.
  *
  * @module
  */
@@ -11,10 +11,13 @@ import { formatJson, type JsonObject } from "../../format/json.ts";
 
 const WORDS = { put: "put", delete: "del", expire: "expire" } as const;
 
-/** Linux refuses a variable of 128 KiB, its name included. */
+/**
+ * The size limit for an environment variable's value. Linux limits each variable to 128 KiB,
+ * including its name.
+ */
 const VARIABLE_BYTES_MAX = 127 * 1024;
 
-/** The document of a change; `previous` is there where it was asked for. */
+/** Returns a change as JSON. The `previous` field is included only if `withPrevious` is true. */
 export function changeDocument(change: KvChange, withPrevious: boolean): JsonObject {
   const { op, key, value, revision, createRevision, version, leaseId, previous } = change;
   const before = previous && { ...valueFields(previous.value), revision: previous.revision };
@@ -29,14 +32,16 @@ export function changeDocument(change: KvChange, withPrevious: boolean): JsonObj
   };
 }
 
-/** A change for people. */
 export function changeLine({ op, key, value, revision, previous }: KvChange): string {
   const now = op === "put" ? `  ${printable(value)}` : "";
   const was = previous === null ? "" : `  (was ${printable(previous.value)})`;
   return `${revision}  ${WORDS[op].padEnd(6)}  ${printable(key)}${now}${was}`;
 }
 
-/** What a program finds in its environment, and reads as one line of JSON. */
+/**
+ * Returns the environment variables and the standard input (one line of JSON) for the command that
+ * runs for a change.
+ */
 export function changeInput(change: KvChange, withPrevious: boolean): {
   readonly environment: Readonly<Record<string, string | undefined>>;
   readonly input: Uint8Array;
@@ -53,7 +58,11 @@ export function changeInput(change: KvChange, withPrevious: boolean): {
   };
 }
 
-/** Bytes as a variable; undefined where they cannot be one: a program that uses it then fails. */
+/**
+ * Converts bytes to the value of an environment variable. Returns undefined if they are too long,
+ * contain a NUL byte or are not UTF-8. The variable is then unset, so the command never sees an
+ * altered value.
+ */
 function variableOf(bytes: Uint8Array): string | undefined {
   if (bytes.length > VARIABLE_BYTES_MAX || bytes.includes(0)) return undefined;
   return toText(bytes) ?? undefined;

@@ -1,5 +1,6 @@
 /**
- * The printer of the changes that `raft watch` gets.
+ * The interface for handling the changes that `raft watch` receives, and the two handlers that
+ * output them.
  *
  * @module
  */
@@ -10,23 +11,29 @@ import type { ItemPrinter } from "../../format/item_printer.ts";
 import { type JsonObject, NoSuchFieldError, readField } from "../../format/json.ts";
 import { changeDocument, changeLine } from "./change_fields.ts";
 
-/** What is done with the changes of a watch; only one that runs programs has any to stop. */
+/**
+ * Handles the changes of a watch. The optional methods are needed only by a handler that runs child
+ * processes (change_runner.ts).
+ */
 export interface ChangeReaction {
-  /** Whether no more changes are wanted. */
+  /** True if the handler accepts no more changes, so the watch should end. */
   readonly isOver: boolean;
-  /** Takes a change; resolves when the next one may come. */
+  /** Handles a change. Resolves when the handler is ready for the next change. */
   take(change: KvChange): Promise<void>;
-  /** The watch was cut short: nothing goes on that only the next change would have ended. */
+  /**
+   * Called if the watch ends early. Stops any child process that would otherwise run until the next
+   * change.
+   */
   breakOff?(): void;
-  /** There will be no more; resolves when all is done that was begun. */
+  /** Called after the last change. Resolves after all pending work has finished. */
   end(): Promise<CommandResult>;
-  /** Begins nothing more: somebody wants it to end. */
+  /** Called on a stop signal. The handler must not start any new work. */
   stop?(): void;
-  /** Leaves nothing behind: this process ends at once. */
+  /** Kills any child process, because this process is about to exit immediately. */
   kill?(): void;
 }
 
-/** Every field that a change may have. */
+/** A sample change with every possible field, used to validate `--field`. */
 const ALL_FIELDS: JsonObject = {
   op: "put",
   key: "",
@@ -40,7 +47,7 @@ const ALL_FIELDS: JsonObject = {
   previous: { value: "", encoding: "", revision: 1 },
 };
 
-/** Prints changes; those that come together share a write. */
+/** Prints changes as they arrive. Changes that arrive together are batched into one write. */
 export class ChangePrinter implements ChangeReaction {
   readonly #clock: Clock;
   readonly #withPrevious: boolean;
@@ -49,7 +56,7 @@ export class ChangePrinter implements ChangeReaction {
   #isFlushDue = false;
   #failure: unknown = null;
 
-  /** Creates the printer; refuses a field that no change has. */
+  /** Throws if `--field` names a field that no change can have. */
   constructor(context: CommandContext, clock: Clock, withPrevious: boolean) {
     const { field } = context.globals;
     if (field !== undefined) readField(ALL_FIELDS, field);
@@ -59,12 +66,14 @@ export class ChangePrinter implements ChangeReaction {
     this.#hadReader = !this.#items.isAbandoned;
   }
 
-  /** Whether nobody reads any more; who never had a reader waits for something to come. */
+  /**
+   * True if the reader has closed the output. Stays false if the output had no reader from the
+   * start, because the watch is then used only to wait for a change.
+   */
   get isOver(): boolean {
     return this.#hadReader && this.#items.isAbandoned;
   }
 
-  /** Takes a change; resolves when the next one may come. */
   async take(change: KvChange): Promise<void> {
     if (this.#failure !== null) throw this.#failure;
     this.#items.add({
@@ -77,7 +86,6 @@ export class ChangePrinter implements ChangeReaction {
     this.#clock.defer(() => this.#flush().catch((error: unknown) => this.#failure = error));
   }
 
-  /** Prints what was taken. */
   async end(): Promise<CommandResult> {
     await this.#flush();
     return { document: {}, isPrinted: true };
@@ -88,31 +96,27 @@ export class ChangePrinter implements ChangeReaction {
     try {
       await this.#items.flush();
     } catch (error) {
-      // Not every change has every field.
+      // Ignore a missing `--field` value, because not every change has every field.
       if (!(error instanceof NoSuchFieldError)) throw error;
     }
   }
 }
 
-/** Collects changes into one document. */
+/** Collects all changes, and returns them as one JSON document at the end. */
 export class ChangeCollector implements ChangeReaction {
-  /** It takes all. */
   readonly isOver = false;
   readonly #changes: JsonObject[] = [];
   readonly #withPrevious: boolean;
 
-  /** Creates one without changes. */
   constructor(withPrevious: boolean) {
     this.#withPrevious = withPrevious;
   }
 
-  /** Takes a change. */
   take(change: KvChange): Promise<void> {
     this.#changes.push(changeDocument(change, this.#withPrevious));
     return Promise.resolve();
   }
 
-  /** The document. */
   end(): Promise<CommandResult> {
     return Promise.resolve({ document: { changes: this.#changes } });
   }

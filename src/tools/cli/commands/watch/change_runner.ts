@@ -1,5 +1,6 @@
 /**
- * The runner of a program for the changes of a watch, one at a time.
+ * Runs a command for each change that `raft watch` receives. At most one child process runs at a
+ * time.
  *
  * @module
  */
@@ -11,54 +12,63 @@ import type { CommandResult } from "../../command.ts";
 import { changeInput } from "./change_fields.ts";
 import type { ChangeReaction } from "./change_printer.ts";
 
-/** What becomes of changes that come while the program runs. */
+/**
+ * The ways to handle changes that arrive while the command is running:
+ *
+ * - `queue`: run the command once for each change, in order.
+ * - `latest`: wait for the command to exit, then run it for the newest change only.
+ * - `restart`: terminate the command, then run it for the newest change.
+ */
 export const EXEC_MODES = ["queue", "latest", "restart"] as const;
 
-/** See {@linkcode EXEC_MODES}. */
 export type ExecMode = (typeof EXEC_MODES)[number];
 
-/** How long a program may take to end by SIGTERM before it is killed, in milliseconds. */
+/** The time between SIGTERM and SIGKILL for a child process that does not exit. */
 const STOP_MS = 10_000;
 
-/** Whether the code says that the program never ran: it would not the next time either. */
+/**
+ * True if the exit code means that the command is not executable (126) or was not found (127).
+ * Running it again would not help.
+ */
 export function isUnrunnable(exit: number): boolean {
   return exit === 126 || exit === 127;
 }
 
-/** What a {@linkcode ChangeRunner} needs. */
 export interface ChangeRunnerOptions {
   readonly host: HostProcess;
   readonly clock: Clock;
   readonly command: readonly string[];
   readonly mode: ExecMode;
-  /** Whether the program is told what a key held before. */
+  /** True to include the key's previous value in the command's input. */
   readonly withPrevious: boolean;
-  /** Told how a run has ended that was not stopped. */
+  /** Called with the exit code after each run, unless the runner stopped that run. */
   readonly ended: (exit: number) => void;
 }
 
 export class ChangeRunner implements ChangeReaction {
   readonly #options: ChangeRunnerOptions;
-  /** The change that is next. */
+  /** The change to run the command for next, or null if no change is pending. */
   #next: KvChange | null = null;
   #child: ProcessGroup | null = null;
-  /** It ends because it was asked to, which is nothing to tell. */
+  /**
+   * True if the current child process is being stopped on purpose. Its exit code is then not
+   * reported.
+   */
   #isStopping = false;
   #work: Promise<void> | null = null;
-  /** How the last run has ended. */
+  /** The exit code of the last run that was not stopped. */
   #exit = 0;
 
-  /** Runs nothing yet. */
   constructor(options: ChangeRunnerOptions) {
     this.#options = options;
   }
 
-  /** Whether the program cannot be run at all. */
+  /** True if the command cannot be executed. */
   get isOver(): boolean {
     return isUnrunnable(this.#exit);
   }
 
-  /** Takes a change; resolves when the next one may come. */
+  /** Schedules a run for the change. In `queue` mode, waits for that run to finish. */
   async take(change: KvChange): Promise<void> {
     const { mode } = this.#options;
     this.#next = change;
@@ -67,26 +77,33 @@ export class ChangeRunner implements ChangeReaction {
     if (mode === "queue") await this.#work;
   }
 
-  /** Ends a program that runs until the next change: nobody will know of that. */
+  /**
+   * In `restart` mode, terminates the command. It would otherwise keep running, because no further
+   * change will arrive.
+   */
   breakOff(): void {
     if (this.#options.mode !== "restart") return;
     this.#next = null;
     this.#makeRoom();
   }
 
-  /** Waits until nothing runs, and nothing is to; the exit code is that of the last run. */
+  /**
+   * Waits for the current and pending runs to finish. The result has the exit code of the last run.
+   */
   async end(): Promise<CommandResult> {
     await this.#work;
     return { document: { exit: this.#exit }, exit: this.#exit, isPrinted: true };
   }
 
-  /** Begins no further run; the one that is under way gets the signals of this process. */
+  /**
+   * Drops the pending change. The running command is not signalled here, because this process's
+   * signals are already forwarded to it.
+   */
   stop(): void {
     this.#next = null;
     this.#isStopping = true;
   }
 
-  /** Ends what runs at once. */
   kill(): void {
     this.#child?.signal("SIGKILL");
   }
@@ -104,7 +121,7 @@ export class ChangeRunner implements ChangeReaction {
     this.#work = null;
   }
 
-  /** Asks the program to end, and sees to it that it does. */
+  /** Sends SIGTERM to the child process, and SIGKILL if it has not exited after `STOP_MS`. */
   #makeRoom(): void {
     const child = this.#child;
     if (child === null || this.#isStopping) return;

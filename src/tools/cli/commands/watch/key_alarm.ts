@@ -1,6 +1,6 @@
 /**
- * An alarm that wakes whoever waits for a key: by a watch, and where the cluster knows none, every
- * now and then.
+ * Lets `raft wait` sleep until a key changes. Uses a watch on the key, and falls back to polling if
+ * the watch is unavailable.
  *
  * @module
  */
@@ -10,12 +10,15 @@ import type { Clock } from "../../../../base/runtime/runtime.ts";
 export class KeyAlarm {
   readonly #clock: Clock;
   readonly #watch: KeyValueWatch;
-  /** Whether the watch tells every change. */
+  /** True while the watch is established, so every change will be reported. */
   #isSet = false;
   #hasRung = false;
   #wake = (): void => {};
 
-  /** Begins to listen. It rings when the watch has begun: something may have come before. */
+  /**
+   * Starts reading from the watch. The waiter is also woken once when the watch is established,
+   * because the key may have changed before that.
+   */
   constructor(clock: Clock, watch: KeyValueWatch) {
     this.#clock = clock;
     this.#watch = watch;
@@ -23,8 +26,9 @@ export class KeyAlarm {
   }
 
   /**
-   * Resolves when the key has changed since the last call, at the latest after `leftMs`; after
-   * `pauseMs` where nobody would tell.
+   * Resolves after the key may have changed since the previous call, or after a timeout. The
+   * timeout is `leftMs` while the watch is established, and the polling interval `pauseMs`
+   * otherwise.
    */
   async wait({ pauseMs, leftMs }: { pauseMs: number; leftMs: number }): Promise<void> {
     if (!this.#hasRung) {
@@ -39,7 +43,6 @@ export class KeyAlarm {
     this.#hasRung = false;
   }
 
-  /** Ends the watch. */
   close(): void {
     this.#watch.close();
   }
@@ -51,7 +54,8 @@ export class KeyAlarm {
       this.#ring();
       for await (const _ of this.#watch) this.#ring();
     } catch {
-      // A cluster of an older version, say: who waits looks again and again.
+      // The watch failed, for example because an older cluster does not support watches. Fall back
+      // to polling.
     }
     this.#isSet = false;
     this.#ring();

@@ -1,6 +1,6 @@
 /**
- * `raft wait …`: each looks again and again until what it waits for is there; for a key when that
- * was changed.
+ * The `raft wait` commands. Each polls the cluster until a condition is true. The commands that
+ * wait for a key use a watch, and check again after each change.
  *
  * @module
  */
@@ -34,7 +34,6 @@ import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 import { readOptions } from "../../key_value_requests.ts";
 import { KeyAlarm } from "./key_alarm.ts";
 
-/** `raft wait leader` */
 export const waitLeader = declareCommand({
   name: "wait leader",
   confirms: true,
@@ -55,7 +54,6 @@ export const waitLeader = declareCommand({
   },
 });
 
-/** `raft wait healthy` */
 export const waitHealthy = declareCommand({
   name: "wait healthy",
   confirms: true,
@@ -94,7 +92,6 @@ function verdictText({ verdict, failures }: HealthCheck): string {
   return `${verdict.status}: ${[...verdictFields(verdict).reasons, ...failures].join("; ")}`;
 }
 
-/** `raft wait safe-to-stop [NODE]` */
 export const waitSafeToStop = declareCommand({
   name: "wait safe-to-stop",
   confirms: true,
@@ -135,7 +132,6 @@ export const waitSafeToStop = declareCommand({
   },
 });
 
-/** `raft wait key K[=V]` */
 export const waitKey = declareCommand({
   name: "wait key",
   summary: "Wait until a key exists, or has a given value",
@@ -170,7 +166,6 @@ export const waitKey = declareCommand({
   },
 });
 
-/** `raft wait absent K` */
 export const waitAbsent = declareCommand({
   name: "wait absent",
   confirms: true,
@@ -194,7 +189,6 @@ export const waitAbsent = declareCommand({
   },
 });
 
-/** `raft wait index N` */
 export const waitIndex = declareCommand({
   name: "wait index",
   confirms: true,
@@ -236,14 +230,15 @@ const STATE_TEXTS: Readonly<Record<State, { awaited: string; reached: string }>>
   "gone": { awaited: "to be removed", reached: "is not a member" },
 };
 
-/** What is missing until the member is as wanted; null where nothing is. */
+/** Returns the reason why the member has not reached `state` yet, or null if it has. */
 function missing(membership: Membership, id: NodeId, state: State): string | null {
   const { members, isJoint, commitIndex, witness, spares, applyBehind } = membership;
   const member = members.find((other) => other.id === id);
   if (isJoint && state !== "caught-up") return "a membership change is in progress";
   if (state === "gone") return member === undefined ? null : `node ${id} is still a member`;
   if (member === undefined) return `node ${id} is not a member`;
-  // Beside a witness a drain leaves the vote: who waits for it means that the node is back.
+  // In a cluster with a witness, a drained member keeps its vote. Being a voter therefore does not
+  // show that the node is running again, so also require it to be reachable.
   if (witness !== undefined && !member.reachable) {
     return `node ${id} is not connected to the leader`;
   }
@@ -267,8 +262,9 @@ function missing(membership: Membership, id: NodeId, state: State): string | nul
 }
 
 /**
- * What the member itself reports as missing up to `index`. The leader's view is not enough: an older
- * node reports nothing to the leader, and a node that has just restarted has not reported yet.
+ * Queries the member directly, and returns a message if it has not yet applied the log up to
+ * `index`. The leader's view is not enough, because older versions do not report their applied
+ * index, and a restarted node may not have reported it yet.
  */
 async function unapplied(
   context: CommandContext,
@@ -282,7 +278,6 @@ async function unapplied(
   return `node ${id} has applied ${own.appliedIndex} of ${index} entries`;
 }
 
-/** `raft wait member ID STATE` */
 export const waitMember = declareCommand({
   name: "wait member",
   confirms: true,
@@ -302,7 +297,8 @@ export const waitMember = declareCommand({
   }),
   async run(context, { arguments: { id, state } }) {
     const cluster = await context.cluster();
-    // Fixed at its first use, because under load a follower is always a few entries behind.
+    // The index that the member must apply. It is set only once, because under load a follower is
+    // always a few entries behind the commit index.
     let index: Index | undefined;
     return waitUntil(context, {
       what: `node ${id} ${STATE_TEXTS[state].awaited}`,
@@ -319,24 +315,25 @@ export const waitMember = declareCommand({
   },
 });
 
-/** The pause between two looks: short at first, then longer. */
+/** The pause between checks starts at this value, and doubles up to `PAUSE_MS_MAX`. */
 const PAUSE_MS_MIN = 50;
 const PAUSE_MS_MAX = 500;
 
-/** What one look found: the result, or what is missing still. */
+/**
+ * The outcome of one check: the command's result, or the reason why the condition is not true yet.
+ */
 type Look = { readonly result: CommandResult } | { readonly missing: string };
 
-/** What to wait for. */
 interface WaitOptions {
-  /** In words, for the message: `a leader`. */
+  /** Describes the condition in messages, such as `a leader`. */
   readonly what: string;
-  /** Looks once; a RaftError counts as "not yet". */
+  /** Checks the condition once. A `RaftError` other than `DeniedError` counts as "not yet". */
   readonly look: () => Promise<Look>;
-  /** Tells when it may be there; without one it is looked for every now and then. */
+  /** Opens a watch whose events trigger the next check. If omitted, the condition is polled. */
   readonly watch?: () => KeyValueWatch;
 }
 
-/** Looks once; an error that may pass is what is missing. */
+/** Runs one check. Treats a transient error as "not yet", with the error message as the reason. */
 async function lookOnce(look: () => Promise<Look>): Promise<Look> {
   try {
     return await look();
@@ -350,10 +347,8 @@ async function lookOnce(look: () => Promise<Look>): Promise<Look> {
 }
 
 /**
- * Looks again and again until it is there; exit code 4 where the deadline passes first.
- *
- * @param context The command, whose deadline counts.
- * @param options What to wait for.
+ * Repeats the check until the condition is true. Fails with exit code 4 if the command's deadline
+ * passes first.
  */
 async function waitUntil(
   context: CommandContext,
@@ -370,7 +365,8 @@ async function waitUntil(
       if (context.signal.aborted) throw new CommandFailure("stopped", { exit: ExitCode.condition });
       context.detail(`not yet: ${seen.missing}`);
       context.waitsFor(what, seen.missing);
-      // The last look may have failed for lack of time alone: then the one before it says more.
+      // The last check may fail only because little time was left. Keep the more useful reason from
+      // the check before it.
       const leftMs = context.remainingMs() - PAUSE_MS_MIN;
       if ((!isLast && leftMs > 0) || missing === "") missing = seen.missing;
       if (leftMs <= 0) throw notInTime(context, what, missing);

@@ -1,5 +1,5 @@
 /**
- * `raft watch`: what becomes of keys, as lines or as runs of a program.
+ * `raft watch`: prints each change to the watched keys, or runs a program for each change.
  *
  * @module
  */
@@ -55,7 +55,7 @@ const watchOptions = settings({
 
 type WatchFlags = SettingValues<(typeof watchOptions)["shape"]>;
 
-/** What has to hold in the end. */
+/** The condition of `--until KEY=VALUE`: the watch ends when the key has this value. */
 interface Goal {
   readonly key: Uint8Array;
   readonly value: Uint8Array;
@@ -72,7 +72,7 @@ function goalOf(until: string | undefined): Goal | null {
   return { key: keyBytes(until.slice(0, at)), value: toBytes(until.slice(at + 1)) };
 }
 
-/** Begins to watch the keys that were named. */
+/** Validates the flags, and starts a watch on a key, a range or a prefix. */
 function openWatch(
   keyValue: KeyValueAccess,
   { key, flags, options }: {
@@ -101,7 +101,10 @@ function openWatch(
   return keyValue.watch(keyBytes(key), all);
 }
 
-/** Whether the goal was reached before the first change that the watch will tell. */
+/**
+ * True if the key already had the `--until` value before the first change that the watch will
+ * deliver.
+ */
 async function isReached(
   context: CommandContext,
   { keyValue, watch, goal }: {
@@ -116,12 +119,15 @@ async function isReached(
 }
 
 /**
- * How a watch has ended: what was asked for has come, nobody wants more changes, or somebody or the
- * time has ended it.
+ * The reason why a watch ended:
+ * - `met`: `--count` or `--until` was satisfied.
+ * - `unwanted`: the consumer accepts no more changes, for example because the output pipe was
+ *   closed.
+ * - `ended`: a signal or the timeout closed the watch.
  */
 type Ending = "met" | "unwanted" | "ended";
 
-/** Hands on changes. */
+/** Passes each change to `reaction` until the watch ends, and returns the reason for the end. */
 async function follow(
   watch: KeyValueWatch,
   { count, goal, reaction }: {
@@ -138,13 +144,17 @@ async function follow(
     taken += 1;
     isMet ||= goal !== null && change.op === "put" && isSameBytes(change.key, goal.key) &&
       isSameBytes(change.value, goal.value);
-    // What was there in the beginning is shown to its end.
+    // The revision is 0 while the watch delivers the `--initial` values. Deliver all of those
+    // values, even if one of them already satisfies `--until`.
     if ((isMet && watch.revision > 0) || taken === count) return "met";
   }
   return reaction.isOver ? "unwanted" : "ended";
 }
 
-/** Who watches `flags/` waits for ever. Said beside the watch, which waits for nothing. */
+/**
+ * Suggests `--prefix` if the key looks like a prefix, because `raft watch flags/` would otherwise
+ * wait forever. Runs concurrently, so the watch is not delayed.
+ */
 async function hintAtPrefix(context: CommandContext, key: string): Promise<void> {
   const asked = {
     key: toBytes(key),
@@ -154,18 +164,22 @@ async function hintAtPrefix(context: CommandContext, key: string): Promise<void>
   (await prefixHint(context, asked)).forEach(context.talk);
 }
 
-/** How often it is checked that a watch has a node, in milliseconds. */
+/** Interval between checks that the watch is connected to a node, in milliseconds. */
 const LOOK_MS = 1_000;
-/** After how many checks without one people are told. */
+/** Number of consecutive failed connection checks after which the user is warned. */
 const LOOKS_MAX = 3;
 
-/** Tells people where nothing comes because no node is there, until it is ended. */
+/**
+ * Prints a notice when no node can serve the watch, and another when the watch resumes. Returns a
+ * function that stops the checks.
+ */
 function tellCutOff(context: CommandContext, clock: Clock, watch: KeyValueWatch): () => void {
   let count = 0;
   let hasBegun = false;
   watch.ready().then(() => hasBegun = true, () => {});
   const look = (): void => {
-    // One that has not begun fails where nobody serves it in time.
+    // A watch that has not started yet needs no warning, because it fails if no node accepts it
+    // before the timeout.
     if (hasBegun) tell();
     else if (watch.isCutOff) context.waitsFor("a node to accept the watch");
     timer = clock.setTimer(look, LOOK_MS);
@@ -183,10 +197,13 @@ function tellCutOff(context: CommandContext, clock: Clock, watch: KeyValueWatch)
   return () => clock.clearTimer(timer);
 }
 
-/** Closes the watch at the end of the time that somebody has set for it. */
+/**
+ * Closes the watch when the user's `--timeout` expires. Returns a function that cancels the timer.
+ */
 function limitTime(context: CommandContext, clock: Clock, watch: KeyValueWatch): () => void {
   let forget: (() => void) | null = () => {};
-  // Who serves it has to be found in the same time: that nobody does is an error.
+  // Set the timer only after a node has accepted the watch. If the timeout expires before that, the
+  // command must fail instead of ending normally.
   watch.ready().then(() => {
     if (forget !== null) forget = onTimeOver(context, clock, () => watch.close());
   }, () => {});
@@ -205,13 +222,16 @@ function explainCompacted(error: unknown): never {
       `start at the oldest available revision: --from ${keptFrom}`,
       "or start with the current values: --initial",
     ],
-    // Who runs a program for each change has to begin anew then, and by itself.
+    // Keep exit code 3 even with `-- CMD`, so that a script can detect the compaction and start a
+    // new watch.
     keepsExit: true,
     cause: error,
   });
 }
 
-/** What is done with each change. */
+/**
+ * Creates the consumer of the changes, which runs the program, prints the changes or collects them.
+ */
 async function reactionOf(
   context: CommandContext,
   { command, flags: { previous: withPrevious, execMode: mode = "queue" } }: {
@@ -227,7 +247,7 @@ async function reactionOf(
     };
     return new ChangeRunner({ host, clock, command, mode, withPrevious, ended });
   }
-  // A shell that is given its lines prints one document for each.
+  // If `raft shell` reads its commands from a script, it prints one JSON document per command.
   const isCollected = isInShell && isJson && !host.standardInput.isTerminal;
   if (isCollected) return new ChangeCollector(withPrevious);
   return new ChangePrinter(context, clock, withPrevious);
@@ -250,12 +270,18 @@ function checkProgram(
   }
 }
 
-/** Whether the exit code says that something has come. */
+/**
+ * True if `--count` or `--until` is set, so that the exit code reports whether the condition was
+ * met.
+ */
 function awaitsSomething({ count, until }: WatchFlags): boolean {
   return count !== undefined || until !== undefined;
 }
 
-/** The time is over: that is how it was to end, unless something was waited for. */
+/**
+ * Called after the timeout has expired. Throws if the watch was waiting for `--count` or `--until`.
+ * Without those flags, the timeout is the normal end of the watch.
+ */
 function checkDone({ globals }: CommandContext, flags: WatchFlags): void {
   if (!awaitsSomething(flags)) return;
   const { count, until } = flags;
@@ -270,7 +296,6 @@ function checkDone({ globals }: CommandContext, flags: WatchFlags): void {
   );
 }
 
-/** `raft watch` */
 export const watch = declareCommand({
   name: "watch",
   summary: "Follow changes to keys",
@@ -322,7 +347,8 @@ export const watch = declareCommand({
       onStopSignals(context, stop, () => reaction.kill?.()),
       tellCutOff(context, clock, watch),
       limitTime(context, clock, watch),
-      // A program that is run for each change needs no reader.
+      // Close the watch when the output pipe is closed. This does not apply if the changes go to a
+      // program instead.
       ...(command === undefined ? [context.host.onReaderGone(() => watch.close())] : []),
     ];
     try {
@@ -337,7 +363,8 @@ export const watch = declareCommand({
       const isCut = ending === "unwanted" && command === undefined && awaitsSomething(flags);
       return isCut ? { ...result, exit: BROKEN_PIPE_EXIT } : result;
     } catch (error) {
-      // A program that is left behind would run on beside that of the next watch.
+      // Stop the running program. Otherwise it would run concurrently with the program that the
+      // next `raft watch` starts.
       reaction.breakOff?.();
       await reaction.end();
       explainCompacted(error);
