@@ -1,15 +1,16 @@
 /**
- * The axis along which an incident is drawn and played: its time, with each long gap in which
- * nothing was recorded made short. A *place* on it is counted in milliseconds, too.
+ * The time axis on which an incident is drawn and played back. Long gaps without recorded data are
+ * compressed. Positions on the axis are measured in milliseconds, but differ from the real time
+ * after a compressed gap.
  *
  * @module
  */
 import type { Span } from "../../incident/story/story.ts";
 
-/** A gap takes at most so much of the axis. */
+/** The maximum length of a gap on the axis. Longer gaps are compressed to this length. */
 const GAP_MS = 2_000;
 
-/** How many of the things, which are in the order of time, are not later than `atMs`. */
+/** Returns the number of items whose time is at most `atMs`. The items must be sorted by time. */
 export function countUntil<Thing>(
   things: readonly Thing[],
   atMs: number,
@@ -24,14 +25,14 @@ export function countUntil<Thing>(
   return low;
 }
 
-/** A time and its place. */
+/** A time and the corresponding position on the axis. */
 type Point = readonly [atMs: number, place: number];
 
 export class Axis {
-  /** The gaps that are made short. */
+  /** The time ranges of the compressed gaps. */
   readonly gaps: Span[] = [];
   readonly length: number;
-  /** Between two of them it is even. */
+  /** The mapping between time and position is linear between two consecutive points. */
   readonly #points: Point[] = [[0, 0]];
 
   constructor(recorded: readonly Span[]) {

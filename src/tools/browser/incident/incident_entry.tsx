@@ -1,5 +1,6 @@
 /**
- * The page of an incident. Its story is put into it as data (src/server/pages/story_page.ts).
+ * The entry point of the incident page. src/server/pages/story_page.ts embeds the incident timeline
+ * in the page as JSON.
  *
  * @module
  */

@@ -1,5 +1,6 @@
 /**
- * The page of an incident: the summary, the timeline and the animation, then the details.
+ * The incident page. It shows the summary, the timeline and the cluster animation, followed by the
+ * details.
  *
  * @module
  */
@@ -22,7 +23,7 @@ import { Contents, Moments, Summary } from "./texts.tsx";
 import { Slider, Timeline } from "./timeline.tsx";
 import { type Player, speeds, usePlayer } from "./use_player.ts";
 
-/** A message is on its way for at least so long, for whoever looks. */
+/** The minimum real time for which a message is shown in flight, so that the viewer can see it. */
 const SEEN_MS = 300;
 
 const keys: KeyListProps["keys"] = [

@@ -1,5 +1,5 @@
 /**
- * The picture of a story at one time.
+ * Computes the `Picture` (the nodes and messages to draw) for one point in time of an incident.
  *
  * @module
  */
@@ -13,13 +13,16 @@ import type {
 import type { DrawnMessage, DrawnNode, DrawnRole, Picture } from "../parts/picture.ts";
 import { countUntil } from "./axis.ts";
 
-/** So many of the last entries of a log are drawn. */
+/** The maximum number of entries drawn from the end of each log. */
 export const ENTRIES_MAX = 24;
 
-/** So many messages are drawn at once, and so many before the present are looked at for that. */
+/**
+ * The maximum number of messages drawn at once (votes are exempt), and the maximum number of recent
+ * messages searched to find them.
+ */
 const [MESSAGES_MAX, LOOKED_AT_MAX] = [48, 2_000];
 
-/** What is the matter with a node while such a moment lasts, in a word or two. */
+/** The short label shown on a node while a fault of each kind lasts. */
 export const AILMENTS: Readonly<Partial<Record<MomentKind, string>>> = {
   "ended": "down",
   "stopped": "stopped",
@@ -46,13 +49,12 @@ const ROLES: Readonly<Record<NodeState["role"], DrawnRole>> = {
   unknown: "silent",
 };
 
-/** When a story is looked at. A message is drawn for at least `shownMs`, or nobody would see it. */
+/** The time to draw. Each message stays in flight for at least `shownMs`, so that it is visible. */
 interface Look {
   readonly nowMs: number;
   readonly shownMs: number;
 }
 
-/** Makes the picture. */
 export function pictureOf(story: Story, look: Look): Picture {
   const { nowMs } = look;
   const members = lastUntil(story.members, nowMs) ?? story.members[0];
@@ -101,7 +103,7 @@ function nodeOf(
     const run = termRuns.findLast(({ firstIndex }) => firstIndex <= index);
     return { index, term: run?.term ?? 0, text: "" };
   });
-  // A vote is old news once its term has had a leader, also where that one is gone.
+  // Hide a vote after the candidate has won that term, even if that leader has failed since.
   const isDecided = story.nodes.find((other) => other.id === votedFor)?.states
     .some((state) => state.role === "leader" && state.term === term && state.atMs <= nowMs);
   const isStill = ailment?.kind === "stood_still";
@@ -129,7 +131,7 @@ function messagesOf({ messages }: Story, { nowMs, shownMs }: Look): DrawnMessage
     const [sentMs, from, to, kind, fate] = messages[place]!;
     const arrivesMs = sentMs + Math.max(shownMs, typeof fate === "number" ? fate : 0);
     if (arrivesMs < nowMs || (drawn.length >= MESSAGES_MAX && kind !== "vote")) continue;
-    // One whose arrival nobody has recorded fades as well.
+    // A message with no recorded arrival is drawn as lost too.
     const isLost = typeof fate !== "number";
     drawn.push({ key: `${place}`, from, to, kind, text: kind, sentMs, arrivesMs, isLost });
   }

@@ -1,5 +1,6 @@
 /**
- * The parts of an incident's page that are read: its summary, its moments, and what its file holds.
+ * The text panels of the incident page: the summary, the event list, and the description of the
+ * file's contents.
  *
  * @module
  */
@@ -11,7 +12,10 @@ import { Panel } from "../parts/panel.tsx";
 import { countUntil } from "./axis.ts";
 import type { Player } from "./use_player.ts";
 
-/** The impact and its cause, then the episodes. The list is scrolled to the main episode. */
+/**
+ * Shows the impact and its cause, followed by the episodes (groups of related events). The list is
+ * scrolled to the main episode.
+ */
 export function Summary({ story, play }: Player): JSX.Element {
   const { startsAtMs, headline, verdict, episodes } = story;
   const list = useRef<HTMLDivElement>(null);
@@ -55,7 +59,7 @@ export function Summary({ story, play }: Player): JSX.Element {
   ), [story]);
 }
 
-/** All moments; the last one that has come is marked, and kept in view. */
+/** Lists all events. The latest event before the current time is highlighted and kept in view. */
 export function Moments({ story: { moments, startsAtMs }, nowMs, seek }: Player): JSX.Element {
   const list = useRef<HTMLOListElement>(null);
   const count = countUntil(moments, nowMs, ({ atMs }) => atMs);
@@ -65,7 +69,7 @@ export function Moments({ story: { moments, startsAtMs }, nowMs, seek }: Player)
     const item = all.querySelector<HTMLElement>("[aria-current]");
     const top = (item?.offsetTop ?? 0) - all.scrollTop;
     const isInView = top >= 0 && top + (item?.offsetHeight ?? 0) <= all.clientHeight;
-    // Only the list is scrolled, never the page.
+    // Scroll only the list, never the page.
     if (!isInView) all.scrollTop += top - all.clientHeight / 4;
   }, [count]);
   return useMemo(() => (
@@ -89,7 +93,10 @@ export function Moments({ story: { moments, startsAtMs }, nowMs, seek }: Player)
   ), [moments, count]);
 }
 
-/** What somebody wants to know before they give the file away, or trust it. */
+/**
+ * Explains what the file contains and how accurate it is, so that the user can decide whether to
+ * share it and how far to trust it.
+ */
 export function Contents({ story }: { readonly story: Story }): JSX.Element {
   const { nodes, limits, messages, messagesCount } = story;
   const named = nodes.filter(({ name }) => name !== "");

@@ -1,6 +1,6 @@
 /**
- * The timeline: a lane for each node with who led in which term and what ailed it, and above them
- * the moments and the times in which no write could succeed.
+ * The incident timeline. Each node has a lane that shows its role in each term and its faults. The
+ * rows above the lanes show the events and the periods in which writes were unavailable.
  *
  * @module
  */
@@ -15,17 +15,20 @@ import { AILMENTS } from "./incident_picture.ts";
 import type { Player } from "./use_player.ts";
 
 const [LABEL_PX, TOP_PX, ROLE_PX, AILMENT_PX, FOOT_PX] = [58, 40, 17, 14, 18];
-/** About how wide a letter is, and the room that a time needs. */
+/** The approximate width of one character, and the width reserved for one time label. */
 const [LETTER_PX, TICK_PX] = [6.6, 120];
-/** The slider has so many steps. */
+/** The number of steps of the slider. */
 const STEPS = 1_000;
 
-/** The top of a lane. A large cluster has narrower lanes, so that it fits on the first screen. */
+/**
+ * Returns the y coordinate of the top of a lane. A large cluster has narrower lanes, so that it
+ * fits on the first screen.
+ */
 function laneY({ nodes }: Story, lane: number): number {
   return TOP_PX + lane * (nodes.length > 5 ? 34 : 40);
 }
 
-/** Where a time is drawn; beyond the edges where it is out of view. */
+/** Maps a time to an x coordinate. The result is outside the drawing if the time is not in view. */
 type Scale = (atMs: number) => number;
 
 interface BarProps {
@@ -33,7 +36,7 @@ interface BarProps {
   readonly y: number;
   readonly height: number;
   readonly look: string;
-  /** The first that fits is written into it. */
+  /** Alternative labels, longest first. The first label that fits is drawn in the bar. */
   readonly words: readonly string[];
 }
 
@@ -86,7 +89,7 @@ function barsOfNode({ id, states, runs }: StoryNode, { story }: Player, y: numbe
   ];
 }
 
-/** All that stays as it is while time passes. */
+/** Renders the static part of the timeline, which does not change during playback. */
 function lanes(player: Player, { x, width }: { x: Scale; width: number }): JSX.Element {
   const { story, axis, view } = player;
   const footY = laneY(story, story.nodes.length);
@@ -190,7 +193,7 @@ export function Timeline(player: Player): JSX.Element {
   );
 }
 
-/** The slider over what the timeline shows. */
+/** A slider that seeks within the visible range of the timeline. */
 export function Slider({ story, axis, view: [from, until], nowMs, seek }: Player): JSX.Element {
   const stepMs = (until - from) / STEPS;
   return (

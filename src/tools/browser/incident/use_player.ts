@@ -1,6 +1,6 @@
 /**
- * The player of a story: where it is, how it moves, and which part of the axis is in view. The
- * fragment of the page's address, `#t=MILLISECONDS`, leads to a time.
+ * The playback state of an incident: the current time, the speed and direction, and the visible
+ * range of the axis. The URL fragment `#t=MILLISECONDS` links to a time.
  *
  * @module
  */
@@ -9,40 +9,42 @@ import type { Episode, Span, Story } from "../../incident/story/story.ts";
 import { usePlaying } from "../parts/use_playing.ts";
 import { Axis } from "./axis.ts";
 
-/** At the slowest, a message of 0.2 ms takes a second. */
+/**
+ * The playback speeds. At the slowest speed, a message that took 0.2 ms is shown for one second.
+ */
 export const speeds: readonly number[] = [0.0002, 0.001, 0.01, 0.1, 0.25, 1, 10, 60];
 
-/** The least of the axis that is in view, and what is shown around an episode at least. */
+/** The minimum visible length of the axis, and the minimum margin shown around an episode. */
 const [VIEW_MS_MIN, MARGIN_MS] = [2, 500];
 
 interface Position {
   readonly nowMs: number;
-  /** The places of the axis that the timeline shows. */
+  /** The range of axis positions that the timeline shows. */
   readonly view: Span;
   readonly isPlaying: boolean;
   readonly isBackwards: boolean;
   readonly speed: number;
 }
 
-/** What the parts of the page are given. */
+/** The playback state and controls that are passed to the page's components. */
 export interface Player extends Position {
   readonly story: Story;
   readonly axis: Axis;
   readonly seek: (atMs: number) => void;
-  /** Goes to the next moment, or to the one before. */
+  /** Jumps to the next event (1) or the previous event (-1). */
   readonly step: (direction: -1 | 1) => void;
   readonly toggle: () => void;
   readonly turn: () => void;
   readonly setSpeed: (speed: number) => void;
-  /** Shows so many times as much of the axis. */
+  /** Multiplies the visible length of the axis by `factor`. */
   readonly zoom: (factor: number) => void;
-  /** Plays an episode from just before it. */
+  /** Plays an episode, starting shortly before its first event. */
   readonly play: (episode: Episode) => void;
-  /** Puts this time into the address of the page, and tells that address. */
+  /** Stores the current time in the page's URL, and returns that URL. */
   readonly share: () => string;
 }
 
-/** A view of this length that begins there, or as near as the axis lets it. */
+/** Adjusts a range so that it has at least the minimum length and lies within the axis. */
 function viewFrom(axis: Axis, [from, until]: Span): Span {
   const length = Math.min(axis.length, Math.max(VIEW_MS_MIN, until - from));
   const first = Math.max(0, Math.min(from, axis.length - length));
@@ -51,13 +53,13 @@ function viewFrom(axis: Axis, [from, until]: Span): Span {
 
 function viewOf(axis: Axis, { span }: Episode): Span {
   const [from, until] = [axis.placeOf(span[0]), axis.placeOf(span[1])];
-  // What never ends is seen from its beginning.
+  // Show only the first minute of a long episode, such as a fault that never ends.
   const length = Math.min(until - from, 60_000);
   const margin = Math.max(MARGIN_MS, length / 8);
   return viewFrom(axis, [from - margin, from + length + margin]);
 }
 
-/** At another time, which the view follows. */
+/** Returns the state after moving to `atMs`. Recenters the view if that time is outside it. */
 function moved(
   { story, axis }: Pick<Player, "story" | "axis">,
   at: Position,
@@ -71,7 +73,10 @@ function moved(
   return { ...at, nowMs, view: isInView ? at.view : viewFrom(axis, [place - half, place + half]) };
 }
 
-/** Where the address leads; else to the episode that the headline describes. */
+/**
+ * Returns the initial state: at the time in the URL fragment if there is one, otherwise at the
+ * episode that the headline describes.
+ */
 function opened(story: Story, axis: Axis): Position {
   const linkedMs = Number(/^#t=([\d.]+)$/.exec(location.hash)?.[1]);
   const episode = Number.isFinite(linkedMs)
@@ -83,7 +88,6 @@ function opened(story: Story, axis: Axis): Position {
   return moved({ story, axis }, at, atMs);
 }
 
-/** Plays the story. */
 export function usePlayer(story: Story): Player {
   const axis = useMemo(() => new Axis(story.recorded), [story]);
   const [position, set] = useState(() => opened(story, axis));
@@ -147,7 +151,7 @@ export function usePlayer(story: Story): Player {
         return move(shown, episode.span[0] - MARGIN_MS * Math.min(1, 2 * at.speed));
       }),
     share() {
-      // The file's own times have two decimals, and are kept as they are.
+      // Event times in the file have two decimals, so rounding to three leaves them unchanged.
       history.replaceState(null, "", `#t=${Number(position.nowMs.toFixed(3))}`);
       return location.href;
     },

@@ -1,5 +1,5 @@
 /**
- * The controls for the chosen node and for the network.
+ * The tutorial's controls for the selected node and for the network.
  *
  * @module
  */
@@ -10,7 +10,7 @@ import { type Deed, healing, nodeDeeds, perform, proposing } from "./deeds.ts";
 import { Key } from "../parts/keys.tsx";
 import type { OpenSession } from "./use_session.ts";
 
-/** Commands are short enough to be read in the drawing of a log. */
+/** Keeps commands short enough to be readable in the drawing of a log. */
 const COMMAND_LENGTH_MAX = 12;
 
 function DeedButton(
@@ -20,7 +20,7 @@ function DeedButton(
     <button
       type="button"
       aria-keyshortcuts={deed.key}
-      // A button that cannot be pressed right now keeps the focus.
+      // Use `aria-disabled` instead of `disabled`, so that the button keeps the keyboard focus.
       aria-disabled={deed.actionOf(session) === null}
       onClick={() => change((session) => perform(deed, session))}
     >

@@ -1,5 +1,6 @@
 /**
- * The user's actions on the chosen node or the network, each with a button and a key.
+ * The actions that the tutorial user can take on the selected node or on the network. Each action
+ * has a button and a keyboard shortcut.
  *
  * @module
  */
@@ -7,17 +8,19 @@ import type { DrawnNode } from "../parts/picture.ts";
 import type { LearnSession } from "./learn_session.ts";
 import type { Action } from "./world.ts";
 
-/** How much longer the messages of a slow node take. */
+/** The factor by which the message latency of a slow node is multiplied. */
 const SLOW_FACTOR = 5;
 
-/** One of them. */
+/** An action that the user triggers with a button or a keyboard shortcut. */
 export interface Deed {
   readonly key: string;
-  /** What its key does, whatever the state of the node. */
+  /** The description in the list of keyboard shortcuts. It does not depend on the node's state. */
   readonly summary: string;
-  /** What its button says now. */
+  /** Returns the button label for the current state. */
   readonly labelOf: (session: LearnSession) => string;
-  /** What it would do now; null where there is nothing to do. */
+  /**
+   * Returns the simulation action for the current state, or null if the action is not available.
+   */
   readonly actionOf: (session: LearnSession) => Action | null;
 }
 
@@ -25,7 +28,10 @@ function nodeOf({ facts, node }: LearnSession): DrawnNode {
   return facts.picture.nodes.find(({ id }) => id === node) ?? facts.picture.nodes[0]!;
 }
 
-/** What was done last of these to the chosen node; undefined for none of them. */
+/**
+ * Returns the most recent action of the given types on the selected node, or undefined if there was
+ * none.
+ */
 function lastOf<T extends Action["type"]>(
   { facts, tape, node }: LearnSession,
   ...types: readonly T[]
@@ -48,7 +54,7 @@ function isMember({ facts, node }: LearnSession): boolean {
   return facts.voters.includes(node);
 }
 
-/** Whether every two nodes that live reach each other. */
+/** True if all running nodes can reach each other. */
 function isWhole({ facts }: LearnSession): boolean {
   const living = facts.picture.nodes.filter(({ role }) => role !== "silent");
   return living.every(({ id, reaches }) =>
@@ -56,7 +62,7 @@ function isWhole({ facts }: LearnSession): boolean {
   );
 }
 
-/** What is done to the chosen node. */
+/** The actions that apply to the selected node. */
 export const nodeDeeds: readonly Deed[] = [
   {
     key: "K",
@@ -97,7 +103,7 @@ export const nodeDeeds: readonly Deed[] = [
   },
 ];
 
-/** What is done to the network. */
+/** Removes all network partitions. */
 export const healing: Deed = {
   key: "H",
   summary: "Heal the network",
@@ -105,7 +111,7 @@ export const healing: Deed = {
   actionOf: (session) => isWhole(session) ? null : { type: "heal" },
 };
 
-/** Gives the chosen node the command that is written, or suggested. */
+/** Sends the typed or suggested command to the selected node. */
 export const proposing: Deed = {
   key: "C",
   summary: "Send the node a command",
@@ -116,7 +122,7 @@ export const proposing: Deed = {
   },
 };
 
-/** Does it, where there is something to do. */
+/** Performs the action if it is currently available. */
 export function perform({ actionOf }: Deed, session: LearnSession): void {
   const action = actionOf(session);
   if (action !== null) session.act(action);

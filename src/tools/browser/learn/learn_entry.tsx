@@ -1,5 +1,6 @@
 /**
- * The page to learn from: the core of this project, in a simulated world.
+ * The entry point of the interactive tutorial, which runs this project's Raft core in a simulated
+ * cluster.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * The keys of the lessons.
+ * The keyboard shortcuts of the tutorial.
  *
  * @module
  */
@@ -10,7 +10,10 @@ import type { OpenSession } from "./use_session.ts";
 
 const deeds: readonly Deed[] = [...nodeDeeds, healing, proposing];
 
-/** What a key does to the session; undefined for a key that does nothing. */
+/**
+ * Returns the function that a key applies to the session, or undefined if the key is not a
+ * shortcut.
+ */
 function effectOf(key: string): ((session: LearnSession) => void) | undefined {
   const deed = deeds.find((deed) => deed.key === key.toUpperCase());
   if (deed !== undefined) return (session) => perform(deed, session);
@@ -28,7 +31,7 @@ function effectOf(key: string): ((session: LearnSession) => void) | undefined {
   return undefined;
 }
 
-/** What the keys do on the page. */
+/** Binds the keyboard shortcuts to the open session. */
 export function keyEffectsOf({ change }: OpenSession): KeyEffects {
   return (key) => {
     const effect = effectOf(key);
@@ -36,7 +39,7 @@ export function keyEffectsOf({ change }: OpenSession): KeyEffects {
   };
 }
 
-/** All keys, with what they do. */
+/** All shortcuts with their descriptions, for display on the page. */
 export const learnKeys: KeyListProps["keys"] = [
   ["1 to 9", "Select a node"],
   ["P or space", "Play, pause"],

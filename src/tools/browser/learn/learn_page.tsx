@@ -1,5 +1,5 @@
 /**
- * The page to learn from: the words of a lesson beside its world.
+ * The tutorial page, which shows the text of a lesson next to its simulated cluster.
  *
  * @module
  */
@@ -21,7 +21,7 @@ import { LessonText } from "./lesson_text.tsx";
 import { secondsOf, TimeControls } from "./time_controls.tsx";
 import { type OpenSession, useSession } from "./use_session.ts";
 
-/** The lines of what happened that are shown. */
+/** The maximum number of events shown in the "What happened" list. */
 const HAPPENINGS_MAX = 30;
 
 function Happenings({ session, change }: OpenSession): JSX.Element {
@@ -49,7 +49,10 @@ function Happenings({ session, change }: OpenSession): JSX.Element {
   );
 }
 
-/** The question of a lesson; whoever goes on to the next one is taken there. */
+/**
+ * The lesson's question as a heading. It receives the focus when the user switches to another
+ * lesson.
+ */
 function Question({ lesson }: { readonly lesson: Lesson }): JSX.Element {
   const heading = useRef<HTMLHeadingElement>(null);
   const isFirst = useRef(true);

@@ -1,6 +1,6 @@
 /**
- * A user's session on the page to learn from: a lesson, its world, and the moment that is looked
- * at. It knows no browser, so lessons can be played without one.
+ * A user's session in the tutorial: the lesson, its simulation, and the time that is displayed. The
+ * session uses no browser APIs, so lessons can be played without a browser.
  *
  * @module
  */
@@ -11,24 +11,30 @@ import type { Action, Happening, Tape, TimedAction, WorldFacts } from "./world.t
 export class LearnSession {
   facts: WorldFacts;
   isPlaying = false;
-  /** Whether the goal was reached, at whatever moment. */
+  /** True if the goal has been reached at any time. Rewinding does not reset it. */
   isSolved = false;
-  /** The paragraphs that had a reason to appear. */
+  /** The lesson paragraphs whose display condition has been met. */
   readonly notes = new Set<Note>();
-  /** What happened and what was done in all the time that is recorded, also after this moment. */
+  /**
+   * The events and user actions of the whole recording, including those after the displayed time.
+   */
   happenings: readonly Happening[];
   actions: readonly TimedAction[];
-  /** The node that somebody chose; null for none, then the leader is shown. */
+  /** The node that the user selected. If null, the controls apply to the leader. */
   chosen: number | null = null;
-  /** The command that somebody writes; null for the one that is suggested. */
+  /** The command that the user has typed. If null, a suggested command is used. */
   draft: string | null = null;
 
-  /** What has passed of the next millisecond; worlds count whole ones. */
+  /**
+   * Elapsed time below one millisecond, carried over because the simulation counts whole
+   * milliseconds.
+   */
   #fractionMs = 0;
 
   constructor(readonly lesson: Lesson, readonly tape: Tape) {
     const { nowMs } = tape;
-    // Somebody may share a moment that others follow: their marks belong to the line of time.
+    // A shared link can point to the middle of a recording. Read the events up to the end, so that
+    // the time bar marks all of them.
     tape.seek(tape.endMs);
     ({ happenings: this.happenings, actions: this.actions } = tape.facts());
     tape.seek(nowMs);
@@ -36,50 +42,50 @@ export class LearnSession {
     this.#look();
   }
 
-  /** The node that the controls are about. */
+  /** The id of the node to which the controls apply. */
   get node(): number {
     return this.chosen ?? leaderOf(this.facts.picture)?.id ?? 1;
   }
 
-  /** The command that is sent next. */
+  /** The text of the next command to send. */
   get command(): string {
     const sent = this.facts.actions.filter(({ action }) => action.type === "propose").length;
     return this.draft ?? `x=${sent + 1}`;
   }
 
-  /** Lets time pass. */
+  /** Advances the simulation by `elapsedMs`. */
   pass(elapsedMs: number): void {
     const wantedMs = this.tape.nowMs + this.#fractionMs + elapsedMs;
     this.seek(Math.floor(wantedMs));
     this.#fractionMs = wantedMs % 1;
-    // A world that has come to its end stands still.
+    // Pause if the simulation cannot advance any further.
     if (this.tape.nowMs < Math.floor(wantedMs)) this.isPlaying = false;
   }
 
-  /** Goes to a moment. */
   seek(atMs: number): void {
     this.tape.seek(atMs);
     this.#look();
   }
 
-  /** Goes to the next or the last thing that happens, and stays there. */
+  /** Pauses playback, and moves to the next (1) or previous (-1) simulation step. */
   step(direction: 1 | -1): void {
     this.isPlaying = false;
     this.tape.step(direction);
     this.#look();
   }
 
-  /** Does something now, and forgets what had happened after this moment. */
+  /** Performs an action at the displayed time, and discards the recording after that time. */
   act(action: Action): void {
     const ends = this.facts.picture.nodes.map(({ lastIndex }) => lastIndex);
     this.tape.act(action);
     this.#look();
     if (action.type === "propose") {
-      // Whoever asked a node that does not lead has the same to ask another one.
+      // Keep a rejected command in the input field, so that the user can send it to another node.
       const isTaken = this.facts.picture.nodes.some(({ lastIndex }, at) => lastIndex > ends[at]!);
       this.draft = isTaken ? null : action.text;
     } else if ("node" in action) {
-      // Whoever has killed the leader may want to start it again, and means no other node.
+      // Keep the node selected. Otherwise the selection would move to the new leader after the user
+      // kills the old leader and wants to restart it.
       this.chosen = action.node;
     }
   }

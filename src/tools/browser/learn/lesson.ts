@@ -1,48 +1,54 @@
 /**
- * A lesson: a world, a question, and a goal that is reached when the world is as it asks, however
- * somebody got there.
+ * The definition of a tutorial lesson: a scenario, a question and a goal. The goal is a condition
+ * on the simulation state, so the user can reach it in any way.
  *
  * @module
  */
 import { type DrawnNode, leaderOf, type Picture, sidesOf } from "../parts/picture.ts";
 import type { Scenario, WorldFacts } from "./world.ts";
 
-/** Words of an explanation; what stands between two asterisks is a term that is introduced. */
+/** Explanatory text. A term between two asterisks is displayed as a newly defined term. */
 export type Words = string;
 
-/** A paragraph that appears when there is something to see, and stays. */
+/** A paragraph that appears when its condition is first met, and then stays visible. */
 export interface Note {
   readonly text: Words;
-  /** Whether there is; a note without this one is there from the beginning. */
+  /** The condition for showing the paragraph. Default: shown from the start. */
   readonly when?: (facts: WorldFacts) => boolean;
 }
 
-/** What a lesson ends with. */
+/** The task that the user must complete to solve a lesson. */
 export interface Goal {
   readonly task: Words;
   readonly hint: Words;
   readonly isReached: (facts: WorldFacts) => boolean;
-  /** What it has shown, and what else to try. */
+  /** The text shown after the task is solved: what it demonstrated, and what to try next. */
   readonly conclusion: Words;
 }
 
 export interface Lesson {
-  /** Names it in addresses. */
+  /** Identifies the lesson in URLs. */
   readonly id: string;
   readonly title: string;
   readonly question: string;
-  /** Played anew by each look at it. */
+  /** May be a getter that simulates the scenario again on each access. */
   readonly scenario: Scenario;
   readonly notes: readonly Note[];
-  /** Whether its words are about the logs: they are to be in view with them, on each page. */
+  /**
+   * True if the text refers to the logs. The logs are then placed near the text on every screen
+   * size.
+   */
   readonly isAboutLogs?: boolean;
-  /** Null where there is nothing to solve. */
+  /** Null if the lesson has no task. */
   readonly goal: Goal | null;
-  /** Where the paper tells of it. */
+  /** The section of the Raft paper that covers the topic. */
   readonly paper: { readonly section: string; readonly title: string };
 }
 
-/** Those that the leader of the newest term does not reach, dead or cut off. */
+/**
+ * Returns the nodes that are down or partitioned from the leader with the highest term. Returns no
+ * nodes if there is no leader.
+ */
 export function awayFromLeader(picture: Picture): DrawnNode[] {
   const leader = leaderOf(picture);
   if (leader === undefined) return [];
@@ -50,7 +56,7 @@ export function awayFromLeader(picture: Picture): DrawnNode[] {
   return picture.nodes.filter(({ id }) => !side.includes(id));
 }
 
-/** Whether these have the same entries, all of them committed, as far as each knows. */
+/** True if the nodes have identical logs, and each node knows that its whole log is committed. */
 export function haveSameLog(nodes: readonly DrawnNode[]): boolean {
   const [first] = nodes;
   return first !== undefined &&
@@ -60,7 +66,7 @@ export function haveSameLog(nodes: readonly DrawnNode[]): boolean {
     );
 }
 
-/** The term of an entry; undefined where the node has none there. */
+/** Returns the term of the entry at `index`, or undefined if the node has no such entry. */
 export function termAt({ entries }: DrawnNode, index: number): number | undefined {
   return entries.find((entry) => entry.index === index)?.term;
 }

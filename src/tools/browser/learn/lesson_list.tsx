@@ -1,5 +1,5 @@
 /**
- * The navigation between lessons. Each has an address of its own, so the browser's way back works.
+ * The navigation between lessons. Each lesson has its own URL, so the browser's Back button works.
  *
  * @module
  */
@@ -7,7 +7,6 @@ import type { JSX } from "preact";
 import type { Lesson } from "./lesson.ts";
 import { lessons } from "./lessons.ts";
 
-/** What to draw. */
 export interface LessonListProps {
   readonly current: Lesson;
   readonly solved: ReadonlySet<string>;

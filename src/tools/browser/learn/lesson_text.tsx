@@ -1,5 +1,5 @@
 /**
- * The words of a lesson: its question, what there is to see by now, the task, and what it showed.
+ * Renders the text of a lesson: the paragraphs revealed so far, the task, and the conclusion.
  *
  * @module
  */
@@ -12,7 +12,7 @@ import type { OpenSession } from "./use_session.ts";
 
 const PAPER = "https://raft.github.io/raft.pdf";
 
-/** Words with the terms that they introduce. */
+/** Renders text, wrapping each `*term*` in a `dfn` element. */
 function Text({ words }: { readonly words: Words }): JSX.Element {
   return <>{words.split("*").map((part, at) => at % 2 === 0 ? part : <dfn key={at}>{part}</dfn>)}
   </>;

@@ -1,6 +1,6 @@
 /**
- * The lessons, in the order in which they build on each other, and the world where everything may
- * be tried.
+ * The tutorial lessons, ordered so that each builds on the previous ones. The last one is free
+ * play, without a task.
  *
  * @module
  */
@@ -9,12 +9,18 @@ import { awayFromLeader, haveSameLog, type Lesson, termAt } from "./lesson.ts";
 import type { WorldFacts } from "./world.ts";
 import { type Cast, Director, figure8 } from "./world_scenarios.ts";
 
-/** Node 1 leads from the beginning, so that the words of a lesson can name it. */
+/**
+ * Starts a scenario in which node 1 is already the leader, so that the lesson text can refer to it
+ * by id.
+ */
 function ledByNodeOne(cast: Cast): Director {
   return new Director(cast).elect(1).until(({ picture }) => isSettled(picture, cast.voters));
 }
 
-/** Whether so many nodes have the same log, and know that it is committed. */
+/**
+ * True if there are exactly `voters` voters, and all of them have the same non-empty, committed
+ * log.
+ */
 function isSettled({ nodes }: Picture, voters: number): boolean {
   const members = nodes.filter(({ isVoter }) => isVoter);
   return members.length === voters && haveSameLog(members) && members[0]!.lastIndex > 0;
@@ -24,7 +30,7 @@ const elect: Lesson = {
   id: "elect",
   title: "Elect a leader",
   question: "How does a cluster choose its leader?",
-  // Its first leader is another one than the task asks for.
+  // With this seed, the first leader is not node 3, so the task does not solve itself.
   scenario: { seed: 2, voters: 3, spares: 0, before: [], startMs: 0 },
   notes: [
     {
@@ -62,7 +68,7 @@ const elect: Lesson = {
   paper: { section: "5.2", title: "Leader election" },
 };
 
-/** Whether a command is committed that two nodes cannot know of, as nobody reaches them. */
+/** True if the leader has committed a command that at least two unreachable nodes do not have. */
 function isCommittedWithoutTwo({ picture, committed }: WorldFacts): boolean {
   const leader = leaderOf(picture);
   return leader?.entries.some(({ index, text }) =>
@@ -109,7 +115,7 @@ const minority: Lesson = {
   paper: { section: "5.3", title: "Log replication" },
 };
 
-/** Whether all nodes live and reach each other. */
+/** True if all nodes are running and can reach each other. */
 function isWhole(picture: Picture): boolean {
   return sidesOf(picture)[0]?.length === picture.nodes.length;
 }
@@ -161,7 +167,7 @@ const heal: Lesson = {
   paper: { section: "5.3", title: "Log replication" },
 };
 
-/** The place in the log that two terms claim. */
+/** The log index at which different nodes have entries from two different terms. */
 const DISPUTED_INDEX = 2;
 
 const oldTerm: Lesson = {

@@ -1,23 +1,27 @@
 /**
- * The fragment of the page's address: a lesson, and behind it the world that somebody shares.
+ * The URL fragment of the tutorial page: a lesson id, optionally followed by `/` and a shared
+ * recording.
  *
  * @module
  */
 
-/** What an address leads to. */
+/** The parsed contents of a URL fragment. */
 export interface LinkTarget {
-  /** The id of a lesson; empty for the first one. */
+  /** The lesson id. An empty string selects the first lesson. */
   readonly lesson: string;
-  /** The text of a tape; empty for the beginning of the lesson. */
+  /**
+   * The serialized recording (see `Tape.toText`). An empty string starts the lesson from the
+   * beginning.
+   */
   readonly world: string;
 }
 
-/** The text behind the # of an address. */
+/** Returns the URL fragment, without the leading `#`. */
 export function toFragment({ lesson, world }: LinkTarget): string {
   return `${lesson}/${world}`;
 }
 
-/** Reads what {@linkcode toFragment} wrote, with its # or without. */
+/** Parses the output of {@linkcode toFragment}. A leading `#` is optional. */
 export function parseFragment(fragment: string): LinkTarget {
   const [lesson = "", world = ""] = fragment.replace(/^#/, "").split("/");
   return { lesson, world };

@@ -1,13 +1,13 @@
 /**
- * The solved lessons, kept by the browser where it keeps anything: not in a private window, nor in
- * every browser for a file that was opened without a server.
+ * Stores the ids of the solved lessons in `localStorage`. Storage can be unavailable in a private
+ * window, and in some browsers for a page that was opened from a file.
  *
  * @module
  */
 
 const NAME = "raft-learn-solved";
 
-/** The ids of the lessons that were solved in this browser. */
+/** Returns the ids of the lessons that were solved in this browser. */
 export function loadSolved(): ReadonlySet<string> {
   try {
     return new Set((localStorage.getItem(NAME) ?? "").split(" ").filter((id) => id !== ""));
@@ -16,11 +16,10 @@ export function loadSolved(): ReadonlySet<string> {
   }
 }
 
-/** Keeps them, if the browser does. */
 export function saveSolved(ids: ReadonlySet<string>): void {
   try {
     localStorage.setItem(NAME, [...ids].join(" "));
   } catch {
-    // Then the marks last as long as the page.
+    // Storage is unavailable, so the progress lasts only until the page is closed.
   }
 }

@@ -1,5 +1,5 @@
 /**
- * A world that can be wound back and forth, and opened from a link.
+ * Implements `Tape`: a recorded simulation that can be rewound, advanced and restored from a link.
  *
  * @module
  */
@@ -8,12 +8,15 @@ import type { Action, Scenario, Tape, TimedAction, WorldFacts } from "./world.ts
 import { WorldRun } from "./world_run.ts";
 import { worldSettings } from "./world_settings.ts";
 
-/** Starts a world, at the moment where its scenario begins. */
+/** Starts a simulation, positioned at the start time of the scenario. */
 export function openTape(scenario: Scenario): Tape {
   return new WorldTape(scenario, []);
 }
 
-/** Opens what {@linkcode Tape.toText} wrote; throws an error for people where that cannot be. */
+/**
+ * Restores a simulation from the output of {@linkcode Tape.toText}. Throws a `LinkError` if the
+ * text is invalid or the replay gives a different result.
+ */
 export function tapeFromText(text: string): Tape {
   const end = text.lastIndexOf("-");
   const { scenario, actions, nowMs } = readTape(text.slice(0, Math.max(0, end)));
@@ -75,13 +78,16 @@ class WorldTape implements Tape {
     return `${words}-${digestOf(words + essenceOf(this.facts()))}`;
   }
 
-  /** What was done since the scenario began. */
+  /** The user's actions, excluding the setup actions of the scenario. */
   get #done(): TimedAction[] {
     return this.#run.actions.slice(this.scenario.before.length);
   }
 }
 
-/** What must be the same where a link is opened; how it is worded may change. */
+/**
+ * Serializes the state that must be reproduced when a link is opened. Display text is excluded, so
+ * that rewording it does not break links.
+ */
 function essenceOf({ picture: { nodes }, committed, voters }: WorldFacts): string {
   const states = nodes.map(({ role, term, votedFor, commitIndex, entries }) => [
     ...[role, term, votedFor, commitIndex],

@@ -1,40 +1,39 @@
 /**
- * A world as a text for the end of a link: its scenario, what was done when, and the moment that is
- * looked at. The rest follows from that, as long as the core does the same: a digest of what there
- * was to see tells when it does not, and when a link was cut on its way.
+ * Serializes a simulation for use in a URL. The text contains the scenario, the user's actions with
+ * their times, and the displayed time. Everything else is reproduced by replaying the simulation. A
+ * digest of the resulting state detects a truncated link, or a Raft core that behaves differently.
  *
- * Only letters, digits and `-._~` are in it, which every program takes for a part of the link. Its
- * parts are separated by `-`, actions by `.`, and their fields by `_`; numbers are to base 36, and
- * times count from the action before.
+ * The text uses only letters, digits and `-._~`, which all applications recognize as part of a
+ * link. Sections are separated by `-`, actions by `.`, and the fields of an action by `_`. Numbers
+ * are in base 36. The time of an action is relative to the previous action.
  *
  * @module
  */
 import type { Action, Scenario, TimedAction } from "./world.ts";
 import { worldSettings } from "./world_settings.ts";
 
-/** What a text says. */
+/** The data that a link contains. */
 export interface TapeWords {
   readonly scenario: Scenario;
   readonly actions: readonly TimedAction[];
   readonly nowMs: number;
 }
 
-/** What is wrong with a link, for people. */
+/** Thrown if a shared link cannot be opened. The message is shown to the user. */
 export class LinkError extends Error {
   /** The class name, stable under minification. */
   override readonly name = "LinkError";
 
-  /** Creates the error; there is one way out of it. */
   constructor(options?: ErrorOptions) {
     const reason = "This link is incomplete, or comes from a different version of this page";
     super(`${reason}: copy the link again, or start over`, options);
   }
 }
 
-/** The first part: a later way to write this has another one. */
+/** The format version, which is the first section of the text. Change it if the format changes. */
 const VERSION = "1";
 
-/** A letter for each action; never given to another one. */
+/** The letter that encodes each action type. Never reuse a letter for a different action. */
 const letters: Readonly<Record<Action["type"], string>> = {
   kill: "k",
   restart: "r",
@@ -48,14 +47,14 @@ const letters: Readonly<Record<Action["type"], string>> = {
   remove: "d",
 };
 
-/** Writes the text, all but the digest. */
+/** Serializes a recording. The caller appends the digest. */
 export function writeTape({ scenario, actions, nowMs }: TapeWords): string {
   const { seed, voters, spares, before, startMs } = scenario;
   const numbers = [seed, voters, spares, startMs, nowMs].map((one) => one.toString(36));
   return [VERSION, ...numbers, writeActions(before, 0), writeActions(actions, startMs)].join("-");
 }
 
-/** Reads such a text; throws a {@linkcode LinkError}. */
+/** Parses the output of `writeTape`. Throws a {@linkcode LinkError} if the text is invalid. */
 export function readTape(text: string): TapeWords {
   const [version, seed, voters, spares, start, now, before, actions, ...rest] = text.split("-");
   if (version !== VERSION || actions === undefined || rest.length > 0) throw new LinkError();
@@ -77,7 +76,7 @@ export function readTape(text: string): TapeWords {
   };
 }
 
-/** Six letters and digits that another text hardly has. */
+/** Returns a non-cryptographic hash of `text` as six base-36 characters. */
 export function digestOf(text: string): string {
   let hash = 0x811c9dc5;
   for (let position = 0; position < text.length; position += 1) {
@@ -111,7 +110,7 @@ function fieldsOf(action: Action): string[] {
   }
 }
 
-/** Reads actions on so many nodes. */
+/** Parses lists of actions, and validates node ids against the cluster size. */
 class ActionReader {
   readonly #nodes: number;
 
@@ -158,7 +157,10 @@ function readNumber(
   return number;
 }
 
-/** As in an address, but with `~` for `%`, which some programs encode once more. */
+/**
+ * Percent-encodes text, but with `~` instead of `%`, because some applications would encode `%` a
+ * second time.
+ */
 function writeText(text: string): string {
   return encodeURIComponent(text).replaceAll(
     /[-._~!*'()]/g,

@@ -1,6 +1,6 @@
 /**
- * The clock of the world: play and pause, step, speed, and a line over all the time there is, with
- * a mark where something happened.
+ * The tutorial's playback controls: play and pause, step, speed, and a time bar with a mark for
+ * each event.
  *
  * @module
  */
@@ -10,13 +10,13 @@ import type { OpenSession } from "./use_session.ts";
 
 const speeds = [0.1, 0.25, 0.5, 1, 2, 5];
 
-/** The line is at least so long, so that its beginning does not race. */
+/** The minimum time span of the bar, so that the cursor does not move too fast at the start. */
 const LINE_MS_MIN = 30_000;
 
-/** A line has no room for more marks, however much happened. */
+/** Marks are rounded to this many positions, because the bar cannot display more. */
 const MARKS_MAX = 400;
 
-/** A moment of a world, for people. */
+/** Formats a simulation time in seconds for display. */
 export function secondsOf(atMs: number): string {
   return `${(atMs / 1_000).toFixed(1)} s`;
 }

@@ -1,6 +1,6 @@
 /**
- * The session that the address asks for, and what only a browser has for it: frames, the address
- * itself, and a memory for what was solved.
+ * Connects a `LearnSession` to the browser. It opens the session that the URL specifies, advances
+ * it on animation frames, and stores which lessons are solved.
  *
  * @module
  */
@@ -12,24 +12,27 @@ import { loadSolved, saveSolved } from "./progress.ts";
 import { LearnSession } from "./learn_session.ts";
 import { openTape, tapeFromText } from "./tape.ts";
 
-/** What the parts of the page are given. */
+/** The session and its controls, as passed to the page's components. */
 export interface OpenSession {
   readonly session: LearnSession;
   /** The lessons that were solved in this browser. */
   readonly solved: ReadonlySet<string>;
   readonly speed: number;
   readonly setSpeed: (speed: number) => void;
-  /** Why a shared moment could not be opened; null where that was no trouble. */
+  /** The reason why a shared link could not be opened, or null if there was no error. */
   readonly complaint: string | null;
-  /** Does something with the session, and draws what came of it. */
+  /** Applies a change to the session and redraws the page. */
   readonly change: (what: (session: LearnSession) => void) => void;
-  /** Begins the lesson anew. */
+  /** Restarts the lesson from the beginning. */
   readonly restart: () => void;
-  /** Puts this moment into the address of the page, and tells that address. */
+  /** Stores the recording and the current time in the page's URL, and returns that URL. */
   readonly share: () => string;
 }
 
-/** A session for an address, or one from the beginning with the reason why. */
+/**
+ * Opens the session for a URL fragment. If the shared recording is invalid, starts the lesson from
+ * the beginning and returns the error message too.
+ */
 function sessionFor(fragment: string): { session: LearnSession; complaint: string | null } {
   const { lesson: wanted, world } = parseFragment(fragment);
   const lesson = lessons.find(({ id }) => id === wanted) ?? lessons[0]!;

@@ -1,91 +1,102 @@
 /**
- * The world of the page to learn from: a few cores of this project, their disks, timers and the
- * network between them, on a virtual clock. What happens follows from the scenario and from what
- * was done when, and from nothing else: so any moment can be drawn again, and shared as a link.
+ * Types for the tutorial's simulation (the "world"): a few instances of the Raft core with their
+ * disks, timers and network, on a virtual clock.
+ *
+ * The simulation is deterministic. Its state depends only on the scenario and on the user's actions
+ * and their times. Any point in time can therefore be reproduced and shared as a link.
  *
  * @module
  */
 import type { Picture } from "../parts/picture.ts";
 
-/** What somebody does to the cluster. */
+/** An action that the user or a scenario performs on the simulated cluster. */
 export type Action =
-  /** Ends the process of a node; what was durable stays. */
+  /** Kills a node's process. The node's durable state is kept. */
   | { readonly type: "kill"; readonly node: number }
   | { readonly type: "restart"; readonly node: number }
-  /** Cuts a node off from all others. */
+  /** Disconnects a node from all other nodes. */
   | { readonly type: "isolate"; readonly node: number }
-  /** Puts these on one side and all others on the other. */
+  /** Partitions the network between the listed nodes and all other nodes. */
   | { readonly type: "split"; readonly nodes: readonly number[] }
-  /** Ends every cut. */
+  /** Removes all network partitions. */
   | { readonly type: "heal" }
-  /** Has the messages from and to a node take so many times as long; 1 for as usual. */
+  /**
+   * Multiplies the latency of messages to and from a node by `factor`. 1 restores the normal
+   * latency.
+   */
   | { readonly type: "slow"; readonly node: number; readonly factor: number }
-  /** Lets the election timer of a node expire now. */
+  /** Expires a node's election timer immediately. */
   | { readonly type: "expire"; readonly node: number }
-  /** Has a node propose a command; one that does not lead refuses it. */
+  /** Proposes a command at a node. The node rejects the command if it is not the leader. */
   | { readonly type: "propose"; readonly node: number; readonly text: string }
-  /** Asks the leader to take a node in, or to let it go. */
+  /** Sends the leader a request to add or remove a member. */
   | { readonly type: "add" | "remove"; readonly node: number };
 
-/** Something done at a moment. */
+/** An action and the simulation time at which it is performed. */
 export interface TimedAction {
   readonly atMs: number;
   readonly action: Action;
 }
 
-/** How a world begins. */
+/** The initial conditions of a simulation. */
 export interface Scenario {
-  /** Decides every election timeout. */
+  /** The random seed that determines all election timeouts. */
   readonly seed: number;
-  /** Nodes 1 to this number are voters. */
+  /** The number of initial voters. Their ids start at 1. */
   readonly voters: number;
-  /** So many more nodes run, and are no members yet. */
+  /** The number of additional nodes that are running but are not members yet. */
   readonly spares: number;
-  /** What has happened before anybody looks. */
+  /** The setup actions, which are performed before the lesson starts. */
   readonly before: readonly TimedAction[];
-  /** Where the time of the page begins. */
+  /** The simulation time at which the lesson starts. The page displays it as time 0. */
   readonly startMs: number;
 }
 
-/** A line of what happened. */
+/** An entry in the page's "What happened" list. */
 export interface Happening {
   readonly atMs: number;
-  /** The node that it happened to; null for none. */
+  /** The node that the event is about, or null if it is not about a single node. */
   readonly node: number | null;
   readonly text: string;
 }
 
-/** What a lesson asks about: the truth of the whole world, which no node knows. */
+/**
+ * The global state of the simulation, which no single node knows. Lessons evaluate their conditions
+ * on this state.
+ */
 export interface WorldFacts {
   readonly nowMs: number;
   readonly picture: Picture;
-  /** The texts of the commands that are committed, in order. */
+  /** The committed commands, in log order. */
   readonly committed: readonly string[];
-  /** The members by the newest committed configuration. */
+  /** The voters in the latest committed configuration. */
   readonly voters: readonly number[];
   readonly happenings: readonly Happening[];
-  /** Everything that was done since `startMs`, in order. */
+  /** The user's actions since `startMs`, in order. */
   readonly actions: readonly TimedAction[];
   /**
-   * Which safety property of the paper's Figure 3 was broken, checked after each step; null for
-   * none, as it should be: the world stands still otherwise.
+   * The violated safety property (Figure 3 of the Raft paper), or null if there is no violation.
+   * The properties are checked after each step, and a violation stops the simulation.
    */
   readonly violation: string | null;
 }
 
-/** A world that can be wound back and forth. */
+/** A recorded simulation that can be rewound and advanced. */
 export interface Tape {
   readonly scenario: Scenario;
   readonly nowMs: number;
-  /** The latest moment that was reached. */
+  /** The latest time that has been simulated. */
   readonly endMs: number;
-  /** Goes to a moment; forward through what is recorded, and beyond. */
+  /** Moves to the given time. Runs the simulation further if that time is after `endMs`. */
   seek(atMs: number): void;
-  /** Goes to the next or the last thing that happens: a message, a timer, a disk. */
+  /**
+   * Moves to the next (1) or previous (-1) simulation step, such as a message delivery or a
+   * timeout.
+   */
   step(direction: 1 | -1): void;
-  /** Does something now. What was recorded behind this moment is forgotten. */
+  /** Performs an action at the current time, and discards the recording after that time. */
   act(action: Action): void;
   facts(): WorldFacts;
-  /** All of it as a text for the end of a link. */
+  /** Serializes the recording and the current time for use in a URL. */
   toText(): string;
 }

@@ -1,5 +1,5 @@
 /**
- * The actions that a user can take on the world, and its replies to them.
+ * Applies the user's actions to the simulated cluster, and describes their outcomes.
  *
  * @module
  */
@@ -10,7 +10,7 @@ import { listOf } from "../parts/sentences.ts";
 import type { Action, Happening } from "./world.ts";
 import type { WorldCluster } from "./world_cluster.ts";
 
-/** Does it, and tells what came of it. */
+/** Applies an action, and returns an event that describes the outcome. */
 export function perform(cluster: WorldCluster, action: Action): Omit<Happening, "atMs"> {
   const told = carryOut(cluster, action);
   cluster.armTimers();
@@ -78,7 +78,7 @@ function restart(cluster: WorldCluster, node: NodeId): Omit<Happening, "atMs"> {
   return { node, text: `Node ${node} restarts with the term, vote and log from its disk` };
 }
 
-/** A connection does not outlive either end. */
+/** Breaks all connections of a node, as happens when its process exits or restarts. */
 function breakAll(cluster: WorldCluster, node: NodeId): void {
   for (const other of cluster.nodes.keys()) if (other !== node) cluster.disconnect(node, other);
 }
@@ -93,7 +93,10 @@ function cutBetween(cluster: WorldCluster, some: readonly NodeId[], others: read
   }
 }
 
-/** Both ends of a new connection know that what was sent before may be lost. */
+/**
+ * Removes all partitions. Each restored link is a new connection, so both nodes are notified that
+ * earlier messages may have been lost.
+ */
 function heal(cluster: WorldCluster): void {
   const pairs = [...cluster.cuts].map((cut) => cut.split(">").map(Number));
   cluster.heal();

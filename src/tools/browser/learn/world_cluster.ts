@@ -1,7 +1,8 @@
 /**
- * The cores of the page to learn from, with a network that takes its time, and timers that run out,
- * on a virtual clock. One thing happens a millisecond at most: so a moment says which things have
- * happened and which have not, and whatever is done there can be done again.
+ * The tutorial's simulated cluster: Raft cores with network latency and timers on a virtual clock.
+ *
+ * At most one step (a message delivery or a timeout) runs per millisecond. A timestamp therefore
+ * identifies exactly which steps have run, and an action at that time can be replayed exactly.
  *
  * @module
  */
@@ -16,45 +17,50 @@ import type { NodeId } from "../../../base/types.ts";
 import type { Scenario } from "./world.ts";
 import { timerMs, worldSettings } from "./world_settings.ts";
 
-/** A message on its way. */
+/** A message in flight, with its timing. */
 export interface Journey extends InFlight {
   readonly number: number;
-  /** When it is seen to leave: messages on one way wait their turn. */
+  /**
+   * The displayed departure time. It can be later than the real send, because messages on one link
+   * are queued.
+   */
   readonly sentMs: number;
   readonly arrivesMs: number;
-  /** When it was lost; Infinity unless it was. */
+  /** The time at which the message was lost, or Infinity if it was not lost. */
   lostMs: number;
 }
 
-/** When a timer runs out. */
+/** The expiry time of an armed timer. */
 export interface Deadline {
-  /** Which arming of the timer it is of. */
+  /**
+   * Identifies the arming of the timer to which this deadline belongs. It changes when the timer is
+   * reset.
+   */
   readonly arming: number;
   readonly atMs: number;
   readonly durationMs: number;
 }
 
-/** What happens next: a message arrives, or a timer runs out. */
+/** The next simulation step: a message arrives or a timer expires. */
 type Due =
   & { readonly atMs: number }
   & ({ readonly journey: Journey } | { readonly id: NodeId; readonly timer: Timer });
 
-/** The cluster on its clock. */
 export class WorldCluster extends CoreCluster {
-  /** When something last happened, or was done. */
+  /** The current virtual time. */
   nowMs = 0;
-  /** The nodes to which something has happened since the last look. */
+  /** The nodes that have processed an input since `WorldRun` last recorded a frame. */
   readonly touched = new Set<NodeId>();
-  /** How many times as long the messages of a node take. */
+  /** The latency factor of each node that has been slowed down. */
   readonly slowness = new Map<NodeId, number>();
-  /** Those that were told that they are no members any more, and stopped. */
+  /** The nodes that have stopped after learning that they were removed from the cluster. */
   readonly dismissed = new Set<NodeId>();
-  /** Messages that were lost, until they would have arrived. */
+  /** Lost messages, kept for drawing until the time at which they would have arrived. */
   #lost: Journey[] = [];
   readonly #deadlines = new Map<NodeId, Map<Timer, Deadline>>();
   readonly #chance = new Map<NodeId, Prng>();
   #sent = 0;
-  /** What happens next; undefined where that may have changed. */
+  /** The cached next step. Null if there is none, and undefined if it must be recomputed. */
   #due: Due | null | undefined;
 
   /** Starts all nodes as followers. */
@@ -71,30 +77,30 @@ export class WorldCluster extends CoreCluster {
     this.armTimers();
   }
 
-  /** The election timer of a node; undefined where none runs. */
+  /** Returns the deadline of a node's election timer, or undefined if the timer is not running. */
   electionDeadline(id: NodeId): Deadline | undefined {
     return this.#deadlines.get(id)!.get("election");
   }
 
-  /** The messages that are to be seen: on their way, or lost there. */
+  /** The messages to draw, both in flight and lost. */
   get journeys(): Journey[] {
     return [...this.inFlight as Journey[], ...this.#lost];
   }
 
-  /** When the next thing happens; Infinity where nothing will. */
+  /** The time of the next step, or Infinity if no step is pending. */
   get nextMs(): number {
     this.#due ??= this.#next();
-    // One thing a millisecond.
+    // Run at most one step per millisecond.
     return Math.max(this.#due?.atMs ?? Infinity, this.nowMs + 1);
   }
 
-  /** Lets things happen up to a moment, which is then. */
+  /** Runs all steps up to `atMs`, and sets the clock to that time. */
   goTo(atMs: number): void {
     while (this.nextMs <= atMs) this.advance();
     this.nowMs = atMs;
   }
 
-  /** Lets the next thing happen. */
+  /** Runs the next step. */
   advance(): void {
     this.nowMs = this.nextMs;
     const due = this.#due;
@@ -111,7 +117,10 @@ export class WorldCluster extends CoreCluster {
     this.armTimers();
   }
 
-  /** Sets the clock for each timer that the cores have armed since. */
+  /**
+   * Updates the deadlines for the timers that the cores have armed or cancelled since the last
+   * call.
+   */
   armTimers(): void {
     this.#due = undefined;
     for (const node of this.nodes.values()) {
@@ -128,17 +137,20 @@ export class WorldCluster extends CoreCluster {
     }
   }
 
-  /** Whom a node has a connection to. */
+  /** Returns the running nodes that are not partitioned from the given node. */
   reachedFrom(id: NodeId): NodeId[] {
     return this.nodesUp.map((other) => other.id)
       .filter((other) => other !== id && !this.cuts.has(`${id}>${other}`));
   }
 
-  /** Sends a message on its way, which it may not survive. */
+  /**
+   * Schedules the delivery of a message. The message is lost if the link is cut or the receiver is
+   * down.
+   */
   override sent(node: CoreNode, to: NodeId, message: Message): void {
     const from = node.id;
     const factor = Math.max(this.slowness.get(from) ?? 1, this.slowness.get(to) ?? 1);
-    // Messages on one connection keep their order.
+    // Messages on one connection arrive in the order in which they were sent.
     const arrivesMs = this.#on(from, to).reduce(
       (laterMs, one) => Math.max(laterMs, one.arrivesMs + worldSettings.spacingMs * factor),
       this.nowMs + worldSettings.latencyMs * factor,
@@ -153,7 +165,7 @@ export class WorldCluster extends CoreCluster {
     else this.inFlight[before] = journey;
   }
 
-  /** Loses messages on their way. */
+  /** Drops the matching messages in flight, and keeps them for drawing as lost. */
   override drop(which: (one: InFlight) => boolean = () => true): void {
     for (const one of this.inFlight as Journey[]) {
       if (!which(one)) continue;
@@ -163,22 +175,23 @@ export class WorldCluster extends CoreCluster {
     super.drop(which);
   }
 
-  /** Keeps no trace: what there is to see is kept by the run. */
+  /** Disables tracing, because `WorldRun` records everything that the page displays. */
   override note(): void {}
 
-  /** Starts a node again. */
   override restart(id: NodeId): void {
     this.dismissed.delete(id);
     super.restart(id);
   }
 
-  /** Notes to whom something has happened. */
   override stepped(node: CoreNode, input: Input): void {
     this.touched.add(node.id);
     super.stepped(node, input);
   }
 
-  /** Whether the sender was removed, which the receiver knows and the sender does not. */
+  /**
+   * True if the sender has been removed from the cluster, and the receiver knows this but the
+   * sender does not.
+   */
   #isOfStranger({ from, to }: Journey): boolean {
     const [sender, receiver] = [this.node(from), this.node(to)];
     const isMember = (node: CoreNode) =>

@@ -1,6 +1,6 @@
 /**
- * A world that goes forward, and keeps what there was to see at each moment: so to look back costs
- * nothing.
+ * Runs the tutorial's simulation forward, and records a frame after each step. Displaying an
+ * earlier time therefore needs no new simulation.
  *
  * @module
  */
@@ -12,32 +12,33 @@ import { type Journey, WorldCluster } from "./world_cluster.ts";
 import { type NodeShot, takeShot } from "./world_shot.ts";
 import { kindOf, membersStory, storyOf, wordsOf } from "./world_story.ts";
 
-/** All that there is to see at a moment. */
+/** The displayed state of the simulation at one point in time. */
 interface Frame {
   readonly atMs: number;
   readonly shots: readonly NodeShot[];
   readonly journeys: readonly Journey[];
-  /** How many entries are committed. */
+  /** The number of committed entries. */
   readonly committed: number;
   readonly configuration: Configuration;
-  /** How many lines have been told. */
+  /** The number of events recorded up to this frame. */
   happenings: number;
 }
 
-/** A run of the world. */
 export class WorldRun {
-  /** How far it has come. */
+  /** The time up to which the simulation has run. */
   nowMs = 0;
-  /** Everything that was done, in order. */
+  /** All actions so far, including the scenario's setup actions, in order. */
   readonly actions: TimedAction[] = [];
   readonly happenings: Happening[] = [];
-  /** What broke a property of the paper; the world stands still then. */
+  /**
+   * The description of a violated Raft safety property, or null. A violation stops the simulation.
+   */
   violation: string | null = null;
   readonly #scenario: Scenario;
   #cluster: WorldCluster;
   readonly #frames: Frame[] = [];
 
-  /** Starts the nodes, and plays what comes before the page begins. */
+  /** Starts the nodes, and runs the scenario's setup up to `startMs`. */
   constructor(scenario: Scenario) {
     this.#scenario = scenario;
     this.#cluster = new WorldCluster(scenario);
@@ -46,7 +47,7 @@ export class WorldRun {
     this.goTo(scenario.startMs);
   }
 
-  /** Does these things at their time. */
+  /** Runs the simulation, performing each action at its time. */
   play(actions: readonly TimedAction[]): void {
     for (const { atMs, action } of actions) {
       this.goTo(atMs);
@@ -54,7 +55,7 @@ export class WorldRun {
     }
   }
 
-  /** Goes on to a moment. */
+  /** Runs the simulation up to `atMs`. */
   goTo(atMs: number): void {
     while (this.violation === null && this.#cluster.nextMs <= atMs) {
       this.#guard(() => {
@@ -66,14 +67,15 @@ export class WorldRun {
     if (this.violation === null) this.nowMs = Math.max(this.nowMs, atMs);
   }
 
-  /** Goes on to the next thing that happens. */
+  /** Runs the next simulation step. */
   goOn(): void {
     this.goTo(this.#cluster.nextMs);
   }
 
   /**
-   * Goes back to a moment, and forgets what came after it. Cores cannot be wound back: others do
-   * the same again up to there, which is fast, as nobody looks.
+   * Rewinds to `atMs` and discards everything after that time. A Raft core cannot be rewound, so a
+   * new cluster replays the actions up to that time. The replay is fast because it records no
+   * frames.
    */
   goBack(atMs: number): void {
     const later = this.actions.findIndex((one) => one.atMs > atMs);
@@ -90,7 +92,7 @@ export class WorldRun {
     this.nowMs = atMs;
   }
 
-  /** Does something now. */
+  /** Performs an action at the current time. */
   act(action: Action): void {
     if (this.violation !== null) return;
     if ("node" in action) this.#cluster.node(action.node);
@@ -100,23 +102,23 @@ export class WorldRun {
       this.#cluster.goTo(this.nowMs);
       const happening = perform(this.#cluster, action);
       this.#record(true);
-      // What was done comes before what followed from it.
+      // List the action before the events that it caused.
       this.happenings.splice(position, 0, { atMs: this.nowMs, ...happening });
       this.#frames[this.#frames.length - 1]!.happenings = this.happenings.length;
     });
   }
 
-  /** When something happened last before a moment; 0 for nothing. */
+  /** Returns the time of the last frame before `atMs`, or 0 if there is none. */
   lastBefore(atMs: number): number {
     return this.#frames[this.#positionAt(atMs - 1)]?.atMs ?? 0;
   }
 
-  /** When something happens first after a moment, as far as that is recorded. */
+  /** Returns the time of the first frame after `atMs`, or undefined if none is recorded yet. */
   firstAfter(atMs: number): number | undefined {
     return this.#frames[this.#positionAt(atMs) + 1]?.atMs;
   }
 
-  /** What there was to see at a moment. */
+  /** Returns the recorded state at `atMs`. */
   factsAt(atMs: number): Omit<WorldFacts, "actions"> {
     const frame = this.#frames[this.#positionAt(atMs)]!;
     const { committed } = this.#cluster.checker;
@@ -132,7 +134,10 @@ export class WorldRun {
     };
   }
 
-  /** The checker throws where the core breaks a promise: that is shown, and ends the world. */
+  /**
+   * Runs a step. If the checker throws because the core violated a safety property, records the
+   * violation for display, which also stops the simulation.
+   */
   #guard(step: () => void): void {
     try {
       step();
@@ -148,7 +153,10 @@ export class WorldRun {
     this.happenings.push({ atMs: this.nowMs, node, text });
   }
 
-  /** Keeps what there is to see now. What somebody does may concern every node. */
+  /**
+   * Records a frame for the current time. After a user action, all nodes are captured again,
+   * because an action can affect any node.
+   */
   #record(isAction = false): void {
     const cluster = this.#cluster;
     const last = this.#frames[this.#frames.length - 1];
@@ -188,7 +196,7 @@ export class WorldRun {
     });
   }
 
-  /** The position of the last frame at or before a moment. */
+  /** Returns the index of the last frame at or before `atMs`. */
   #positionAt(atMs: number): number {
     let [low, high] = [0, this.#frames.length];
     while (low < high) {

@@ -1,7 +1,7 @@
 /**
- * The scenarios, which are played before anybody looks: a director does something, waits until that
- * shows, and does the next thing. So the logs that a lesson begins with are those that real
- * elections and crashes leave, whatever the core does in which millisecond.
+ * Builds the scenarios with which lessons start. A scenario script performs an action, waits for
+ * its effect, and then continues. The initial logs of a lesson therefore come from real elections
+ * and crashes, and do not depend on the exact timing of the Raft core.
  *
  * @module
  */
@@ -11,34 +11,34 @@ import { openTape } from "./tape.ts";
 import type { Action, Scenario, Tape, WorldFacts } from "./world.ts";
 import { worldSettings } from "./world_settings.ts";
 
-/** What a scenario begins with. */
+/** The cluster size and random seed of a scenario. */
 export type Cast = Pick<Scenario, "seed" | "voters" | "spares">;
 
-/** How long a director waits for anything; who writes a scenario hears of it. */
+/**
+ * The maximum simulated time to wait for a condition. An assertion then fails, to alert the
+ * scenario's author.
+ */
 const PATIENCE_MS = 60_000;
 
-/** Plays a scenario up to the moment where the page begins. */
+/** Builds a scenario by running the simulation up to the point at which the lesson starts. */
 export class Director {
   readonly #tape: Tape;
 
-  /** Starts the nodes. */
   constructor(cast: Cast) {
     this.#tape = openTape({ ...cast, before: [], startMs: 0 });
   }
 
-  /** Does something. */
   act(action: Action): this {
     this.#tape.act(action);
     return this;
   }
 
-  /** Lets time pass. */
   wait(durationMs: number): this {
     this.#tape.seek(this.#tape.nowMs + durationMs);
     return this;
   }
 
-  /** Lets things happen until this is so. */
+  /** Runs the simulation until the condition is true. */
   until(what: (facts: WorldFacts) => boolean): this {
     const startMs = this.#tape.nowMs;
     while (!what(this.#tape.facts())) {
@@ -48,7 +48,7 @@ export class Director {
     return this;
   }
 
-  /** Lets the election timer of a node run out until it leads. */
+  /** Repeatedly expires a node's election timer until the node becomes the leader. */
   elect(id: number): this {
     const is = (role: DrawnRole) => ({ picture }: WorldFacts) =>
       picture.nodes.some((node) => node.id === id && node.role === role);
@@ -61,7 +61,7 @@ export class Director {
     return this;
   }
 
-  /** The page begins here. */
+  /** Returns a scenario whose lesson starts at the current time. */
   scenario(): Scenario {
     const { scenario, nowMs } = this.#tape;
     return { ...scenario, before: this.#tape.facts().actions, startMs: nowMs };
@@ -69,11 +69,16 @@ export class Director {
 }
 
 /**
- * Figure 8 of the paper (§5.4.2), at its moment (c). `blue` is from term 1, and node 1, which leads
- * again, has just brought it to a majority: nodes 1, 2 and 3. It is not committed, and may be lost:
- * node 5 led in between, and its log ends in a later term. It is down. Where nodes 1 and 2 are
- * killed now and node 5 comes back, `red` takes the place of `blue`. Where node 1 goes on, its
- * first entry of the new term reaches a majority, and commits `blue` with it.
+ * Builds the state in Figure 8 (c) of the Raft paper (§5.4.2).
+ *
+ * The entry `blue` is from term 1. Node 1 is the leader again, and has just replicated `blue` to a
+ * majority: nodes 1, 2 and 3. The entry is not committed and can still be lost. Node 5, which is
+ * down, was the leader in between, and its log ends in a later term.
+ *
+ * - If nodes 1 and 2 are killed at this point and node 5 restarts, the entries of node 5 (with
+ *   `red`) overwrite `blue`.
+ * - If node 1 continues, its first entry of the new term reaches a majority, which also commits
+ *   `blue`.
  */
 export function figure8(): Scenario {
   const has = (id: number, index: number) => ({ picture }: WorldFacts) =>
@@ -85,7 +90,8 @@ export function figure8(): Scenario {
     .act({ type: "propose", node: 1, text: "blue" })
     .until(has(2, 2))
     .act({ type: "kill", node: 1 })
-    // Until then the others are true to the leader that they have heard.
+    // Wait one election timeout, because followers reject candidates for that long after contact
+    // with the leader.
     .wait(worldSettings.electionTimeoutMs)
     .elect(5)
     .act({ type: "propose", node: 5, text: "red" })

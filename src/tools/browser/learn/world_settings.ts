@@ -1,42 +1,54 @@
 /**
- * The timing of the world of the page to learn from. Real clusters are a hundred times as fast:
- * here a person can follow each message, and is not bored by the wait for an election.
+ * The timing and limits of the tutorial's simulation. Messages are about a hundred times slower
+ * than in a real cluster, so that the user can follow each one. Elections are still fast enough not
+ * to bore the user.
  *
  * @module
  */
 import type { Timer } from "../../../core/consensus/input.ts";
 
-/** The settings of every world. */
 export const worldSettings = {
   /**
-   * One election timeout (§5.2); a follower draws its own, from one to two of them. Long enough to
-   * see which timer runs out first, and to lose a heartbeat without an election.
+   * The base election timeout (§5.2). Each follower picks a random timeout between one and two
+   * times this value. It is long enough to see which timer expires first, and to lose one heartbeat
+   * without an election.
    */
   electionTimeoutMs: 1_500,
-  /** Three in an election timeout, so that the ring is never still for long. */
+  /** Three heartbeats per election timeout, so that the animation never stops for long. */
   heartbeatMs: 500,
-  /** The way from one node to another. An election takes four of them, its pre-vote included. */
+  /** The one-way message latency. An election takes four one-way trips, including the pre-vote. */
   latencyMs: 150,
-  /** Between two messages on one way: so a log is seen to grow entry by entry. */
+  /**
+   * The minimum interval between two messages on one link, so that the user sees a log grow entry
+   * by entry.
+   */
   spacingMs: 100,
-  /** One entry a message: what a message does to a log is seen entry by entry (Figure 8). */
+  /**
+   * One entry per message, so that the effect of each entry on a log is visible (needed for Figure
+   * 8 of the Raft paper).
+   */
   entriesPerMessage: 1,
-  /** The last entries of a log that a picture has. */
+  /** The number of entries drawn from the end of each log. */
   entriesShown: 40,
-  /** More than nine are no ring that anybody can read. */
+  /** The cluster drawing becomes unreadable with more nodes. */
   nodesMax: 9,
-  /** How many times as long as usual the messages of a slow node may take. */
+  /** The maximum latency factor of a slow node. */
   slownessMax: 20,
-  /** An hour: what is kept for rewinding has an end. */
+  /**
+   * The maximum simulated time (one hour). It limits the size of the recording that is kept for
+   * rewinding.
+   */
   lengthMaxMs: 3_600_000,
 } as const;
 
 const { electionTimeoutMs, heartbeatMs } = worldSettings;
 
 /**
- * What each timer of the core waits for; null where it never runs out. Those two make a real
- * cluster faster than the paper's, which would hide what is to be seen: here nobody stands before
- * its election timeout, and followers hear of a commit with the next message.
+ * The duration of each timer of the Raft core. Null means that the timer never expires.
+ *
+ * The two disabled timers are optimizations beyond the Raft paper, and would hide the basic
+ * behaviour. Without them, a node starts an election only after its election timeout, and followers
+ * learn of a commit with the leader's next message.
  */
 export const timerMs: Readonly<Record<Timer, number | null>> = {
   election: electionTimeoutMs,

@@ -1,5 +1,6 @@
 /**
- * The visible state of a node at a moment: what its core holds, and nothing that was thought up.
+ * Captures the displayed state of a simulated node. All values come from the node's real Raft core
+ * and storage.
  *
  * @module
  */
@@ -12,20 +13,20 @@ import type { DrawnEntry, DrawnNode, DrawnRole } from "../parts/picture.ts";
 import type { Deadline, WorldCluster } from "./world_cluster.ts";
 import { worldSettings } from "./world_settings.ts";
 
-/** A node at a moment. */
+/** The state of a node at one point in time. */
 export interface NodeShot {
   readonly drawn: Omit<DrawnNode, "timer">;
   readonly deadline: Deadline | null;
-  /** What the core says of itself; null where it does not run. */
+  /** The role that the core reports, or null if the node is down. */
   readonly role: Role | null;
   readonly leaderId: NodeId | null;
-  /** The configuration that it has; of one that does not run, the last one that it had. */
+  /** The node's current configuration, or its last configuration if the node is down. */
   readonly configuration: Configuration;
-  /** It has stood for election since it last heard a leader. */
+  /** True if the node has started an election or a pre-vote since it last knew a leader. */
   readonly hasStood: boolean;
 }
 
-/** Takes the shot; `before` is the one before it. */
+/** Captures the node's current state. `before` is the previous capture of the same node. */
 export function takeShot(
   cluster: WorldCluster,
   node: CoreNode,
@@ -44,13 +45,15 @@ export function takeShot(
       id,
       role: roleOf(role, { isMember, isVoter }),
       note: noteOf(cluster, node, isMember),
-      // Both are on the disk before anybody hears of them.
+      // Read the term and the vote from storage. Both are persisted before any other node can
+      // observe them.
       term: storage.currentTerm,
       votedFor: storage.votedFor || null,
       isVoter,
       firstIndex: node.baseIndex + 1,
       lastIndex: log.length,
-      // One that is down is drawn as it was; what it knew of this is gone when it comes back.
+      // A node that is down is drawn with its last commit index, although it forgets that index on
+      // restart.
       commitIndex: core?.commitIndex ?? before!.drawn.commitIndex,
       entries: entriesOf(log, before?.drawn),
       reaches: isUp && isMember ? cluster.reachedFrom(id) : [],
@@ -87,7 +90,8 @@ function entriesOf(
   log: readonly CoreEntry[],
   before: NodeShot["drawn"] | undefined,
 ): readonly DrawnEntry[] {
-  // An index and a term determine all before them (Log Matching, §5.3).
+  // Reuse the previous entries if the last index and term are unchanged, because the logs are then
+  // identical (Log Matching, §5.3).
   const isSame = before?.lastIndex === log.length &&
     before.entries[before.entries.length - 1]?.term === log[log.length - 1]?.term;
   if (isSame) return before.entries;
@@ -99,7 +103,7 @@ function entriesOf(
   }));
 }
 
-/** What an entry holds, for people, and for little room. */
+/** Returns a short label for a log entry. */
 export function textOf({ configuration, isNoop, payload }: CoreEntry): string {
   if (configuration === undefined) return isNoop === true ? "new term" : payload;
   if (configuration.votersOld.length > 0) return "joint";

@@ -1,5 +1,6 @@
 /**
- * The story of the world in the words of the paper, derived from what has changed at a node.
+ * Describes the state changes and messages of the simulation for the user, in the terms of the Raft
+ * paper.
  *
  * @module
  */
@@ -10,12 +11,12 @@ import type { DrawnMessageKind } from "../parts/picture.ts";
 import { listOf } from "../parts/sentences.ts";
 import { type NodeShot, textOf } from "./world_shot.ts";
 
-/** What a person would tell of a step of a node; null for nothing. */
+/** Describes the change between two states of a node. Returns null if nothing notable changed. */
 export function storyOf(before: NodeShot, after: NodeShot, nowMs: number): string | null {
   const { role, drawn: { id, term, isVoter, note } } = after;
   const name = `Node ${id}`;
   if (before.role === null) return null;
-  // Who is killed is told of by whoever did it.
+  // A kill needs no description here, because the kill action adds its own event.
   if (role === null) return note === "removed" ? `${name} learns that it was removed` : null;
   if (role === "leader" && before.role !== "leader") {
     return `${name} wins a majority and becomes the leader in term ${term}`;
@@ -36,11 +37,12 @@ export function storyOf(before: NodeShot, after: NodeShot, nowMs: number): strin
   return lossOf(before.drawn, after.drawn);
 }
 
-/** What a committed change of the members means; null for a step on the way. */
+/** Describes a committed membership change. Returns null for a joint configuration. */
 export function membersStory(before: Configuration, after: Configuration): string | null {
   const idsOf = (members: Configuration["voters"]) =>
     members.map(({ id }) => id).sort((a, b) => a - b);
-  // Old and new voters decide together until the next entry (§6).
+  // A joint configuration is only an intermediate step, in which old and new voters decide together
+  // (§6).
   if (after.votersOld.length > 0) return null;
   const known = idsOf([...before.voters, ...before.learners]);
   const learners = idsOf(after.learners).filter((id) => !known.includes(id));
@@ -51,7 +53,10 @@ export function membersStory(before: Configuration, after: Configuration): strin
   return `The voters are now ${listOf(idsOf(after.voters))}`;
 }
 
-/** Entries that those of another leader have replaced. */
+/**
+ * Describes the entries that another leader's entries have overwritten. Returns null if there are
+ * none.
+ */
 function lossOf(before: NodeShot["drawn"], after: NodeShot["drawn"]): string | null {
   if (before.entries === after.entries) return null;
   const first = after.entries[0]?.index ?? 1;
@@ -63,7 +68,7 @@ function lossOf(before: NodeShot["drawn"], after: NodeShot["drawn"]): string | n
     `${lost.map(({ text }) => text).join(", ")}`;
 }
 
-/** What sort of message it is. */
+/** Returns the category that determines how a message is drawn. */
 export function kindOf(message: Message): DrawnMessageKind {
   switch (message.type) {
     case "appendEntriesRequest":
@@ -80,7 +85,7 @@ export function kindOf(message: Message): DrawnMessageKind {
   }
 }
 
-/** What a message says. */
+/** Returns the label of a message in the drawing. */
 export function wordsOf(message: Message): string {
   const { term } = message;
   switch (message.type) {

@@ -1,5 +1,5 @@
 /**
- * A number with what it was in the last two minutes.
+ * A chart that shows the current value of a metric and its history over the last two minutes.
  *
  * @module
  */
@@ -8,28 +8,30 @@ import { useState } from "preact/hooks";
 import { type Sample, WINDOW_MS } from "./measures.ts";
 import "./chart.css";
 
-/** A line of a chart. */
+/** One data series of a chart. */
 export interface Line {
   readonly name: string;
   readonly isMarked: boolean;
   readonly valueOf: (sample: Sample) => number | null;
 }
 
-/** What to draw. */
 export interface ChartProps {
   readonly title: string;
   readonly samples: readonly Sample[];
   readonly lines: readonly Line[];
-  /** The scale reaches this at least, so that little looks little. */
+  /** The minimum upper bound of the y axis, so that small values look small. */
   readonly scaleMin: number;
-  /** The number of a sample in words, such as "12 entries". */
+  /** Formats the value of a sample for the caption, such as "12 entries". */
   readonly say: (sample: Sample | undefined) => string;
-  /** A number of the scale. */
+  /** Formats the upper bound of the y axis. */
   readonly format: (value: number) => string;
 }
 
 const [WIDTH, HEIGHT] = [120, 30];
-/** A page that was just opened shows what there is, and not two empty minutes. */
+/**
+ * The minimum time span of the x axis. The span grows with the data, so that a newly opened page
+ * does not show two mostly empty minutes.
+ */
 const WINDOW_MS_MIN = 15_000;
 
 export function Chart({ title, samples, lines, scaleMin, say, format }: ChartProps): JSX.Element {
@@ -88,7 +90,7 @@ function secondsAgo(durationMs: number): string {
   return durationMs === WINDOW_MS ? "2 min ago" : `${Math.round(durationMs / 1000)} s ago`;
 }
 
-/** A line through the points, broken where there is none. */
+/** Returns an SVG path through the points, with a gap for each sample that has no value. */
 function pathOf(
   samples: readonly Sample[],
   place: (sample: Sample) => readonly [number, number] | null,
@@ -108,7 +110,7 @@ function toHundredths(value: number): number {
   return Math.round(value * 100) / 100;
 }
 
-/** The round number at which the scale ends: 1, 2 or 5 times a power of ten. */
+/** Rounds the upper bound of the y axis up to 1, 2 or 5 times a power of ten. */
 function scaleEnd(largest: number): number {
   const power = 10 ** Math.floor(Math.log10(largest));
   return [1, 2, 5, 10].map((step) => step * power).find((end) => end >= largest)!;

@@ -1,5 +1,5 @@
 /**
- * The feed of the cluster's state from the server of the page, for as long as somebody looks.
+ * A hook that polls the page's server for the cluster state while the browser tab is visible.
  *
  * @module
  */
@@ -7,24 +7,27 @@ import { useEffect, useState } from "preact/hooks";
 import type { LiveView } from "../../../core/wire/messages/live_view.ts";
 import { followView } from "./follow_view.ts";
 
-/** What came of asking. */
+/** The current result of the polling. */
 export interface Feed<T> {
-  /** What was made of the newest answer; null before the first. */
+  /** The value derived from the latest response, or null before the first response. */
   readonly newest: T | null;
-  /** Whether the server did not answer the last question. */
+  /** True if the last request to the server failed. */
   readonly isSilent: boolean;
 }
 
 /**
- * @param token Opens what not everybody may see; empty without one.
- * @param take Makes of each answer what is drawn.
+ * Polls `/live` and returns the latest result.
+ *
+ * @param token The access token for events and keys, or "" if there is none.
+ * @param take Converts each response to the value that is rendered.
  */
 export function useFeed<T>(token: string, take: (view: LiveView) => T): Feed<T> {
   const [feed, setFeed] = useState<Feed<T>>({ newest: null, isSilent: false });
   useEffect(() => {
     const end = new AbortController();
     void followView({
-      // A relative address works behind a proxy that has the page elsewhere.
+      // Use a relative URL, so that the page works behind a proxy that serves it under another
+      // path.
       address: "live",
       token,
       signal: end.signal,
@@ -39,7 +42,7 @@ export function useFeed<T>(token: string, take: (view: LiveView) => T): Feed<T> 
   return feed;
 }
 
-/** Waits until somebody looks at the tab. */
+/** Resolves when the browser tab is visible. */
 async function untilSeen(): Promise<void> {
   while (document.hidden) {
     await new Promise((resolve) =>

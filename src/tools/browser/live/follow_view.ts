@@ -1,35 +1,37 @@
 /**
- * The long poll for the cluster's state, as the live page does it. The server answers as soon as it
- * knows something new.
+ * The long-poll loop with which the live page fetches the cluster state. The server responds as
+ * soon as it has a new view.
  *
  * @module
  */
 import type { LiveView } from "../../../core/wire/messages/live_view.ts";
 
-/** Before it is asked again, where it has nothing new or does not answer. */
+/** The delay before the next request after a failure or an unchanged view. */
 const PAUSE_MS = 250;
-/** From one question to the next otherwise, at least: eyes do not follow more. */
+/** The minimum interval between requests. Faster updates would not be visible to the user. */
 const PAUSE_MS_MIN = 50;
-/** A server that says nothing for so long is asked anew. */
+/** The request timeout. The request is retried after it expires. */
 const ANSWER_MS_MAX = 3_000;
 
-/** Whom to ask, and who hears of it. */
 export interface FollowViewOptions {
-  /** Where `/live` is, from the page or as a whole address. */
+  /** The URL of `/live`, either absolute or relative to the page. */
   readonly address: string;
-  /** Opens what not everybody may see; empty without one. */
+  /** The access token for events and keys, or "" if there is none. */
   readonly token: string;
-  /** Ends it. */
+  /** Aborting this signal stops the polling. */
   readonly signal: AbortSignal;
-  /** Resolves while somebody looks: a tab in the background costs the cluster nothing. */
+  /**
+   * Awaited before each request, and resolves when the page is visible. A background tab therefore
+   * adds no load to the cluster.
+   */
   readonly untilSeen: () => Promise<void>;
-  /** Called with each answer. */
+  /** Called with each response. */
   readonly answered: (view: LiveView) => void;
-  /** Called where there was none. */
+  /** Called when a request fails or times out. */
   readonly failed: () => void;
 }
 
-/** Resolves once `signal` has ended it. */
+/** Polls the server until `signal` is aborted. */
 export async function followView(options: FollowViewOptions): Promise<void> {
   const { signal, untilSeen, answered, failed } = options;
   let look = 0;
@@ -39,7 +41,7 @@ export async function followView(options: FollowViewOptions): Promise<void> {
     let pauseMs = PAUSE_MS;
     try {
       const view = await ask(options, look);
-      // That takes a while: meanwhile the next question is on its way.
+      // Rendering takes time, so defer the callback and let the next request start first.
       setTimeout(answered, 0, view);
       if (view.look !== look) pauseMs = askedMs + PAUSE_MS_MIN - performance.now();
       look = view.look;

@@ -1,6 +1,6 @@
 /**
- * The headline: the state of the cluster, before anything else, and what to do where it is not
- * well.
+ * The headline of the live page, which summarizes the cluster's health, and the panels that list
+ * problems with their fixes.
  *
  * @module
  */
@@ -11,7 +11,10 @@ import { SteadyText } from "../parts/steady_text.tsx";
 import { commandsIn, type Remedy, type Situation, type Tone } from "./situation.ts";
 import "./headline.css";
 
-/** The state in a few words. It is as high in every state, so that the picture stays in place. */
+/**
+ * Shows the cluster's health in a few words. The height is the same in every state, so that the
+ * drawing below does not move.
+ */
 export function Headline({ tone, headline, meaning }: Omit<Situation, "troubles">): JSX.Element {
   return (
     <div class={`headline ${tone}`}>
@@ -29,12 +32,12 @@ export function Headline({ tone, headline, meaning }: Omit<Situation, "troubles"
   );
 }
 
-/** No line ends between "node" and its number. */
+/** Prevents a line break between "node" and the node id. */
 function keepTogether(headline: string): string {
   return headline.replace(/(nodes?) (?=\d)/gi, "$1\u00a0");
 }
 
-/** A tick, an exclamation mark, three dots, a cross. */
+/** The SVG paths of the icons: a check mark, an exclamation mark, three dots and a cross. */
 const signs: Readonly<Record<Tone, string>> = {
   well: "M7 12.5l3.5 3.5L17 8.5",
   warning: "M12 6v7.5M12 17v.5",
@@ -42,7 +45,7 @@ const signs: Readonly<Record<Tone, string>> = {
   alarm: "M8 8l8 8M16 8l-8 8",
 };
 
-/** What is wrong, each with what mends it. */
+/** Lists the cluster's problems, each with its suggested fixes. */
 export function Troubles(
   { troubles, tone }: Pick<Situation, "troubles" | "tone">,
 ): JSX.Element | null {
@@ -61,7 +64,7 @@ export function Troubles(
   );
 }
 
-/** What the members want people to know. */
+/** Lists the notes that the members report in their status. */
 export function Notes({ notes }: { readonly notes: readonly string[] }): JSX.Element | null {
   if (notes.length === 0) return null;
   return (

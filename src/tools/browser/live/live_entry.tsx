@@ -1,5 +1,5 @@
 /**
- * The live page: the running cluster, as the node that serves the page sees it.
+ * The entry point of the live page, which shows the running cluster as the page's server sees it.
  *
  * @module
  */
@@ -112,7 +112,10 @@ function Cluster({ seen, isSilent, token, setToken }: ClusterProps): JSX.Element
   );
 }
 
-/** Since when somebody leads, where the page may know. */
+/**
+ * Describes the current term, with the time of the election if the events include it. Returns "" if
+ * there is no leader.
+ */
 function sayLeadership(view: LiveView): string {
   const leader = leaderOf(view);
   const elected = view.events?.findLast(({ name }) => name === "leader");

@@ -1,5 +1,5 @@
 /**
- * The logs side by side, and why one is not among them.
+ * Shows the logs of the nodes side by side, and explains why any log is missing.
  *
  * @module
  */

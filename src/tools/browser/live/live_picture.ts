@@ -1,7 +1,9 @@
 /**
- * The picture for the drawings, made of what nodes tell a few times a second. Messages take far
- * less than a millisecond; they are drawn slowed down, and a little later, so that they flow from
- * one answer to the next. Where there are many, some are left out.
+ * Builds the `Picture` (the nodes and messages to draw) from the statuses that nodes report several
+ * times per second.
+ *
+ * Real messages take much less than a millisecond. They are drawn slowed down and slightly delayed,
+ * so that the animation is continuous between two updates. Under load, some messages are skipped.
  *
  * @module
  */
@@ -10,16 +12,18 @@ import type { ShownMessage } from "../../../core/wire/messages/node_activity.ts"
 import type { DrawnEntry, DrawnMessage, DrawnNode, Picture } from "../parts/picture.ts";
 import { leaderOf } from "./situation.ts";
 
-/** So long is a message seen on its way. */
+/** How long a message is shown in flight. */
 const FLIGHT_MS = 500;
-/** So much later are messages drawn: by then the next answer is here. */
+/**
+ * The delay before a message is drawn. The next update from the server arrives within this time.
+ */
 const LATER_MS = 600;
-/** Between two messages of one kind on one way. */
+/** The minimum interval between two drawn messages of the same kind on the same link. */
 const GAP_MS = 220;
-/** So many entries of each log are drawn at most. */
+/** The maximum number of entries drawn for each log. */
 const ENTRIES_MAX = 60;
 
-/** What is known of a node that may have fallen silent since. */
+/** The last known state of a node, which is kept after the node becomes unreachable. */
 type Known = Pick<LiveMember, "status" | "activity">;
 
 export class LivePicture {
@@ -29,9 +33,10 @@ export class LivePicture {
   #messages: readonly DrawnMessage[] = [];
 
   /**
-   * The picture as it is at `nowMs`.
+   * Merges a new view, and returns the picture at `nowMs`.
    *
-   * @param entriesPerBox So many entries are drawn as one, where they are too many to follow.
+   * @param entriesPerBox The number of entries drawn as one box. It is above 1 if entries arrive
+   *   too fast to follow.
    */
   take(view: LiveView, nowMs: number, entriesPerBox: number): Picture {
     for (const { id, status, activity } of view.members) {
@@ -53,13 +58,13 @@ export class LivePicture {
     const { id, activity, ageMs } = member;
     if (activity === null || member.status === null) return [];
     const before = this.#counted.get(id) ?? 0;
-    // A node that was not asked for a while begins to count anew.
+    // A node resets its message counter if it has not been polled for a while.
     const counted = activity.messageCount < before ? 0 : before;
     this.#counted.set(id, activity.messageCount);
     return activity.messages.filter(({ number }) => number > counted).flatMap((message) => {
       const { to } = message;
       const kind = message.agrees === null ? message.kind : "answer";
-      // An answer leaves when the question has arrived, as it is drawn.
+      // Draw a response only after the animation of its request has ended.
       const laterMs = kind === "answer" ? LATER_MS + FLIGHT_MS : LATER_MS;
       const sentMs = nowMs - (ageMs ?? 0) - message.ageMs + laterMs;
       const way = `${id} ${to} ${kind} ${message.kind}`;
@@ -86,7 +91,10 @@ function sayMessage({ kind, entries, firstIndex, agrees }: ShownMessage): string
   return entries === 1 ? `entry ${firstIndex}` : `${entries} entries, starting at ${firstIndex}`;
 }
 
-/** The log of a witness is what it stores: nothing up to its base. */
+/**
+ * Adapts the drawing of a node for a witness. It shows only the entries that the witness stores,
+ * which are those after its base snapshot.
+ */
 function asWitness(node: DrawnNode, { isCalled }: LiveWitness, { status }: Known): DrawnNode {
   const stores = status !== null && status.lastIndex >= status.firstIndex;
   return {
@@ -105,7 +113,8 @@ function drawNode(
   },
 ): DrawnNode {
   const { status: last, activity } = known;
-  // Nodes are asked one after the other. What the leader says of all of them is of one moment.
+  // Prefer the leader's view of this node's progress. Nodes are polled at different times, but the
+  // leader's values for all nodes are from the same instant.
   const led = lag === null || leader === null ? null : leader.status!;
   const lastIndex = led === null ? last?.lastIndex ?? 0 : led.lastIndex - lag!;
   const commitIndex = led === null ? last?.commitIndex ?? 0 : Math.min(lastIndex, led.commitIndex);

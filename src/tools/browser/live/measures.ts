@@ -1,6 +1,6 @@
 /**
- * The measures of the cluster's activity in the last two minutes, a sample a second. The page
- * gathers it itself, from the moment that it is opened.
+ * Samples the cluster's activity once per second and keeps the last two minutes for the charts. The
+ * page collects the samples itself, so the charts start when the page is opened.
  *
  * @module
  */
@@ -8,28 +8,34 @@ import { wordFor } from "../../../base/counted.ts";
 import type { LiveView } from "../../../core/wire/messages/live_view.ts";
 import { leaderOf } from "./situation.ts";
 
-/** How the cluster was in one second. */
+/** The cluster's metrics for an interval of about one second. */
 export interface Sample {
   readonly atMs: number;
-  /** Entries that were committed a second. */
+  /** Entries committed per second. Null if the rate is unknown. */
   readonly entriesPerSecond: number | null;
-  /** The median time that an entry took until it was committed; null where there was none. */
+  /** Median commit latency. Null if no entry was committed in the interval. */
   readonly commitMs: number | null;
-  /** How many entries each member is behind the leader. */
+  /** The number of entries by which each member is behind the leader, by node id. */
   readonly lags: ReadonlyMap<number, number | null>;
 }
 
-/** So far back do the charts go. */
+/** The time span that the charts show. */
 export const WINDOW_MS = 120_000;
 const SAMPLE_MS = 1_000;
-/** More are no entries: a restored cluster goes on from an index that is higher by far. */
+/**
+ * A jump in the commit index of this size or more is not counted as throughput. It means that the
+ * cluster was restored, because a restored cluster continues from a much higher index.
+ */
 const ENTRIES_MAX = 1e9;
 
 export class Measures {
   #last: { readonly atMs: number; readonly commitIndex: number } | null = null;
   #samples: readonly Sample[] = [];
 
-  /** Takes an answer that came at `nowMs`. */
+  /**
+   * Records a server response received at `nowMs`, and returns the samples. Adds at most one sample
+   * per second.
+   */
   take(view: LiveView, nowMs: number): readonly Sample[] {
     const last = this.#last;
     if (last !== null && nowMs - last.atMs < SAMPLE_MS) return this.#samples;
@@ -55,14 +61,14 @@ export class Measures {
   }
 }
 
-/** 1,240 or 98.3k: what the eye takes in at once. */
+/** Formats a count compactly, such as "1,240", "98k" or "1.2M". */
 export function countOf(count: number | null | undefined): string {
   if (count === null || count === undefined) return "–";
   if (count < 10_000) return Math.round(count).toLocaleString("en");
   return count < 1e6 ? `${(count / 1e3).toFixed(0)}k` : `${(count / 1e6).toFixed(1)}M`;
 }
 
-/** "1 entry/s", "12 entries/s". */
+/** Formats a rate, such as "1 entry/s" or "12 entries/s". */
 export function sayRate(entriesPerSecond: number | null | undefined): string {
   return `${countOf(entriesPerSecond)} ${wordFor(Math.round(entriesPerSecond ?? 0), "entry")}/s`;
 }

@@ -1,5 +1,5 @@
 /**
- * The members, a row each.
+ * The table of cluster members on the live page.
  *
  * @module
  */
@@ -42,7 +42,7 @@ export function Members({ view: { members, witness }, command }: MembersProps): 
 
 interface RowProps {
   readonly member: LiveMember;
-  /** Null of a server. */
+  /** The witness status if this member is the witness, otherwise null. */
   readonly witness: LiveWitness | null;
 }
 
@@ -87,7 +87,7 @@ function sayLag({ status }: LiveMember, lag: number | null): string {
   return lag === 0 ? "up to date" : `${countOf(lag)} behind`;
 }
 
-/** A length of time by its largest unit. */
+/** Formats a duration in a single unit, such as "5 min" or "3 days". */
 function durationOf(durationMs: number): string {
   const units = [[86_400_000, "days"], [3_600_000, "h"], [60_000, "min"], [1_000, "s"]] as const;
   const [unitMs, name] = units.find(([unitMs]) => durationMs >= 2 * unitMs) ?? units[3];

@@ -1,5 +1,5 @@
 /**
- * The reasons why the log of a member is not shown.
+ * Builds the notes that explain why the live page shows no log for a member.
  *
  * @module
  */
@@ -9,7 +9,7 @@ import { capital, nodesOf } from "../parts/sentences.ts";
 
 interface Reason {
   readonly holds: (member: LiveMember) => boolean;
-  /** Of one node, and of several. */
+  /** The explanation in singular and in plural form. */
   readonly words: readonly [string, string];
 }
 
@@ -31,15 +31,18 @@ const reasons: readonly Reason[] = [
   { holds: () => true, words: ["has no entries yet", "have no entries yet"] },
 ];
 
-/** What the log of the witness is for, or why it has none; null without a witness. */
+/**
+ * Returns a sentence that describes the state of the witness, or null if the cluster has no
+ * witness.
+ */
 export function sayWitness({ witness }: LiveView): string | null {
   return witness === undefined ? null : `Node ${witness.id}, the witness: ${witness.doing}.`;
 }
 
-/** A sentence for each reason why some logs are not in the picture. */
+/** Returns one sentence for each reason why a member's log is not shown. */
 export function sayMissing(view: LiveView, { nodes }: Pick<Picture, "nodes">): string[] {
   const empty = nodes.filter(({ entries }) => entries.length === 0).map(({ id }) => id);
-  // That of a witness is empty where all is well: see `sayWitness`.
+  // Skip the witness, because its log is empty in a healthy cluster. `sayWitness` describes it.
   const missing = view.members.filter(({ id }) => empty.includes(id) && id !== view.witness?.id);
   return reasons.flatMap((reason) => {
     const ids = missing.filter((member) => reasons.find(({ holds }) => holds(member)) === reason)

@@ -1,5 +1,5 @@
 /**
- * The details of the chosen node, and the actions on it.
+ * Shows the details of the selected node, and the CLI commands that an operator can run on it.
  *
  * @module
  */
@@ -50,12 +50,15 @@ export function NodeDetails({ view, id }: NodeDetailsProps): JSX.Element | null 
   );
 }
 
-/** What an operator does with a member that answers, and what for. */
+/**
+ * Returns the operator commands that apply to a member, as pairs of description and command line.
+ */
 function commandsFor(
   { id, isVoter, status }: LiveMember,
   { members, witness }: LiveView,
 ): [string, string][] {
-  // A witness cannot lead, and nobody gives or takes its vote.
+  // Offer no commands for an unreachable member or a witness. A witness cannot be made leader,
+  // promoted or drained.
   if (status === null || id === witness?.id) return [];
   if (!isVoter) return [["Promote this node to a voter", `raft member promote ${id}`]];
   if (members.filter((member) => member.isVoter).length === 1) return [];

@@ -1,5 +1,5 @@
 /**
- * The numbers of the cluster: throughput, latency, and the members that fall behind.
+ * The performance panel, with charts of throughput, commit latency and follower lag.
  *
  * @module
  */

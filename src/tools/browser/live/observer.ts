@@ -1,6 +1,5 @@
 /**
- * The observer of a cluster: it turns the server's answers, one after the other, into the state
- * that the page shows.
+ * Converts the sequence of responses from the server into the state that the live page displays.
  *
  * @module
  */
@@ -10,18 +9,18 @@ import { LivePicture } from "./live_picture.ts";
 import { Measures, type Sample } from "./measures.ts";
 import { type Situation, situationOf } from "./situation.ts";
 
-/** What the page shows of an answer, and of those before. */
+/** The page state, derived from the latest response and the responses before it. */
 export interface Seen {
   readonly view: LiveView;
-  /** On the clock of `performance.now()`. */
+  /** The data for the drawings. Its timestamps use the `performance.now()` clock. */
   readonly picture: Picture;
   readonly situation: Situation;
   readonly samples: readonly Sample[];
-  /** So many entries are drawn as one. */
+  /** The number of log entries that one box in the log drawing represents. */
   readonly entriesPerBox: number;
 }
 
-/** More boxes a second are not followed by eyes. */
+/** Limit on new boxes per second in the log drawing. A viewer cannot follow a higher rate. */
 const BOXES_PER_SECOND_MAX = 20;
 
 export class Observer {
@@ -29,9 +28,10 @@ export class Observer {
   readonly #measures = new Measures();
   #entriesPerBox = 1;
 
-  /** Takes an answer that has just come. */
+  /** Processes a new response from the server and returns the updated page state. */
   take(view: LiveView): Seen {
-    // The time of day may be set back, and the charts would wait until it has come again.
+    // Use the monotonic clock. If the wall clock were set back, the charts would freeze until it
+    // caught up.
     const nowMs = performance.now();
     const samples = this.#measures.take(view, nowMs);
     const entriesPerBox = this.#fitBox(samples.at(-1)?.entriesPerSecond ?? 0);
@@ -41,7 +41,8 @@ export class Observer {
 
   #fitBox(entriesPerSecond: number): number {
     const fitting = boxOf(entriesPerSecond);
-    // A box becomes smaller only where there is room for twice as much, and does not flicker so.
+    // Reduce the entries per box only if the smaller value would also suit twice the current rate.
+    // This hysteresis prevents flicker.
     const hasRoom = boxOf(2 * entriesPerSecond) < this.#entriesPerBox;
     if (fitting > this.#entriesPerBox || hasRoom) this.#entriesPerBox = fitting;
     return this.#entriesPerBox;

@@ -1,6 +1,6 @@
 /**
- * Renders the health verdict of `/live` as a headline and a list of things to do. This module
- * chooses words and commands; the server has already decided whether the cluster is healthy.
+ * Converts the health report from `/live` into a headline and a list of suggested actions. This
+ * module only selects text and commands. The server has already evaluated the cluster's health.
  *
  * @module
  */
@@ -12,18 +12,21 @@ import type {
 import type { LiveMember, LiveView } from "../../../core/wire/messages/live_view.ts";
 import { capital, nodesOf } from "../parts/sentences.ts";
 
-/** `waiting`: writes pause for a moment. `alarm`: writes fail, or data is at risk. */
+/**
+ * The severity of the headline. `waiting` means that writes are paused briefly. `alarm` means that
+ * writes fail or data is at risk.
+ */
 export type Tone = "well" | "warning" | "waiting" | "alarm";
 
-/** Something to do, with its command line if there is one. */
+/** A suggested action, with its command line if it has one. */
 export interface Remedy {
   readonly text: string;
   readonly command: string | null;
 }
 
-/** Something that is wrong. */
+/** A problem shown on the page, with suggested actions. */
 export interface Trouble {
-  /** Tells it from all others. */
+  /** Unique key for list rendering. */
   readonly key: string;
   readonly what: string;
   readonly remedies: readonly Remedy[];
@@ -31,22 +34,21 @@ export interface Trouble {
 
 export interface Situation {
   readonly tone: Tone;
-  /** The one thing to know. */
   readonly headline: string;
-  /** What that means for whoever uses the cluster. */
+  /** Explains the impact on the users of the cluster. */
   readonly meaning: string;
   readonly troubles: readonly Trouble[];
 }
 
 type Summary = Omit<Situation, "troubles">;
 
-/** A headline names at most this many nodes. It counts them if there are more. */
+/** The maximum number of nodes that a headline lists by id. For more nodes it shows a count. */
 const NAMED_MAX = 2;
 
 /** The headline already reports these findings, and they need no action. */
 const IN_HEADLINE: readonly FindingCode[] = ["no_response", "no_leader", "witness_leading"];
 
-/** The headline and the things to do for a view. */
+/** Returns the headline and the list of problems for a view of the cluster. */
 export function situationOf(view: LiveView): Situation {
   if (isForming(view)) return forming(view);
   const troubles = view.health.findings
@@ -55,7 +57,7 @@ export function situationOf(view: LiveView): Situation {
   return { ...summaryOf(view), troubles };
 }
 
-/** The notes and findings that need no action. */
+/** Returns the notes and informational findings that are not already listed as problems. */
 export function notesBesideTroubles({ notes, health }: LiveView): string[] {
   const messagesOf = (isInfo: boolean): string[] =>
     health.findings.filter(({ severity }) => (severity === "info") === isInfo)
@@ -64,7 +66,10 @@ export function notesBesideTroubles({ notes, health }: LiveView): string[] {
   return [...new Set([...notes, ...messagesOf(true)])].filter((note) => !troubles.includes(note));
 }
 
-/** The situation where the server of the page has not answered since `view`, seen at `time`. */
+/**
+ * Returns the situation to show when the page's server stops responding. `view` is the last
+ * response, and `time` is the time at which it arrived.
+ */
 export function serverSilent(view: LiveView, time: string): Situation {
   const server = view.members.find(({ id }) => id === view.servedBy);
   const endpoints = view.endpoints.filter((endpoint) => endpoint !== server?.address);
@@ -87,7 +92,10 @@ export function serverSilent(view: LiveView, time: string): Situation {
   };
 }
 
-/** Whether `raft demo` serves the page. A node that starts names neither itself nor anybody. */
+/**
+ * True if `raft demo` serves the page. A node that is still starting also has no `servedBy`, but it
+ * reports no endpoints.
+ */
 function isDemo({ servedBy, endpoints }: LiveView): boolean {
   return servedBy === null && endpoints.length > 0;
 }
@@ -118,14 +126,20 @@ function forming({ members }: LiveView): Situation {
   };
 }
 
-/** The command lines that a sentence names: in quotes, or up to the end of its part. */
+/**
+ * Extracts the `raft …` commands from a sentence. A command is either in double quotes, or extends
+ * to the next comma or semicolon.
+ */
 export function commandsIn(sentence: string): string[] {
-  // In "an older raft release", the word is the product's name and starts no command.
+  // In phrases such as "an older raft release", "raft" is the product name and not a command.
   const named = sentence.matchAll(/"(raft [^"]+)"|\b(raft (?!release|itself)[a-z][^;,"]*)/g);
   return [...named].map(([, quoted, plain]) => (quoted ?? plain!).trim());
 }
 
-/** The leader of the newest term: one of an older term has not heard of it yet. */
+/**
+ * Returns the leader with the highest term, or null. A deposed leader may still report itself as
+ * leader in an older term.
+ */
 export function leaderOf({ members }: Pick<LiveView, "members">): LiveMember | null {
   return members
     .filter(({ status }) => status?.role === "leader")
@@ -175,7 +189,7 @@ function toleranceText(failures: number | null): string {
   return `Writes are available, and the cluster survives ${more}.`;
 }
 
-/** The findings that a headline names, each with its predicate for one node and for several. */
+/** The findings that can appear in a headline, each with its singular and plural text. */
 const PREDICATES: readonly (readonly [FindingCode, string, string])[] = [
   ["member_down", "is down", "are down"],
   ["member_unreachable", "is unreachable", "are unreachable"],
@@ -183,7 +197,9 @@ const PREDICATES: readonly (readonly [FindingCode, string, string])[] = [
   ["unreachable_from_client", "is unreachable from here", "are unreachable from here"],
 ];
 
-/** The most severe finding of a cluster that accepts writes, in a few words. */
+/**
+ * Returns a short description of the most severe finding of a cluster that still accepts writes.
+ */
 function problemText({ health: { findings }, witness }: LiveView): string {
   const nodesWith = (code: FindingCode): number[] =>
     findings.filter((one) => one.code === code).flatMap(({ nodes }) => nodes);
@@ -207,7 +223,7 @@ function troubleOf(finding: HealthFinding, view: LiveView): Trouble {
   const remedies = isDemo(view)
     ? demoRemedies(finding)
     : [...named, ...actions.map((action) => remedyOf(action, view))];
-  // Several notes of one node can have the same code.
+  // Include the message in the key, because one node can have several findings with the same code.
   return { key: `${code} ${nodes.join()} ${message}`, what: capital(message), remedies };
 }
 
@@ -220,7 +236,10 @@ function remedyOf({ code, text, command }: HealthAction, view: LiveView): Remedy
   };
 }
 
-/** The demo's nodes fail only because of commands at its prompt, which other commands undo. */
+/**
+ * Returns suggested actions for `raft demo`. Demo nodes fail only through commands typed at the
+ * demo prompt, so each action is the command that undoes the fault.
+ */
 function demoRemedies({ code, nodes }: HealthFinding): Remedy[] {
   const atPrompt = (text: string, command: string): Remedy => ({
     text: `${text} (type this at the demo prompt)`,
@@ -240,10 +259,14 @@ function demoRemedies({ code, nodes }: HealthFinding): Remedy[] {
   }
 }
 
-/** Where a client asks unless it is told otherwise. */
+/** The endpoint that the CLI uses if none is specified. */
 const DEFAULT_ENDPOINT = "127.0.0.1:7238";
 
-/** A command line for this cluster: it names a member that answers, which knows the others. */
+/**
+ * Adds `-e ENDPOINT` to a command so that it runs against this cluster. Prefers a responding member
+ * that is not the witness. One endpoint is enough, because the client learns the other members from
+ * it.
+ */
 export function atCluster(command: string, { endpoints, members, witness }: LiveView): string {
   const answers = (address: string) =>
     members.some((member) => member.address === address && member.status !== null);

@@ -1,5 +1,6 @@
 /**
- * The events of the cluster and the keys that change, for viewers who may see them.
+ * The panels for cluster events and key changes, and the token form that replaces them if the
+ * viewer is not authorized.
  *
  * @module
  */
@@ -13,7 +14,7 @@ import "./story.css";
 const LINES_MAX = 10;
 const DAY_MS = 86_400_000;
 
-/** The last events, newest first. */
+/** Lists the most recent events, newest first. */
 export function Events(
   { events, command }: { readonly events: readonly LiveEvent[]; readonly command: string },
 ): JSX.Element {
@@ -31,7 +32,7 @@ export function Events(
   );
 }
 
-/** The last changes of keys, newest first. */
+/** Lists the most recent key changes, newest first. */
 export function Changes(
   { changes, command }: { readonly changes: readonly LiveChange[]; readonly command: string },
 ): JSX.Element {
@@ -59,18 +60,21 @@ export function Changes(
 const gone = { delete: "deleted", expire: "expired" } as const;
 
 interface TokenFormProps {
-  /** What is not shown, and what tells it on a shell. */
+  /** The name of the hidden data. `commands` lists the CLI commands that show the same data. */
   readonly title: string;
   readonly commands: readonly string[];
-  /** Why there is something that this page does not show. */
+  /** The reason why the server withholds the data. */
   readonly refusal: string;
   readonly takesToken: boolean;
-  /** The token that was tried; empty for none. */
+  /** The token that was last tried, or an empty string if there is none. */
   readonly token: string;
   readonly onToken: (token: string) => void;
 }
 
-/** Asks for what opens the rest, where a token does. */
+/**
+ * Replaces a panel that requires authorization. Prompts for a token if the server accepts tokens,
+ * and otherwise shows why access was denied.
+ */
 export function TokenForm(props: TokenFormProps): JSX.Element {
   const { title, commands, refusal, takesToken, token, onToken } = props;
   const [typed, setTyped] = useState("");
@@ -109,7 +113,7 @@ export function TokenForm(props: TokenFormProps): JSX.Element {
   );
 }
 
-/** The time of day, with the date where it was another day. */
+/** Formats the time of day. Includes the date if the time is at least 24 hours ago. */
 export function timeOf(atMs: number): string {
   const date = new Date(atMs);
   const time = date.toLocaleTimeString("en-GB");

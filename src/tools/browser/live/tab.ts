@@ -1,12 +1,13 @@
 /**
- * The tab of the page, which says how the cluster is while another one is in front.
+ * Shows the cluster's health in the title and icon of the browser tab, so that it is visible while
+ * the tab is in the background.
  *
  * @module
  */
 import { useEffect } from "preact/hooks";
 import type { Tone } from "./situation.ts";
 
-/** Seen on light and on dark tabs. */
+/** Icon colours that are visible in both light and dark browser themes. */
 const colors: Readonly<Record<Tone, string>> = {
   well: "#1a9a6c",
   warning: "#d98a1f",
@@ -14,7 +15,7 @@ const colors: Readonly<Record<Tone, string>> = {
   alarm: "#d93a30",
 };
 
-/** Names the tab, and gives it a dot in the colour of the state. */
+/** Sets the tab's title, and sets its icon to a dot in the colour for `tone`. */
 export function useTab(title: string, tone: Tone): void {
   useEffect(() => {
     document.title = `${title} · Raft`;

@@ -1,11 +1,12 @@
 /**
- * The token of `--http-token`, behind the # of the address: browsers send that part to nobody.
+ * Stores the `--http-token` token in the URL fragment, because browsers never send the fragment to
+ * a server.
  *
  * @module
  */
 import { useEffect, useState } from "preact/hooks";
 
-/** The token, and what takes another one. */
+/** Returns the current token and a function that sets it. */
 export function useToken(): [string, (token: string) => void] {
   const [token, setToken] = useState(readToken);
   useEffect(() => {
@@ -14,7 +15,7 @@ export function useToken(): [string, (token: string) => void] {
     return () => removeEventListener("hashchange", update);
   }, []);
   const keep = (token: string) => {
-    // The page has it again when it is loaded anew.
+    // Store the token in the URL so that it survives a page reload.
     history.replaceState(null, "", `#${new URLSearchParams({ token })}`);
     setToken(token);
   };

@@ -1,16 +1,18 @@
 /**
- * An announcement that tells a screen reader what changes on its own: politely, and the newest only
- * where much changes.
+ * A polite ARIA live region that announces changes to screen readers. Announcements are throttled:
+ * if the text changes quickly, only the latest text is announced.
  *
  * @module
  */
 import type { JSX } from "preact";
 import { useEffect, useState } from "preact/hooks";
 
-/** What comes while somebody listens waits so long. */
+/** The minimum interval between two announcements. */
 const PAUSE_MS = 4000;
 
-/** It is not drawn: the page shows the same in its own way. */
+/**
+ * Renders visually hidden text for screen readers. The page shows the same information elsewhere.
+ */
 export function Announcement({ text }: { readonly text: string }): JSX.Element {
   const [told, setTold] = useState({ text, atMs: -Infinity });
   useEffect(() => {

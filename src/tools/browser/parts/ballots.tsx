@@ -1,5 +1,6 @@
 /**
- * The ballots: the candidate that each follower voted for, as long as nobody leads in its term.
+ * Draws a badge on each follower with the id of the candidate that it voted for. The badge
+ * disappears when that term has a leader.
  *
  * @module
  */
@@ -12,7 +13,9 @@ interface BallotsProps {
   readonly layout: RingLayout;
 }
 
-/** Each node says the same in its sentence. */
+/**
+ * The badges are hidden from screen readers, because each node's label already includes its vote.
+ */
 export function Ballots({ nodes, layout }: BallotsProps): JSX.Element {
   const isDecided = (term: number) =>
     nodes.some((other) => other.role === "leader" && other.term === term);

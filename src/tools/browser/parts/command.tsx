@@ -1,5 +1,5 @@
 /**
- * A command line, with a button that copies it.
+ * Displays a command line with a copy button.
  *
  * @module
  */
@@ -8,7 +8,7 @@ import { useEffect, useState } from "preact/hooks";
 
 interface CommandProps {
   readonly text: string;
-  /** What is copied, where that is more than what is shown. */
+  /** The full text to copy if the displayed text is shortened. Default: `text`. */
   readonly copied?: string;
 }
 
@@ -30,13 +30,13 @@ export function Command({ text, copied = text }: CommandProps): JSX.Element {
   );
 }
 
-/** Copies a text, and tells whether the browser let it. */
+/** Copies text to the clipboard. Returns false if the browser does not allow it. */
 export async function copyText(text: string): Promise<boolean> {
   try {
     await navigator.clipboard.writeText(text);
     return true;
   } catch {
-    // A page that came without encryption has no clipboard, and one in a frame may not use it.
+    // The Clipboard API is unavailable over plain HTTP, and may be blocked in an iframe.
     return copySelected(text);
   }
 }
@@ -45,7 +45,8 @@ function copySelected(text: string): boolean {
   const focused = document.activeElement;
   const area = document.createElement("textarea");
   area.value = text;
-  // At the end of the page it would have some browsers scroll there.
+  // Without a fixed position, some browsers would scroll to the end of the page to show the
+  // textarea.
   Object.assign(area.style, { position: "fixed", top: "0" });
   document.body.append(area);
   area.select();

@@ -1,6 +1,6 @@
 /**
- * The connections, drawn beneath the nodes of a ring: the lines between those that reach each
- * other, and the sides of a split, each with the votes that it has.
+ * Draws the network beneath the nodes of the ring: a line between each pair of connected nodes and,
+ * during a partition, an outline around each side with its number of voters.
  *
  * @module
  */
@@ -8,7 +8,7 @@ import type { JSX } from "preact";
 import { type DrawnNode, isConnected } from "./picture.ts";
 import { type Place, radiusOf, type RingLayout, type Side } from "./ring_layout.ts";
 
-/** An island for each side of a split. */
+/** Draws an outlined area (an "island") around each side of a network partition. */
 export function Sides({ layout }: { readonly layout: RingLayout }): JSX.Element {
   return (
     <g class="sides" aria-hidden="true">
@@ -22,13 +22,16 @@ interface IslandProps {
   readonly layout: RingLayout;
 }
 
-/** More sides than this say nothing of their votes: each is small, and there is no room. */
+/**
+ * Voter counts are hidden if a partition has more sides than this, because the labels would not
+ * fit.
+ */
 const COUNTED_SIDES_MAX = 3;
 
 function Island({ side, layout: { width, places, radius, sides } }: IslandProps): JSX.Element {
   const stands = side.nodes.map((id) => places.get(id)!);
   const points = stands.map(({ x, y }) => `${x},${y}`);
-  // A point alone has no outline that a stroke could follow.
+  // Duplicate a single point, because SVG draws no stroke for a polygon with one point.
   const outline = (points.length === 1 ? [...points, ...points] : points).join(" ");
   const lowest = stands.reduce((a, b) => b.y > a.y ? b : a);
   const isMajority = 2 * side.votes > side.allVotes;
@@ -54,7 +57,7 @@ interface ConnectionsProps {
   readonly layout: RingLayout;
 }
 
-/** A line between each two that reach each other; those of a leader stand out. */
+/** Draws a line between each pair of connected nodes. The leader's connections are highlighted. */
 export function Connections({ nodes, layout }: ConnectionsProps): JSX.Element {
   const { places, sides } = layout;
   const standing = sides.map((side) => side.nodes.join()).join("|");
@@ -72,7 +75,8 @@ export function Connections({ nodes, layout }: ConnectionsProps): JSX.Element {
         const isMain = one.role === "leader" || other.role === "leader";
         return (
           <line
-            // Where the nodes of a split move, their lines appear anew.
+            // The key includes the partition, so lines are recreated and fade in when the nodes
+            // move.
             key={`${one.id} ${other.id} ${places.size} ${standing}`}
             class={isMain ? "main" : ""}
             x1={from.x}
@@ -86,7 +90,7 @@ export function Connections({ nodes, layout }: ConnectionsProps): JSX.Element {
   );
 }
 
-/** The point so far along a line. */
+/** Returns the point at distance `by` from `from`, in the direction of `to`. */
 function towards(from: Place, to: Place, by: number): Place {
   const share = by / Math.hypot(to.x - from.x, to.y - from.y);
   return { x: from.x + (to.x - from.x) * share, y: from.y + (to.y - from.y) * share };

@@ -1,31 +1,35 @@
 /**
- * Single keys for what the buttons do, and the list of them. They can be switched off, for whoever
- * speaks to the computer, or has keys of their own.
+ * Single-key keyboard shortcuts, and the list that documents them. Users can turn the shortcuts
+ * off, because they can conflict with voice control or with the user's own key bindings.
  *
  * @module
  */
 import type { JSX } from "preact";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 
-/** Whether the key means something to the element that has the focus. */
+/** True if the focused element handles this key itself. */
 function isTaken({ key, target }: KeyboardEvent): boolean {
   if (!(target instanceof Element)) return false;
   if (target.matches("input[type=text]")) return true;
   if (target.matches("select")) return !/^[a-z]$/i.test(key);
-  // Logs that are wider than the page are scrolled.
+  // Arrow keys scroll the log table (`role=group`) when it is wider than the page.
   if (key.startsWith("Arrow")) return target.matches("input, [role=group]");
   return key === " " && target.matches("input, button, summary, a");
 }
 
-/** What a key does; undefined for a key that does nothing. */
+/** Returns the action for a key, or undefined if the key is not a shortcut. */
 export type KeyEffects = (key: string) => (() => void) | undefined;
 
-/** Listens to the keys; tells whether it does, and lets that be changed. */
+/**
+ * Installs the keyboard shortcuts. Returns whether they are enabled, and a function that enables or
+ * disables them.
+ */
 export function useKeys(effectOf: KeyEffects): [boolean, (isOn: boolean) => void] {
   const [isOn, setOn] = useState(true);
   const newest = useRef(effectOf);
   newest.current = effectOf;
-  // The first key counts, however soon it comes.
+  // A layout effect attaches the listener before the first paint, so an early key press is not
+  // lost.
   useLayoutEffect(() => {
     if (!isOn) return;
     const listen = (event: KeyboardEvent) => {
@@ -33,7 +37,7 @@ export function useKeys(effectOf: KeyEffects): [boolean, (isOn: boolean) => void
       const effect = isTaken(event) ? undefined : newest.current(event.key);
       if (effect === undefined) return;
       event.preventDefault();
-      // Whoever holds a key down steps on and on, and does anything else once.
+      // Only arrow keys repeat while held down. Other shortcuts fire once per press.
       if (!event.repeat || event.key.startsWith("Arrow")) effect();
     };
     addEventListener("keydown", listen);
@@ -42,19 +46,21 @@ export function useKeys(effectOf: KeyEffects): [boolean, (isOn: boolean) => void
   return [isOn, setOn];
 }
 
-/** A key on its button, for the eye; screen readers are told by the button itself. */
+/**
+ * Shows a shortcut hint on a button. It is hidden from screen readers, because the button declares
+ * its shortcut itself.
+ */
 export function Key({ name }: { readonly name: string }): JSX.Element {
   return <kbd aria-hidden="true">{name}</kbd>;
 }
 
-/** What to draw. */
 export interface KeyListProps {
   readonly keys: readonly (readonly [key: string, summary: string])[];
   readonly isOn: boolean;
   readonly setOn: (isOn: boolean) => void;
 }
 
-/** The list of the keys. */
+/** Lists the keyboard shortcuts, with a checkbox that turns them on or off. */
 export function KeyList({ keys, isOn, setOn }: KeyListProps): JSX.Element {
   return (
     <details class="keys">

@@ -1,44 +1,48 @@
 /**
- * The logs of several nodes as rows of one grid with a column an index, and what is the matter with
- * each of their entries.
+ * Arranges the logs of several nodes in a grid, with one row per node and one column per log index.
+ * Each cell gets a state by comparison with a reference log, normally the leader's.
  *
  * @module
  */
 import { type DrawnEntry, type DrawnNode, leaderOf } from "./picture.ts";
 
 /**
- * What is at an index of a log: an entry, committed as far as its node knows, or not yet; one that
- * differs from the log that counts; one that is in a snapshot by now; one that is missing; or
- * nothing, where the log that counts ends, too, or where a witness is not meant to have it.
+ * The state of one index in a node's log:
+ *
+ * - `committed`: the node has the entry and knows that it is committed.
+ * - `uncommitted`: the node has the entry but does not know yet that it is committed.
+ * - `different`: the entry conflicts with the reference log (normally the leader's).
+ * - `snapshot`: the entry was compacted into a snapshot.
+ * - `missing`: the reference log has the entry, but this node does not.
+ * - `none`: the index is past the end of the reference log, or a witness does not need the entry.
  */
 export type CellState = "committed" | "uncommitted" | "different" | "snapshot" | "missing" | "none";
 
-/** A cell of the grid. */
 export interface Cell {
   readonly index: number;
   readonly state: CellState;
-  /** Null where there is none. */
+  /** The log entry at this index, or null if there is none. */
   readonly entry: DrawnEntry | null;
 }
 
-/** The log of a node. */
 export interface LogRow {
   readonly node: DrawnNode;
   readonly cells: readonly Cell[];
-  /** How many entries it has less than the log that counts. */
+  /** The number of entries by which this log is behind the reference log. */
   readonly behind: number;
 }
 
 export interface LogGrid {
   readonly indexes: readonly number[];
-  /** The last index that any node knows to be committed. */
+  /** The highest commit index of any node. */
   readonly commitIndex: number;
   readonly rows: readonly LogRow[];
 }
 
 /**
- * The node whose log counts: that of the newest leader, or where nobody leads the most up-to-date
- * one (§5.4.1). Undefined without nodes.
+ * Returns the node whose log is the reference for comparisons. This is the leader with the highest
+ * term or, without a leader, the node with the most up-to-date log (§5.4.1). Returns undefined if
+ * `nodes` is empty.
  */
 function logThatCounts(nodes: readonly DrawnNode[]): DrawnNode | undefined {
   const lastTerm = ({ entries }: DrawnNode) => entries.at(-1)?.term ?? 0;
@@ -46,7 +50,7 @@ function logThatCounts(nodes: readonly DrawnNode[]): DrawnNode | undefined {
     [...nodes].sort((a, b) => lastTerm(b) - lastTerm(a) || b.lastIndex - a.lastIndex)[0];
 }
 
-/** Makes the grid of the last `columnsMax` indexes. */
+/** Builds the grid for at most the last `columnsMax` log indexes. */
 export function gridOf(nodes: readonly DrawnNode[], columnsMax: number): LogGrid {
   const last = Math.max(0, ...nodes.map(({ lastIndex }) => lastIndex));
   const told = nodes.flatMap(({ entries }) => entries.slice(0, 1).map(({ index }) => index));

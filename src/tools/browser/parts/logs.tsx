@@ -1,5 +1,5 @@
 /**
- * The logs of the nodes side by side, each entry with its term, and how far it is committed.
+ * Draws the logs of all nodes as a table that shows the term of each entry and the commit index.
  *
  * @module
  */
@@ -12,12 +12,14 @@ import { termClass } from "./term_class.ts";
 import { useWidth } from "./use_width.ts";
 import "./logs.css";
 
-/** What to draw. */
 export interface LogsProps {
   readonly picture: Picture;
-  /** How many of the last entries are drawn at most; 40 unless given. */
+  /** The maximum number of recent entries to draw. Default: 40. */
   readonly columnsMax?: number;
-  /** Where each entry of the picture stands for so many: its indexes are multiplied by this. */
+  /**
+   * The number of real log entries that each entry in `picture` represents. The displayed indexes
+   * are multiplied by this factor. Default: 1.
+   */
   readonly entriesPerBox?: number;
 }
 
@@ -27,14 +29,14 @@ export function Logs(
   const [frame, frameWidth] = useWidth<HTMLDivElement>();
   const [table, tableWidth] = useWidth<HTMLTableElement>();
   const isAtEnd = useRef(true);
-  // What has not changed is the same element, and costs nothing to render.
+  // Memoize the rows so that unchanged logs are not rendered again.
   const rows = useMemo(() => <Rows {...{ nodes, columnsMax, entriesPerBox }} />, [
     nodes.map(logKey).join(" "),
     columnsMax,
     entriesPerBox,
   ]);
   const lastIndex = Math.max(0, ...nodes.map((node) => node.lastIndex));
-  // What is new is at the end: whoever looks at the end goes on doing so.
+  // If the table is scrolled to the end, keep it there as new entries are appended.
   useLayoutEffect(() => {
     const element = frame.current!;
     if (isAtEnd.current) element.scrollLeft = element.scrollWidth;
@@ -64,8 +66,8 @@ export function Logs(
 }
 
 /**
- * Tells a log from all others as it is drawn. Two logs whose last entries have the same index and
- * term are the same up to there (§5.3).
+ * Returns a key that changes whenever the drawing of a node's log changes. Only the last entry is
+ * needed, because two logs with the same last index and term are identical (§5.3).
  */
 function logKey(node: DrawnNode): string {
   const { id, role, duty, firstIndex, lastIndex, commitIndex, entries } = node;
@@ -82,7 +84,8 @@ interface RowsProps {
 function Rows({ nodes, columnsMax, entriesPerBox }: RowsProps): JSX.Element {
   const { indexes, commitIndex, rows } = gridOf(nodes, columnsMax);
   const edge = (index: number) => index === commitIndex ? "edge" : "";
-  // Long numbers stand at some of the columns only, and reach over those behind them.
+  // With long indexes, label only every fifth column. Each label then overflows into the next
+  // columns.
   const isNamed = (index: number) =>
     (indexes.at(-1) ?? 0) * entriesPerBox < 1000 || index % 5 === 0;
   return (
@@ -144,7 +147,6 @@ function Entry({ cell: { state, entry } }: { readonly cell: Cell }): JSX.Element
   );
 }
 
-/** Says what the looks of an entry mean. */
 function LogLegend(): JSX.Element {
   const shown = ["committed", "uncommitted", "different", "missing"] as const;
   return (

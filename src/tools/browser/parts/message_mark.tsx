@@ -1,5 +1,5 @@
 /**
- * The forms of messages, each with its own, and what they mean.
+ * The SVG shape for each kind of Raft message, and the legend that explains the shapes.
  *
  * @module
  */
@@ -19,9 +19,9 @@ interface MessageMarkProps {
   readonly kind: DrawnMessageKind;
 }
 
-/** A message, around 0. */
+/** Draws the shape of a message, centred on the origin. */
 export function MessageMark({ kind }: MessageMarkProps): JSX.Element {
-  // The attributes of this element are set while it moves: rendering leaves them alone.
+  // The animation sets attributes directly on the DOM, so rendering must not overwrite them.
   return <g class={`message ${kind}`}>{forms[kind]}</g>;
 }
 
@@ -32,7 +32,6 @@ const legend: readonly (readonly [DrawnMessageKind, string])[] = [
   ["answer", "response"],
 ];
 
-/** Says which form is which message. */
 export function MessageLegend(): JSX.Element {
   return (
     <ul class="legend" aria-label="Messages">

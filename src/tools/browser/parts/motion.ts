@@ -1,11 +1,11 @@
 /**
- * The motion of a drawing: whether it may move, and when it draws its next frame.
+ * Animation hooks: the user's reduced-motion preference, and a callback for each animation frame.
  *
  * @module
  */
 import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 
-/** Whether a media query holds, also where that changes. */
+/** Returns true if the media query matches. The component renders again when the result changes. */
 function useMedia(query: string): boolean {
   const [matches, setMatches] = useState(() => matchMedia(query).matches);
   useEffect(() => {
@@ -17,20 +17,21 @@ function useMedia(query: string): boolean {
   return matches;
 }
 
-/** Whether whoever looks asked for less motion. */
+/** Returns true if the user prefers reduced motion. */
 export function useCalm(): boolean {
   return useMedia("(prefers-reduced-motion: reduce)");
 }
 
 /**
- * Calls `draw` after each rendering and, while it `isRunning`, with each frame of the screen. A
- * browser gives no frames to a page that nobody sees.
+ * Calls `draw` after each render, and also on every animation frame while `isRunning` is true.
+ * Browsers deliver no animation frames to a hidden page.
  */
 export function useFrames(draw: () => void, isRunning: boolean): void {
   const newest = useRef(draw);
   newest.current = draw;
   useLayoutEffect(() => draw());
-  // What belongs to an effect ends only after the next frame, which would find nothing to draw on.
+  // This must be a layout effect. A normal effect is cleaned up only after the next frame, so
+  // `draw` would run once more after its elements were removed.
   useLayoutEffect(() => {
     if (!isRunning) return;
     let frame = requestAnimationFrame(function next() {

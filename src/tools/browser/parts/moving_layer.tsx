@@ -1,6 +1,6 @@
 /**
- * The layer that moves above a ring: messages on their way, and the election timers that run down.
- * Each is a drawing of its own, so that a browser moves it without painting anything anew.
+ * The animated layer above the ring of nodes, with in-flight messages and election timers. Each
+ * item is a separate SVG element, so the browser can move it without repainting.
  *
  * @module
  */
@@ -15,16 +15,16 @@ import { radiusOf, type RingLayout } from "./ring_layout.ts";
 interface MovingLayerProps {
   readonly picture: Picture;
   readonly layout: RingLayout;
-  /** How large a pixel of the layout is drawn. */
+  /** The number of screen pixels per layout pixel. */
   readonly scale: number;
-  /** The time at this very moment, where it runs on between two pictures. */
+  /** Returns the current time, for animation between two pictures. Undefined if time is paused. */
   readonly now: (() => number) | undefined;
 }
 
 export function MovingLayer({ picture, layout, scale, now }: MovingLayerProps): JSX.Element {
   const timers = useRef<HTMLDivElement>(null);
   const marks = useRef<HTMLDivElement>(null);
-  // Where time runs on and nothing may move, each line shows what goes along it.
+  // With reduced motion, show one static mark per link and message kind instead of the animation.
   const isStill = useCalm() && now !== undefined;
   const messages = isStill ? oneOfEach(picture.messages) : picture.messages;
   useFrames(() => {

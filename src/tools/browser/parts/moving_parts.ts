@@ -1,24 +1,29 @@
 /**
- * The parts of a drawing that move with each frame. They are moved without being rendered anew, so
- * that a frame costs next to nothing.
+ * Updates the election timers and message positions on every animation frame. These functions
+ * modify the DOM directly instead of rendering again, which keeps each frame cheap.
  *
  * @module
  */
 import type { DrawnMessage, Picture } from "./picture.ts";
 import type { RingLayout } from "./ring_layout.ts";
 
-/** Opposite messages keep to their side of the line, as on a road. */
+/**
+ * The sideways offset of a message from its line, so that messages in opposite directions do not
+ * overlap.
+ */
 const LANE_PX = 7;
-/** Where a message that gets lost fades, as a share of its way. */
+/** The start and end of a lost message's fade-out, as fractions of its path. */
 const [FADES_FROM, FADES_TO] = [0.3, 0.65];
-/** Where a message stands when nothing may move: nearer to its sender. */
+/** The position of a message in reduced-motion mode, as a fraction of its path from the sender. */
 const STILL_SHARE = 0.3;
-/** A timer runs down in so many steps, for each is painted. */
+/** A timer arc shrinks in this many discrete steps, because each change causes a repaint. */
 const TIMER_STEPS = 60;
 
 type Elements = HTMLCollection;
 
-/** Draws how much of each election timer is left; all of it where time is null. */
+/**
+ * Draws the remaining time of each election timer. If `nowMs` is null, the timers are drawn full.
+ */
 export function placeTimers(timers: Elements, picture: Picture, nowMs: number | null): void {
   picture.nodes.forEach(({ timer }, i) => {
     if (timer === null) return;
@@ -32,7 +37,10 @@ export function placeTimers(timers: Elements, picture: Picture, nowMs: number | 
   });
 }
 
-/** Where messages are to be drawn, and when; at a time of null they stand still. */
+/**
+ * The input for positioning messages. If `nowMs` is null, the messages are drawn at a fixed
+ * position.
+ */
 interface Flight {
   readonly messages: readonly DrawnMessage[];
   readonly layout: RingLayout;
@@ -40,7 +48,7 @@ interface Flight {
   readonly nowMs: number | null;
 }
 
-/** Puts each message where it is now. */
+/** Moves each message's element to its position at `nowMs`. */
 export function placeMessages(marks: Elements, { messages, layout, scale, nowMs }: Flight): void {
   const size = scale * Math.max(0.7, Math.min(1, layout.radius / 50));
   messages.forEach((message, i) => {
@@ -55,7 +63,7 @@ export function placeMessages(marks: Elements, { messages, layout, scale, nowMs 
     if (opacity === 0) return;
     const length = Math.hypot(to!.x - from!.x, to!.y - from!.y);
     const [alongX, alongY] = [(to!.x - from!.x) / length, (to!.y - from!.y) / length];
-    // From the edge of one node to the edge of the other.
+    // The path runs between the edges of the two nodes, not between their centres.
     const edge = layout.radius + 4;
     const way = edge + share * (length - 2 * edge);
     const x = scale * (from!.x + alongX * way - alongY * LANE_PX);
@@ -64,7 +72,10 @@ export function placeMessages(marks: Elements, { messages, layout, scale, nowMs 
   });
 }
 
-/** How much of its way a message has behind it: 0 to 1 while it is on its way. */
+/**
+ * Returns the fraction of its path that a message has travelled. The value is between 0 and 1 while
+ * the message is in flight.
+ */
 function shareOf({ sentMs, arrivesMs }: DrawnMessage, nowMs: number): number {
   return (nowMs - sentMs) / Math.max(0.001, arrivesMs - sentMs);
 }

@@ -1,5 +1,6 @@
 /**
- * A node: its number, its role by form, word and colour, its term, and the votes that it asked for.
+ * Draws one node of the ring with its id, role and term. The role is shown by shape, label and
+ * colour. A candidate also shows the votes that it has received.
  *
  * @module
  */
@@ -12,20 +13,20 @@ import { termClass } from "./term_class.ts";
 
 interface NodeDiscProps {
   readonly node: DrawnNode;
-  /** All nodes, for their votes. */
+  /** All nodes of the cluster, used to count the votes for this node. */
   readonly nodes: readonly DrawnNode[];
   readonly place: Place;
   readonly radius: number;
   readonly isSelected: boolean;
-  /** Whether the tab key stops here. */
+  /** True if the Tab key moves the focus to this node. */
   readonly isTabStop: boolean;
 }
 
-/** The words on a smaller node are larger in proportion. */
+/** Nodes below this radius use relatively larger text, so that it stays readable. */
 const RADIUS_SMALL_PX = 40;
-/** How wide the last line of a node may be, in units of its drawing. */
+/** The maximum width of the node's last text line, in SVG units. */
 const LINE_WIDTH_MAX = 70;
-/** The width of a letter, as a share of its height. */
+/** The approximate width of a character, as a fraction of the font size. */
 const LETTER_WIDTH = 0.56;
 
 export function NodeDisc(
@@ -36,7 +37,7 @@ export function NodeDisc(
     .map((other) => other.votedFor === id && other.term === term);
   const sentence = nodeSentence(node);
   const isSmall = radius < RADIUS_SMALL_PX;
-  // What has not changed is the same element, and costs nothing to render.
+  // Memoize the element so that an unchanged node is not rendered again.
   return useMemo(() => {
     const last = lastLineOf(node);
     const sizeMax = duty !== undefined ? 18 : isSmall ? 14.5 : 13;
@@ -75,7 +76,10 @@ export function NodeDisc(
   }, [sentence, x, y, radius, isSelected, isTabStop, votes.join()]);
 }
 
-/** The votes that a candidate has, one mark a voter, where the crown of a leader is. */
+/**
+ * Draws one mark per voter above a candidate. A mark is filled if the voter voted for this
+ * candidate.
+ */
 function Votes({ votes }: { readonly votes: readonly boolean[] }): JSX.Element {
   const step = Math.min(17, 110 / votes.length);
   const sorted = [...votes].sort((a, b) => Number(b) - Number(a));
@@ -93,7 +97,7 @@ function Votes({ votes }: { readonly votes: readonly boolean[] }): JSX.Element {
   );
 }
 
-/** A body by role, around 0 with a radius of 50. */
+/** The node's shape for each role, centred on the origin with a radius of 50. */
 const bodies: Readonly<Record<DrawnNode["role"], JSX.Element>> = {
   leader: (
     <>

@@ -1,5 +1,5 @@
 /**
- * A notice that a person should know, set apart from the rest.
+ * A highlighted box for an important message.
  *
  * @module
  */
@@ -9,7 +9,9 @@ import "./notice.css";
 const signs = { alarm: "!", note: "i", good: "✓" } as const;
 
 interface NoticeProps {
-  /** An alarm is to be acted upon, a note is to be known, and what is good is solved. */
+  /**
+   * `alarm` requires action, `note` is informational, and `good` reports that something is solved.
+   */
   readonly kind: keyof typeof signs;
   readonly children: ComponentChildren;
 }

@@ -1,14 +1,14 @@
 /**
- * The addresses that are of no use to anybody else.
+ * Detects URLs that work only on the local host and therefore cannot be shared.
  *
  * @module
  */
 
-/** The hosts that mean, wherever they are asked for, the machine that asks. */
+/** Matches `localhost`, loopback addresses and the unspecified address. */
 const OWN_HOST =
   /^(?:(?:.+\.)?localhost\.?|127(?:\.\d+){3}|0\.0\.0\.0|\[::1?\]|\[::ffff:7f\w\w:\w+\])$/;
 
-/** Whether an address leads nowhere on the machine of somebody else: a file, or loopback. */
+/** True if the URL works only on this host, such as a file URL or a loopback address. */
 export function isOnThisMachine({ protocol, hostname }: URL): boolean {
   return !protocol.startsWith("http") || OWN_HOST.test(hostname);
 }

@@ -1,5 +1,5 @@
 /**
- * A part of a page under a heading, with the command line that does the same.
+ * A page section with a heading and, optionally, the equivalent CLI command.
  *
  * @module
  */
@@ -8,14 +8,13 @@ import { useId } from "preact/hooks";
 import { Command } from "./command.tsx";
 import "./panel.css";
 
-/** What a panel holds. */
 export interface PanelProps {
   readonly title: string;
-  /** The command line that does the same; without one there is none. */
+  /** The equivalent CLI command, shown at the bottom of the panel if set. */
   readonly command?: string;
-  /** Buttons beside the heading. */
+  /** Buttons shown next to the heading. */
   readonly actions?: ComponentChildren;
-  /** More classes, for its place on the page. */
+  /** Additional CSS classes that position the panel on the page. */
   readonly class?: string;
   readonly children: ComponentChildren;
 }

@@ -1,86 +1,93 @@
 /**
- * The picture that the drawings show, whichever page they are on: a cluster at one moment. The live
- * page makes it of what nodes tell, the page to learn from of its simulated world.
+ * Defines `Picture`, the state of a cluster at one moment, which is the input for the drawings on
+ * all pages. The live page builds it from the status that nodes report. The `raft learn` page
+ * builds it from a simulated cluster.
  *
  * @module
  */
 
-/** What a node is doing, as far as anybody can see. */
+/** The displayed role of a node. `silent` means that the node is unreachable. */
 export type DrawnRole = "leader" | "candidate" | "follower" | "learner" | "silent";
 
-/** An entry of a log. */
 export interface DrawnEntry {
   readonly index: number;
   readonly term: number;
-  /** What it holds, for people; empty where that is not known or not told. */
+  /** A readable description of the entry. Empty if the content is unknown or hidden. */
   readonly text: string;
 }
 
-/** What a witness does: it is sent no entries, it stores them for a server, or has no vote. */
+/**
+ * The state of a witness: `idle` (receives no entries), `active` (stores entries in place of a
+ * server) or `no vote`.
+ */
 export type DrawnDuty = "idle" | "active" | "no vote";
 
-/** A node. */
 export interface DrawnNode {
   readonly id: number;
   readonly role: DrawnRole;
-  /** Why it is silent, or what else a person should know; empty for nothing. */
+  /** An extra note to display, such as why the node is unreachable. Empty if there is none. */
   readonly note: string;
   readonly term: number;
-  /** Whom it voted for in its term; null for nobody, or not known. */
+  /**
+   * The node that this node voted for in its current term. Null if it has not voted or the vote is
+   * unknown.
+   */
   readonly votedFor: number | null;
-  /** The election timer, which a leader does not have. */
+  /** The election timer. Null if the node has none running, for example on a leader. */
   readonly timer: { readonly leftMs: number; readonly durationMs: number } | null;
-  /** Whether its vote counts. */
   readonly isVoter: boolean;
-  /** Of a witness, whose log is only what it stores for others; left out of a server. */
+  /**
+   * The state of a witness. Undefined for a server. A witness's log contains only the entries that
+   * it stores in place of a server.
+   */
   readonly duty?: DrawnDuty;
   readonly firstIndex: number;
   readonly lastIndex: number;
   readonly commitIndex: number;
-  /** The last entries of its log, in order; older ones are left out. */
+  /** The most recent entries of the node's log, in index order. */
   readonly entries: readonly DrawnEntry[];
-  /** Those that it has a connection to. */
+  /** The ids of the peers that this node is connected to. */
   readonly reaches: readonly number[];
 }
 
-/** What a message says. */
 export type DrawnMessageKind = "heartbeat" | "entries" | "vote" | "answer" | "snapshot" | "other";
 
-/** A message on its way. */
+/** A message in flight. */
 export interface DrawnMessage {
-  /** Tells it from all others. */
+  /** Unique key for list rendering. */
   readonly key: string;
   readonly from: number;
   readonly to: number;
   readonly kind: DrawnMessageKind;
-  /** For people, such as "2 entries after 14". */
+  /** A readable description, such as "2 entries after 14". */
   readonly text: string;
   readonly sentMs: number;
   readonly arrivesMs: number;
-  /** It will not arrive. */
+  /** True if the message is dropped before it arrives. */
   readonly isLost: boolean;
 }
 
-/** A cluster at one moment. */
+/** The state of a cluster at one moment. */
 export interface Picture {
-  /** On the clock of its messages. */
+  /** The time of this picture, on the same clock as the timestamps of its messages. */
   readonly nowMs: number;
-  /** By ascending id. */
+  /** The nodes, sorted by ascending id. */
   readonly nodes: readonly DrawnNode[];
   readonly messages: readonly DrawnMessage[];
 }
 
 /**
- * The leader of the newest term, for one of an older term has not heard yet that there is a new
- * one; undefined while nobody leads.
+ * Returns the leader with the highest term, or undefined if there is no leader. A deposed leader
+ * may still consider itself leader in an older term.
  */
 export function leaderOf({ nodes }: Pick<Picture, "nodes">): DrawnNode | undefined {
   return nodes.filter(({ role }) => role === "leader").sort((a, b) => b.term - a.term)[0];
 }
 
 /**
- * The groups of nodes that reach each other, directly or by others, silent nodes left out. A
- * connection counts where both ends have it.
+ * Returns the sides of a network partition: the groups of nodes that are connected directly or
+ * through other nodes. Unreachable nodes are excluded. A connection counts only if both ends report
+ * it.
  */
 export function sidesOf({ nodes }: Pick<Picture, "nodes">): number[][] {
   const speaking = nodes.filter(({ role }) => role !== "silent");
@@ -102,7 +109,7 @@ export function sidesOf({ nodes }: Pick<Picture, "nodes">): number[][] {
   return sides;
 }
 
-/** Whether both ends have a connection to each other. */
+/** True if each of the two nodes reports a connection to the other. */
 export function isConnected(nodes: readonly DrawnNode[], one: number, other: number): boolean {
   const reaches = (from: number, to: number) =>
     nodes.find(({ id }) => id === from)?.reaches.includes(to) ?? false;

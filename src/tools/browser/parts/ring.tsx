@@ -1,5 +1,6 @@
 /**
- * The nodes on a ring, with what they are, their election timers and the messages between them.
+ * Draws the nodes of a cluster in a ring, with their roles, their election timers and the messages
+ * between them.
  *
  * @module
  */
@@ -15,21 +16,23 @@ import { layOutRing, radiusOf } from "./ring_layout.ts";
 import { useWidth } from "./use_width.ts";
 import "./ring.css";
 
-/** What to draw. */
 export interface RingProps {
   readonly picture: Picture;
-  /** The node that is marked; null for none. */
+  /** The id of the selected node, or null if no node is selected. */
   readonly selected: number | null;
-  /** Called where somebody chooses a node, by a click or by a key. */
+  /** Called when the user selects a node with the mouse or the keyboard. */
   readonly onSelect: (id: number) => void;
   /**
-   * The time on the clock of the picture at this very moment, where that runs on until the next
-   * picture: messages and timers then move by themselves. Without it they stand still.
+   * Returns the current time on the picture's clock. If set, messages and timers are animated until
+   * the next picture arrives. Otherwise they are static.
    */
   readonly now?: () => number;
 }
 
-/** A ring wider than this is drawn larger, and not with more room; one narrower not at all. */
+/**
+ * The range of layout widths. Above the maximum, the drawing is scaled up. Below the minimum, it is
+ * not drawn.
+ */
 const [EXTENT_MIN_PX, EXTENT_MAX_PX] = [100, 640];
 
 export function Ring({ picture, selected, onSelect, now }: RingProps): JSX.Element {
@@ -76,7 +79,7 @@ export function Ring({ picture, selected, onSelect, now }: RingProps): JSX.Eleme
   );
 }
 
-/** What decides where a node stands. */
+/** Returns the properties of a node that affect the layout, for use as a memoization key. */
 function shapeOf({ id, role, isVoter, reaches }: DrawnNode): unknown {
   return [id, isVoter, role === "silent" || reaches];
 }
@@ -97,7 +100,7 @@ const steps: Readonly<Record<string, number>> = {
   ArrowUp: -1,
 };
 
-/** The arrow keys go from node to node, Enter and the space bar choose one. */
+/** Arrow keys move the focus between nodes. Enter and Space select the focused node. */
 function pressKey(event: KeyboardEvent, onSelect: RingProps["onSelect"]): void {
   const [step, node] = [steps[event.key], nodeAt(event.target)];
   if (node === null || event.altKey || event.ctrlKey || event.metaKey) return;

@@ -1,21 +1,22 @@
 /**
- * The positions of the nodes on a ring. Nodes that reach each other stand together: the sides of a
- * split are moved apart, and each node goes no further than it must, so that eyes can follow it.
+ * Computes the positions of the nodes on the ring. During a network partition, connected nodes are
+ * grouped together and the sides are moved apart. Each node moves as little as possible, so that
+ * the viewer can follow it.
  *
  * @module
  */
 import { type DrawnNode, sidesOf } from "./picture.ts";
 
-/** A point of the drawing, from its upper left corner. */
+/** A point in the drawing, relative to its top left corner. */
 export interface Place {
   readonly x: number;
   readonly y: number;
 }
 
-/** Nodes that reach each other, where not all do. */
+/** One side of a network partition: a group of nodes that are connected to each other. */
 export interface Side {
   readonly nodes: readonly number[];
-  /** How many of its nodes have a vote that counts, and how many have one in the whole cluster. */
+  /** The number of voters on this side. `allVotes` is the number of voters in the whole cluster. */
   readonly votes: number;
   readonly allVotes: number;
 }
@@ -23,17 +24,17 @@ export interface Side {
 export interface RingLayout {
   readonly width: number;
   readonly height: number;
-  /** That of a node. */
+  /** The radius of a node. */
   readonly radius: number;
-  /** The middle of each node, by its id. */
+  /** The centre of each node, by node id. */
   readonly places: ReadonlyMap<number, Place>;
-  /** The sides of a split; none where the cluster is whole. */
+  /** The sides of the network partition. Empty if there is no partition. */
   readonly sides: readonly Side[];
 }
 
 /**
- * How far the sides of a split may be moved apart: by so many nodes along the ring, and so many
- * radii out of it.
+ * The spacings to try between the sides of a partition. `along` is the gap along the ring, in node
+ * slots. `out` is the outward shift, as a fraction of the ring's radius.
  */
 const spreads: readonly (readonly [along: number, out: number])[] = [
   [0.1, 0.1],
@@ -42,37 +43,48 @@ const spreads: readonly (readonly [along: number, out: number])[] = [
   [0.8, 0.35],
   [1.1, 0.4],
 ];
-/** Between the borders of two sides is at least this. */
+/** The minimum gap between the outlines of two sides. */
 const WATER_PX = 26;
-/** A split ring may turn so far, in degrees, where there is more room then. */
+/**
+ * The rotations, in degrees, to try for a partitioned ring in order to get more space between
+ * nodes.
+ */
 const turns: readonly number[] = [0, 20, -20, 40, -40];
-/** What has so much more room is worth a turn. */
+/**
+ * A later candidate layout replaces the best one so far only if its nodes are farther apart by this
+ * factor.
+ */
 const WORTH = 1.05;
 const RADIUS_MAX_PX = 58;
-/** A ring of one or two nodes needs no more. */
+/** The maximum height of a drawing with one or two nodes. */
 const FEW_HEIGHT_PX = 200;
-/** Between the middles of two neighbours are at most so many radii. */
+/** The maximum distance between the centres of two neighbouring nodes, in node radii. */
 const DISTANCE_MAX = 5.5;
-/** What is around a node: its timer, and the border of its side. */
+/** The space around a node for its election timer and for the outline of its partition side. */
 const MARGIN_PX = 20;
-/** What the votes of a side need beneath it. */
+/** The space below a partition side for the label with its voter count. */
 const VOTES_PX = 10;
-/** The part of the way to the next node that a node takes: the rest is for messages. */
+/**
+ * The normal and the maximum node radius, as fractions of the distance to the nearest node. The
+ * remaining distance is used to draw messages.
+ */
 const [SHARE, SHARE_MAX] = [0.3, 0.4];
-/** Nodes smaller than this take a larger part, so that they can be read. */
+/**
+ * A node that would be smaller than this grows up to `SHARE_MAX`, so that its text stays readable.
+ */
 const RADIUS_WANTED_PX = 36;
 
-/** A witness is drawn so much smaller than a server. */
+/** The radius of a witness relative to the radius of a server. */
 const WITNESS_SHARE = 0.72;
 
-/** The radius of a node, where that of a server is `radius`. */
+/** Returns the radius of a node. A witness is smaller than a server. */
 export function radiusOf({ duty }: DrawnNode, { radius }: Pick<RingLayout, "radius">): number {
   return duty === undefined ? radius : WITNESS_SHARE * radius;
 }
 
 type Points = ReadonlyMap<number, Place>;
 
-/** Lays out a ring that is `width` pixels wide. Its height follows from the number of nodes. */
+/** Lays out a ring that is `width` pixels wide. The height depends on the number of nodes. */
 export function layOutRing(nodes: readonly DrawnNode[], width: number): RingLayout {
   const height = nodes.length < 3 ? Math.min(width / 2, FEW_HEIGHT_PX) : Math.round(0.9 * width);
   const sides = sidesOf({ nodes });
@@ -83,7 +95,7 @@ export function layOutRing(nodes: readonly DrawnNode[], width: number): RingLayo
   const votesOf = (ids: readonly number[]) =>
     nodes.filter(({ id, isVoter }) => isVoter && ids.includes(id)).length;
   const allVotes = votesOf(nodes.map(({ id }) => id));
-  // A silent node belongs to no side: it stands alone.
+  // An unreachable node belongs to no side, so it is placed in a group of its own.
   const silent = nodes.filter(({ role }) => role === "silent").map(({ id }) => [id]);
   const groups = [...sides, ...silent].sort(([a], [b]) => a! - b!);
   const fitted = spreads.flatMap((spread) => placeGroups(nodes, groups, spread))
@@ -100,12 +112,15 @@ export function layOutRing(nodes: readonly DrawnNode[], width: number): RingLayo
   };
 }
 
-/** All nodes on a circle around 0 with radius 1, by id. */
+/** Places all nodes evenly on the unit circle, and returns their positions by node id. */
 function placeAround(nodes: readonly DrawnNode[]): Points {
   return new Map(nodes.map(({ id }, i) => [id, pointAt(angleOf(i, nodes.length))]));
 }
 
-/** The first node stands on top; of an even number, two do. */
+/**
+ * Returns the angle of node `i`. The first node is at the top. With an even count, the first two
+ * nodes share the top.
+ */
 function angleOf(i: number, count: number): number {
   const first = count % 2 === 0 ? -Math.PI / 2 - Math.PI / count : -Math.PI / 2;
   return first + 2 * Math.PI * i / count;
@@ -115,7 +130,10 @@ function pointAt(angle: number, radius = 1): Place {
   return { x: radius * Math.cos(angle), y: radius * Math.sin(angle) };
 }
 
-/** Each group on its part of the circle, moved out of it a little; once for each of `turns`. */
+/**
+ * Places each group on its own arc of the circle and shifts it slightly outwards. Returns one
+ * layout for each rotation in `turns`.
+ */
 function placeGroups(
   nodes: readonly DrawnNode[],
   groups: readonly number[][],
@@ -142,7 +160,10 @@ function placeGroups(
   });
 }
 
-/** The turn of the whole ring after which its nodes are nearest to where they stood unsplit. */
+/**
+ * Returns the rotation of the ring that keeps the nodes closest to their positions without a
+ * partition.
+ */
 function leastTurn(nodes: readonly DrawnNode[], angles: ReadonlyMap<number, number>): number {
   let [x, y] = [0, 0];
   nodes.forEach(({ id }, i) => {
@@ -153,7 +174,7 @@ function leastTurn(nodes: readonly DrawnNode[], angles: ReadonlyMap<number, numb
   return Math.atan2(y, x);
 }
 
-/** The least way between the borders of two groups, each drawn around its nodes. */
+/** Returns the smallest gap between the outlines of any two groups. */
 function waterOf({ radius, places }: Fitted, groups: readonly number[][]): number {
   const at = (id: number) => places.get(id)!;
   const ways = groups.flatMap((group) =>
@@ -166,7 +187,7 @@ function waterOf({ radius, places }: Fitted, groups: readonly number[][]): numbe
   return Math.min(...ways) - 2 * (radius + MARGIN_PX);
 }
 
-/** The way from a point to the nearest one between two others. */
+/** Returns the distance from a point to the line segment between `from` and `to`. */
 function wayTo(point: Place, from: Place, to: Place): number {
   const [x, y] = [to.x - from.x, to.y - from.y];
   const along = ((point.x - from.x) * x + (point.y - from.y) * y) / (x * x + y * y || 1);
@@ -174,12 +195,15 @@ function wayTo(point: Place, from: Place, to: Place): number {
   return Math.hypot(point.x - from.x - share * x, point.y - from.y - share * y);
 }
 
-/** Places for nodes of one size, and the least way between two of them. */
+/**
+ * A layout scaled to the drawing area. `nearest` is the smallest distance between the centres of
+ * two nodes.
+ */
 interface Fitted extends Pick<RingLayout, "radius" | "places"> {
   readonly nearest: number;
 }
 
-/** Makes the points as large as there is room for them, and the nodes as large as they leave. */
+/** Scales the points to fill the drawing area, and chooses a node radius that fits between them. */
 function fit(
   points: Points,
   width: number,
@@ -201,7 +225,7 @@ function fit(
     RADIUS_MAX_PX,
     Math.max(radiusFor(SHARE), Math.min(RADIUS_WANTED_PX, radiusFor(SHARE_MAX))),
   );
-  // A single node has no extent, and two have none from top to bottom.
+  // Avoid dividing by zero: one node has no extent, and two nodes have no vertical extent.
   const scaleFor = (room: number, extent: number) =>
     extent < 0.001 ? Infinity : (room - 2 * radius) / extent;
   const scale = Math.min(

@@ -1,5 +1,5 @@
 /**
- * The drawings as sentences, for those who do not see them and for those who do.
+ * Text descriptions of the drawings, used for screen readers and for visible captions.
  *
  * @module
  */
@@ -13,24 +13,33 @@ const roleWords: Readonly<Record<DrawnRole, string>> = {
   silent: "Unreachable",
 };
 
-/** The role of a node in a word. A witness is called that, but for the moments of an election. */
+/**
+ * Returns the label for a node's role. A witness is labelled "Witness", except while it is a
+ * candidate or the leader.
+ */
 export function roleWord({ role, duty }: Pick<DrawnNode, "role" | "duty">): string {
   const isStanding = role === "leader" || role === "candidate";
   return duty === undefined || isStanding ? roleWords[role] : "Witness";
 }
 
-/** What fits into a node as its last line. */
+/** The maximum number of characters that fit in the last text line of a drawn node. */
 const CHARACTERS_MAX = 10;
 
-/** What a node says last: its term; why it is silent, where that is short; a witness its duty. */
+/**
+ * Returns the last text line of a drawn node. This is normally the term. A witness shows its state
+ * instead, and an unreachable node shows the reason if it is short enough.
+ */
 export function lastLineOf({ role, note, term, duty }: DrawnNode): string {
   if (duty !== undefined && (role === "follower" || role === "learner")) return duty;
   if (role === "silent" && note !== "" && note.length <= CHARACTERS_MAX) return note;
-  // Of a node that never answered nobody knows the term.
+  // The term is unknown if the node has never responded.
   return role === "silent" && term === 0 ? "" : `term ${term}`;
 }
 
-/** A node in one sentence. It begins as the node is drawn, so that people can call it by voice. */
+/**
+ * Describes a node in one sentence. The sentence starts with the node's visible text, so that voice
+ * control users can select the node by that text.
+ */
 export function nodeSentence(node: DrawnNode): string {
   const { id, role, note, votedFor } = node;
   const last = lastLineOf(node);
@@ -43,22 +52,24 @@ export function nodeSentence(node: DrawnNode): string {
   ].filter((part) => part !== "").join(", ");
 }
 
-/** "1", "1 and 2" or "1, 2 and 3". */
+/** Joins items as "1", "1 and 2" or "1, 2 and 3". */
 export function listOf(items: readonly (number | string)[]): string {
   return items.length < 2 ? items.join("") : `${items.slice(0, -1).join(", ")} and ${items.at(-1)}`;
 }
 
-/** "node 1", or "nodes 1 and 2". */
+/** Formats node ids as "node 1" or "nodes 1 and 2". */
 export function nodesOf(ids: readonly number[]): string {
   return `${ids.length === 1 ? "node" : "nodes"} ${listOf(ids)}`;
 }
 
-/** As a sentence begins. */
 export function capital(text: string): string {
   return text.charAt(0).toUpperCase() + text.slice(1);
 }
 
-/** The cluster in one or two sentences: who leads, and who does not reach whom. */
+/**
+ * Describes the cluster in one or two sentences: the leader, and the network partition if there is
+ * one.
+ */
 export function pictureSentence(picture: Pick<Picture, "nodes">): string {
   const leader = leaderOf(picture);
   const leads = leader === undefined

@@ -1,5 +1,6 @@
 /**
- * The button that copies the address of this very moment, and says for whom it opens.
+ * A button that copies a link to the moment currently shown on the page. It warns the user if the
+ * link works only on this host.
  *
  * @module
  */
@@ -8,26 +9,29 @@ import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { Command, copyText } from "./command.tsx";
 import { isOnThisMachine } from "./own_machine.ts";
 
-/** So much of the end of a link is shown; all of it is copied. */
+/**
+ * The maximum number of characters of the URL fragment to display. The whole fragment is copied.
+ */
 const SHOWN_CHARACTERS_MAX = 20;
 
-/** What came of a click. */
+/** The result of clicking the button. */
 interface Shared {
   readonly link: URL;
   readonly isCopied: boolean;
 }
 
 interface ShareButtonProps {
-  /** Puts this moment into the address of the page, and tells that address. */
+  /** Stores the current moment in the page's URL and returns that URL. */
   readonly share: () => string;
-  /** The command line that writes the page as a file. */
+  /** The CLI command that saves the page to a file. */
   readonly command: string;
 }
 
 export function ShareButton({ share, command }: ShareButtonProps): JSX.Element {
   const [shared, setShared] = useState<Shared | null>(null);
   const answer = useRef<HTMLDivElement>(null);
-  // Below a button at the foot of the window nobody would read it.
+  // Scroll the result into view. It would be off screen if the button is at the bottom of the
+  // window.
   useLayoutEffect(() => {
     answer.current!.firstElementChild?.scrollIntoView({ block: "nearest" });
   }, [shared]);

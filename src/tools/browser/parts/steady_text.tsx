@@ -1,5 +1,5 @@
 /**
- * Changing text above a drawing, in a box of fixed size: what is below stays where it is.
+ * Shows changing text in a box of fixed height, so that the drawing below it does not move.
  *
  * @module
  */
@@ -8,18 +8,19 @@ import { useLayoutEffect } from "preact/hooks";
 import { useWidth } from "./use_width.ts";
 import "./steady_text.css";
 
-/** The sizes that are tried. Words that need less than the last one get more room instead. */
+/** The font sizes to try. If the text does not fit at the smallest size, the box grows. */
 const SIZES_PERCENT: readonly number[] = [100, 94, 88, 82, 76, 70];
 
 interface SteadyTextProps {
   readonly text: string;
-  /** A mark before the words. */
+  /** An icon shown before the text. */
   readonly children?: ComponentChildren;
 }
 
 /**
- * Takes as many lines as the style `--lines` says. Words that need more are written smaller, as
- * nobody knows the font of a reader or the length of ids.
+ * Reserves the number of lines given by the CSS variable `--lines`, and shrinks the font if the
+ * text needs more. The fit is measured at run time, because the user's font and the length of node
+ * ids are not known in advance.
  */
 export function SteadyText({ text, children }: SteadyTextProps): JSX.Element {
   const [room, width] = useWidth<HTMLSpanElement>();

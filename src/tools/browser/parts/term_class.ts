@@ -1,4 +1,7 @@
-/** The class that colours a term, in a log as on a node. Terms that follow each other differ. */
+/**
+ * Returns the CSS class that colours a term in logs and on nodes. Consecutive terms get different
+ * colours.
+ */
 export function termClass(term: number): string {
   return `term-${term % 8}`;
 }

@@ -1,5 +1,5 @@
 /**
- * The bar that rules a page's time: play and pause, steps, the time, and its speed.
+ * The playback bar of a page, with play and pause, step buttons, the current time and the speed.
  *
  * @module
  */
@@ -10,15 +10,15 @@ interface TimeBarProps {
   readonly isPlaying: boolean;
   readonly toggle: () => void;
   readonly step: (direction: -1 | 1) => void;
-  /** What a step back is called, and one forward. */
+  /** The labels of the step-back and step-forward buttons. */
   readonly stepNames: readonly [string, string];
   readonly isAtStart: boolean;
-  /** The time, for people. */
+  /** The current time, formatted for display. */
   readonly time: string;
   readonly speed: number;
   readonly speeds: readonly number[];
   readonly setSpeed: (speed: number) => void;
-  /** What follows the speed. */
+  /** Additional controls shown after the speed selector. */
   readonly children: ComponentChildren;
 }
 

@@ -1,18 +1,26 @@
 /**
- * A hook that lets time pass while a page plays.
+ * A hook that advances a page's time during playback.
  *
  * @module
  */
 import { useEffect, useRef } from "preact/hooks";
 import { useCalm } from "./motion.ts";
 
-/** How often the page changes where nothing may move: as often as somebody can read it. */
+/**
+ * The update interval in reduced-motion mode. It is long enough to read the page between updates.
+ */
 const CALM_MS = 1_000;
 
-/** A longer pause than this was none of the page's: its tab was hidden, or the machine slept. */
+/**
+ * The maximum time step per frame. A longer gap means that the tab was hidden or the computer was
+ * asleep.
+ */
 const FRAME_MS_MAX = 100;
 
-/** Tells `pass` the milliseconds since it was last told, with each frame that is to be drawn. */
+/**
+ * While `isPlaying` is true, calls `pass` for each frame to draw, with the milliseconds since the
+ * previous call.
+ */
 export function usePlaying(isPlaying: boolean, pass: (elapsedMs: number) => void): void {
   const isCalm = useCalm();
   const newest = useRef({ isPlaying, pass });

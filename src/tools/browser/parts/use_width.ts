@@ -1,12 +1,15 @@
 /**
- * A hook that tells a drawing how much room it has.
+ * A hook that measures the width available to a drawing.
  *
  * @module
  */
 import type { RefObject } from "preact";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 
-/** The width of an element in pixels, also where that changes. */
+/**
+ * Returns a ref to attach to an element, and the element's width in pixels. The component renders
+ * again when the width changes.
+ */
 export function useWidth<T extends Element>(): [RefObject<T | null>, number] {
   const element = useRef<T>(null);
   const [width, setWidth] = useState(0);

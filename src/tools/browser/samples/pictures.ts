@@ -1,5 +1,5 @@
 /**
- * Clusters in every state that the drawings know.
+ * Sample cluster states that cover the cases that the drawings can show.
  *
  * @module
  */
@@ -7,7 +7,7 @@ import type { DrawnMessage, DrawnNode, Picture } from "../parts/picture.ts";
 
 type NodeDetails = Partial<DrawnNode> & Pick<DrawnNode, "role">;
 
-/** A node whose log has an entry for each digit of `terms`, all committed unless told. */
+/** Builds a node with one log entry per digit of `terms`. By default all entries are committed. */
 function node(id: number, terms: string, { role, ...details }: NodeDetails): DrawnNode {
   const first = details.firstIndex ?? 1;
   const texts = ["new term", "x=1", "y=2", "x=3"];
@@ -35,7 +35,7 @@ function node(id: number, terms: string, { role, ...details }: NodeDetails): Dra
   };
 }
 
-/** Messages that are on their way at 1,000 ms: each begins one after the other. */
+/** Builds messages with staggered send times that are all in flight at 1,000 ms. */
 function messages(
   ...all: readonly [from: number, to: number, kind: DrawnMessage["kind"], isLost?: true][]
 ): DrawnMessage[] {
@@ -45,7 +45,7 @@ function messages(
   });
 }
 
-/** The same nodes with the same log, one of them leading. */
+/** Builds `count` nodes with identical logs. The node with the id `leader` is the leader. */
 function row(count: number, terms: string, leader: number): DrawnNode[] {
   return Array.from({ length: count }, (_, i) => {
     const role = i + 1 === leader ? "leader" : "follower";
@@ -121,7 +121,7 @@ const traffic: Readonly<Record<string, readonly DrawnMessage[]>> = {
   split: messages([1, 2, "heartbeat"], [1, 4, "heartbeat", true], [4, 3, "entries"]),
 };
 
-/** The pictures by name. */
+/** The sample pictures, by name. */
 export const pictures: Readonly<Record<string, Picture>> = Object.fromEntries(
   Object.entries(nodes).map(([name, drawn]) => [
     name,

@@ -1,7 +1,9 @@
 /**
- * The drawings in every state, for tests and for whoever changes them. It ships with nothing. What
- * stands behind the # of its address is the name of the one picture to show; a name with a ~ behind
- * it is one whose time runs, in a circle of a second.
+ * A gallery page that shows the drawings in every state, for tests and development. It is not part
+ * of any release.
+ *
+ * The URL fragment selects pictures by name. Append `~` to the name to animate them in a one-second
+ * loop.
  *
  * @module
  */
