@@ -1,35 +1,43 @@
 /**
- * The one order of all turns of an incident: each node's as they happened, and no message arrives
- * before it is sent.
+ * Merges the turns of all nodes into one causal order. The turns of each node keep their order, and
+ * no message arrives before it was sent. See runs.ts for the terms turn, run and track.
  *
- * Messages carry no number, so an arrival is paired with a sending by what it says. Some are said
- * again and again, so it takes two passes: first those are paired that date themselves, and put the
- * runs on one clock; by that clock all others are paired, and the order is made anew.
+ * Messages have no ids, so an arrival is paired with its send by the message content. Some messages
+ * are repeated with identical content, so pairing takes two passes:
+ * 1. Pair the messages whose content identifies their send time, and use these pairs to align the
+ *    clocks of all runs.
+ * 2. Pair the remaining messages by the aligned times, and compute the order again.
  *
- * Where a message would arrive too early, the clock of its receiver is set forward from there on.
- * So the order is exact, and times across nodes may be off by as long as a message takes.
+ * If a message would arrive before it was sent, the receiver's clock is moved forward from that
+ * point on. The order is therefore exact, but times on different nodes can be off by up to one
+ * message latency.
  *
  * @module
  */
 import { clockOffsets } from "./clock_offsets.ts";
 import { type MessageEnd, type Run, timeOf } from "./runs.ts";
 
-/** The least that a message takes, in milliseconds. */
+/** The minimum latency that is assumed for a message, in milliseconds. */
 const WAY_MS_MIN = 0.01;
 
-/** By so much an arrival may seem to be before its sending, for all that is known of the clocks. */
+/**
+ * Tolerance for errors in the clock alignment. An arrival may appear up to this many milliseconds
+ * before its send.
+ */
 const DOUBT_MS = 2;
 
-/** The ends of all messages that say the same. */
+/** The sends and arrivals of all messages with identical content. */
 interface Alike {
   readonly sendings: MessageEnd[];
   readonly arrivals: MessageEnd[];
 }
 
 /**
- * Gives the runs the times of one clock, and their arrivals their causes.
+ * Converts the times of all runs to one common clock, and links each arrival to its send. Modifies
+ * the runs in place.
  *
- * @returns The run of each turn, in their order.
+ * @returns One element per turn, in causal order. Each element is the run to which the turn
+ *   belongs.
  */
 export function orderTurns(tracks: readonly (readonly Run[])[]): Run[] {
   const groups = groupsOf(tracks.flat());
@@ -42,13 +50,19 @@ export function orderTurns(tracks: readonly (readonly Run[])[]): Run[] {
   return merge(tracks, new Map());
 }
 
-/** Right behind a gap, a sending may repeat one that is not recorded. */
+/**
+ * False if the send occurred just after a gap in the recording, because it may then repeat an
+ * unrecorded message.
+ */
 function isSurelyFirst(sending: MessageEnd): boolean {
   const { timesMs, beginning: { options, heartbeatMs } } = sending.run;
   return options !== undefined || timeOf(sending) - timesMs[0]! > 2 * heartbeatMs;
 }
 
-/** Those that have ends of both kinds. */
+/**
+ * Groups the sends and arrivals by message content. Returns only the groups that have both a send
+ * and an arrival.
+ */
 function groupsOf(runs: readonly Run[]): Alike[] {
   const groups = new Map<string | null, Alike>();
   for (const sending of runs.flatMap((run) => run.sendings)) {
@@ -63,8 +77,9 @@ function groupsOf(runs: readonly Run[]): Alike[] {
 }
 
 /**
- * Pairs them from the last arrival back, each with the latest sending that can be its own. Sendings
- * that are left over were lost; arrivals that are have come twice.
+ * Pairs the sends and arrivals of identical messages. Starts with the last arrival, and pairs each
+ * arrival with the latest send that could have caused it. Unpaired sends were lost, and unpaired
+ * arrivals are duplicates.
  */
 function pair({ sendings, arrivals: all }: Alike): void {
   if (sendings.length === 1 && all.length === 1 && all[0]!.cause !== null) return;
@@ -76,14 +91,14 @@ function pair({ sendings, arrivals: all }: Alike): void {
   for (let place = arrivals.length - 1; place >= 0; place -= 1) {
     const arrival = arrivals[place]!;
     while (last > 0 && timeOf(sendings[last]!) > timeOf(arrival) + DOUBT_MS) last -= 1;
-    // The first sending is kept for the first arrival, whatever the clocks say.
+    // Reserve the first send for the first arrival, regardless of the timestamps.
     if (last > 0 || place === 0) arrival.cause = sendings[last--]!;
   }
 }
 
 /**
- * Whether an arrival may be that of a sending. Where the sender has recorded since well before it,
- * no sending is missing, whatever the clocks say.
+ * True if `sending` may have caused `arrival`. If the sender was recording from well before the
+ * arrival, the send must be in the recording, so the timestamps are ignored.
  */
 function mayBeOf(arrival: MessageEnd, sending: MessageEnd): boolean {
   if (timeOf(sending) <= timeOf(arrival) + DOUBT_MS) return true;
@@ -93,9 +108,9 @@ function mayBeOf(arrival: MessageEnd, sending: MessageEnd): boolean {
   );
 }
 
-/** How far a track is in the merge. */
+/** The position of the merge in one track. */
 class Cursor {
-  /** How many turns of each run have their place; shared by all cursors. */
+  /** Number of merged turns in each run. Shared by all cursors. */
   readonly #doneCounts: Map<Run, number>;
   readonly #offsets: ReadonlyMap<Run, number>;
   readonly #later: Run[];
@@ -114,12 +129,18 @@ class Cursor {
     this.#nextRun();
   }
 
-  /** When its next turn is by its own clock; infinite at its end. */
+  /**
+   * The time of the next turn by this track's clock, including its offset. Infinity at the end of
+   * the track.
+   */
   get ownMs(): number {
     return this.run === undefined ? Infinity : this.run.timesMs[this.#turn]! + this.#offsetMs;
   }
 
-  /** When that can be at the earliest; infinite while it waits for a sending. */
+  /**
+   * The earliest time for the next turn at which all its messages have been sent. Infinity while
+   * one of those sends has not been merged yet.
+   */
   get dueMs(): number {
     const arrivals = this.run?.arrivals ?? [];
     let atMs = this.ownMs;
@@ -132,7 +153,7 @@ class Cursor {
     return atMs;
   }
 
-  /** The arrival of its next turn whose sending it waits for, if there is one. */
+  /** An arrival in the next turn whose send has not been merged yet, if there is one. */
   get awaited(): MessageEnd | undefined {
     const arrivals = this.run?.arrivals ?? [];
     for (let at = this.#arrival; arrivals[at]?.turn === this.#turn; at += 1) {
@@ -142,14 +163,14 @@ class Cursor {
     return undefined;
   }
 
-  /** How long that message has taken, if the clocks are right. */
+  /** The latency of the `awaited` message, according to the estimated clock offsets. */
   get awaitedWayMs(): number {
     const cause = this.awaited!.cause!;
     const sentMs = timeOf(cause) + (this.#offsets.get(cause.run) ?? 0);
     return timeOf(this.awaited!) + (this.#offsets.get(this.run!) ?? 0) - sentMs;
   }
 
-  /** Gives its next turn this time. */
+  /** Assigns the time `atMs` to the next turn, and advances the cursor. */
   take(atMs: number): void {
     const run = this.run!;
     while (run.arrivals[this.#arrival]?.turn === this.#turn) this.#arrival += 1;
@@ -191,9 +212,10 @@ function merge(tracks: readonly (readonly Run[])[], offsets: ReadonlyMap<Run, nu
 }
 
 /**
- * The cursor of a cycle that most likely waits for the wrong sending. The first suspects are
- * repeated messages that the clocks contradict. The next are pre-votes that were sent soon after
- * their recording began, because an identical one may lie in the gap before it.
+ * Returns the cursor in a wait cycle whose arrival is most likely paired with the wrong send. It
+ * first looks among repeated messages, and picks the lowest (often negative) latency. It then looks
+ * for the pre-vote that was sent soonest after its recording began, because an identical pre-vote
+ * may have been sent in the preceding gap.
  */
 function wrongPairOf(circle: readonly Cursor[]): Cursor {
   const repeated = circle.filter(({ awaited }) => awaited!.cause!.isRepeat);
@@ -203,7 +225,10 @@ function wrongPairOf(circle: readonly Cursor[]): Cursor {
     leastOf(circle, (one) => one.awaitedWayMs)!;
 }
 
-/** Those of which each waits for the next, where a cursor waits for such; else none. */
+/**
+ * Starting at `first`, follows each cursor to the cursor whose send it waits for. Returns the
+ * cursors that form a cycle, or an empty list if there is no cycle.
+ */
 function circleBefore(first: Cursor, cursors: readonly Cursor[]): Cursor[] {
   const path: Cursor[] = [];
   for (let cursor = first; cursor.awaited !== undefined;) {
@@ -215,7 +240,7 @@ function circleBefore(first: Cursor, cursors: readonly Cursor[]): Cursor[] {
   return [];
 }
 
-/** Null where all are infinite. */
+/** Returns the cursor with the smallest value, or null if all values are Infinity. */
 function leastOf(cursors: readonly Cursor[], valueOf: (cursor: Cursor) => number): Cursor | null {
   let found = null;
   let least = Infinity;

@@ -1,32 +1,51 @@
 /**
- * The offsets between the clocks of runs. Machines disagree about the time of day, so their
- * messages tell: a way there takes about as long as a way back. Only a run that has exchanged none
- * is placed by its node's other runs, or at last by its time of day.
+ * Estimates the clock offsets between runs, which are the continuous recordings of one process (see
+ * runs.ts).
  *
- * An offset is a guess, and clocks drift: causal_order.ts mends what would arrive too early.
+ * The wall clocks of different hosts disagree, so the offsets are derived from messages, assuming a
+ * similar latency in both directions. A run that exchanged no messages is aligned with the other
+ * runs of its node or, as a last resort, by its wall clock.
+ *
+ * The offsets are estimates, and clocks drift. causal_order.ts corrects any message that would
+ * still arrive before it was sent.
  *
  * @module
  */
 import { type Run, timeOf } from "./runs.ts";
 
-/** So many messages of each way are looked at: the first ones, before the clocks have drifted. */
+/**
+ * Maximum number of messages to sample in each direction. The earliest messages are used, because
+ * clock drift affects them least.
+ */
 const SAMPLES_MAX = 1_000;
 
-/** By so many milliseconds the time of day may differ from a monotonic clock without any jump. */
+/**
+ * Maximum difference between the wall clock and the monotonic clock that does not count as a clock
+ * jump, in milliseconds.
+ */
 const WALL_DOUBT_MS = 100;
 
-/** Wall clocks are recorded in whole milliseconds, and a guess combines several readings. */
+/**
+ * Tolerance for rounding errors. Wall clocks are recorded in whole milliseconds, and an estimate
+ * combines several readings.
+ */
 const ROUNDING_MS = 5;
 
-/** If the wall clock implies a longer delay of the messages, it is assumed to have been stepped. */
+/**
+ * The longest plausible message delay. If a wall clock implies a longer delay, the clock is assumed
+ * to have been stepped.
+ */
 const DELAY_MS_MAX = 5_000;
 
-/** How long each message from one run to another took, if their clocks were the same. */
+/**
+ * The apparent message latencies (arrival time minus send time, without clock correction), by
+ * sending run and then by receiving run.
+ */
 type Delays = Map<Run, Map<Run, number[]>>;
 
-/** What is to be added to the times of each run, so that they are those of one clock. */
+/** Returns the offset to add to the times of each run to convert them to one common clock. */
 export function clockOffsets(tracks: readonly (readonly Run[])[]): Map<Run, number> {
-  // The longest run has the most to say.
+  // Start with the longest run, because it provides the most data.
   const runs = tracks.flat().sort((a, b) => b.timesMs.length - a.timesMs.length);
   const delays = delaysOf(runs);
   const offsets = new Map<Run, number>();
@@ -38,7 +57,11 @@ export function clockOffsets(tracks: readonly (readonly Run[])[]): Map<Run, numb
   return offsets;
 }
 
-/** The run without an offset that has the most to go by in one that has, and its own; or null. */
+/**
+ * Picks the unaligned run that has the most message samples with an aligned run, and returns it
+ * with its estimated offset. Returns null if no unaligned run exchanged messages with an aligned
+ * run.
+ */
 function byMessages(delays: Delays, offsets: ReadonlyMap<Run, number>): [Run, number] | null {
   let best = null;
   for (const [run, offsetMs] of offsets) {
@@ -59,9 +82,10 @@ function byMessages(delays: Delays, offsets: ReadonlyMap<Run, number>): [Run, nu
 }
 
 /**
- * The offset of a run between the bounds that messages in both directions give. The bounds are far
- * apart if all messages in one direction were delayed. The node's wall clock then decides, if it
- * agrees with them.
+ * Chooses the offset of a run between the bounds that follow from the messages in both directions.
+ * Normally this is the midpoint. The bounds are far apart if all messages in one direction were
+ * delayed. In that case the estimate from the node's wall clock is used, if it lies within the
+ * bounds.
  */
 function betweenBounds(
   run: Run,
@@ -77,9 +101,9 @@ function betweenBounds(
 }
 
 /**
- * The offset of a run that only received, or only sent. Such messages give just a bound, because a
- * partition or a stalled disk may have delayed them. The node's wall clock decides if it agrees
- * with the bound.
+ * Returns the offset of a run that only received or only sent messages. Such messages give only a
+ * bound, because a partition or a stalled disk may have delayed them. The estimate from the node's
+ * wall clock is used if it is consistent with the bound.
  */
 function byOneDirection(
   run: Run,
@@ -121,9 +145,11 @@ function delaysOf(runs: readonly Run[]): Delays {
 }
 
 /**
- * A run without an offset beside one of its track that has one, and its own by that; or null. Only
- * the time of day says for how long a node was down, and that may have jumped: so the node counts
- * that says the shortest time, and last of all one that says less than none.
+ * Picks an unaligned run that is adjacent to an aligned run of the same track, and returns it with
+ * its estimated offset. Returns null if there is no such run.
+ *
+ * Only the wall clock shows how long a node was down between two runs, and that clock may have
+ * jumped. The shortest downtime is therefore preferred, and a negative downtime is used last.
  */
 function besideOwnRuns(
   tracks: readonly (readonly Run[])[],
@@ -133,7 +159,10 @@ function besideOwnRuns(
   return best === undefined ? null : [best.run, best.offsetMs];
 }
 
-/** The offsets that the wall clocks give to runs beside placed ones, the most credible first. */
+/**
+ * Returns wall-clock estimates for the offsets of runs that are adjacent to an aligned run. The
+ * most reliable estimate comes first.
+ */
 function guessesOf(
   tracks: readonly (readonly Run[])[],
   offsets: ReadonlyMap<Run, number>,

@@ -1,14 +1,17 @@
 /**
- * The file of an incident: lines of JSON, packed by gzip, so that anybody can look at what they are
- * about to give away. The first line is the header; each other one is a turn of a node:
+ * Reads and writes incident files. The format is gzip-compressed JSON Lines, so that users can
+ * inspect a file before they share it. The first line is the header. Each further line is one turn
+ * of one node (see runs.ts for turns and tracks):
  *
  * ```
- * [TRACK, MILLISECONDS, [HAPPENING, …], [CAUSE, …]]
+ * [TRACK, MILLISECONDS, [RECORD, …], [CAUSE, …]]
  * ```
  *
- * A happening is an object (black_box/happening.ts), or a row of numbers whose fields the header
- * names. There is a cause for each message that arrives: how many sendings back in the file its own
- * is, 1 for the last one, or 0 where that was not recorded.
+ * A record is either an object (see black_box/happening.ts) or a row of numbers whose fields are
+ * named in the header.
+ *
+ * Each message that arrives in the turn has one CAUSE, which identifies its send by counting sends
+ * backwards in the file. 1 is the most recent send, and 0 means that the send was not recorded.
  *
  * @module
  */
@@ -21,31 +24,35 @@ import { INCIDENT_LINE_CHARACTERS_MAX } from "../../base/limits.ts";
 import type { Address, NodeId } from "../../base/types.ts";
 import { happeningIn } from "./runs.ts";
 
-/** The version of the file that this program writes, and the newest that it reads. */
+/**
+ * The format version that this release writes, which is also the newest version that it can read.
+ */
 export const INCIDENT_VERSION = 1;
 
-/** What an incident is of. */
+/** The first line of an incident file. */
 export interface IncidentHeader {
-  /** The version of the file. */
+  /** The format version of the file. */
   readonly incident: number;
-  /** The time of day at 0 ms, as most of the machines had it, in milliseconds since 1970. */
+  /**
+   * The wall-clock time at 0 ms, in milliseconds since 1970. It is the median of the nodes' clocks.
+   */
   readonly startsAtMs: number;
   readonly durationMs: number;
   readonly turnsCount: number;
-  /** The node of each track. One that has had several data directories has several. */
+  /** The node id of each track. A node has one track for each data directory that it has used. */
   readonly tracks: readonly NodeId[];
-  /** The addresses of nodes, where they were asked for. */
+  /** The addresses of the nodes. Present only if the user chose to include them. */
   readonly names?: Readonly<Record<NodeId, Address>>;
-  /** What the rows mean. */
+  /** The field names for each type of numeric row. */
   readonly rows: Readonly<Record<number, string>>;
 }
 
-/** The last happening of a run: nothing is known of the node until its next one begins. */
+/** The last record of a run. Nothing is recorded for the node until its next run begins. */
 export interface RunEnd {
   readonly type: "end";
 }
 
-/** A line behind the header. */
+/** A line after the header, which holds one turn. */
 export type IncidentLine = readonly [
   track: number,
   atMs: number,
@@ -53,34 +60,45 @@ export type IncidentLine = readonly [
   causes?: readonly number[],
 ];
 
-/** A happening of an incident. A sending has a number, from 1 on, by which its arrival names it. */
+/**
+ * A record as it is read from an incident file. Sends are numbered from 1, and each arrival refers
+ * to its send by that number.
+ */
 export type IncidentHappening =
   | Exclude<Happening, { readonly type: "send" | "input" }>
   | (Extract<Output, { readonly type: "send" }> & { readonly number: number })
-  /** `cause` is 0 but for a message whose sending is in the file. */
+  /**
+   * `cause` is the number of the matching send. It is 0 if the input is not a message or its send
+   * is not in the file.
+   */
   | (Extract<Happening, { readonly type: "input" }> & { readonly cause: number })
   | RunEnd;
 
-/** What happened at one node at one time. */
+/** The records of one node at one point in time. */
 export interface IncidentTurn {
   readonly track: number;
   readonly nodeId: NodeId;
-  /** Since the incident began; never less than that of the turn before. */
+  /**
+   * Milliseconds since the start of the incident. Never less than the time of the previous turn.
+   */
   readonly atMs: number;
   readonly happenings: readonly IncidentHappening[];
 }
 
-/** An incident that is being read. */
+/** An open incident file. */
 export interface Incident {
   readonly header: IncidentHeader;
-  /** All turns in their causal order, some at a time, once. Throws a BadDataError at damage. */
+  /**
+   * All turns in causal order, in batches. Can be iterated only once. Throws a `BadDataError` if
+   * the file is damaged.
+   */
   readonly turns: AsyncIterable<readonly IncidentTurn[]>;
 }
 
-/** About so many characters are packed at a time. */
+/** Approximate number of characters to pass to the compressor at a time. */
 const PART_CHARACTERS = 256 * 1024;
 
-/** The bytes of a file. */
+/** Serializes and compresses an incident file. */
 export async function packIncident(
   header: IncidentHeader,
   lines: Iterator<IncidentLine>,
@@ -104,9 +122,11 @@ export async function packIncident(
 }
 
 /**
- * Opens the bytes of a file, also of one that somebody has unpacked.
+ * Parses the header of an incident file, and prepares to read its turns. Also accepts a file that
+ * has been decompressed.
  *
- * @throws {BadDataError} If they are no incident, or one of a later version.
+ * @throws {BadDataError} If the bytes are not an incident file, or if the file has a newer format
+ *   version.
  */
 export async function openIncident(bytes: Uint8Array): Promise<Incident> {
   const parts = linesOf(bytes);
@@ -123,13 +143,13 @@ export async function openIncident(bytes: Uint8Array): Promise<Incident> {
   return { header, turns: turns() };
 }
 
-/** The error for a file that is not as it was saved. */
+/** Creates the error for a damaged incident file. */
 export function damaged(why: string, options?: ErrorOptions): BadDataError {
   const fix = ["copy the original file again, in binary mode"];
   return new BadDataError(`The incident file is damaged: ${why}`, fix, options);
 }
 
-/** The lines that are not empty, at least one at a time. */
+/** Yields the non-empty lines of the file in batches. No batch is empty. */
 async function* linesOf(bytes: Uint8Array): AsyncGenerator<string[], undefined> {
   const decoder = new TextDecoder();
   let rest = "";
@@ -144,7 +164,10 @@ async function* linesOf(bytes: Uint8Array): AsyncGenerator<string[], undefined> 
   if (rest.trim() !== "") yield [rest];
 }
 
-/** So many packed bytes are unpacked at a time: a runtime may hand out all of them at once. */
+/**
+ * Number of compressed bytes to decompress at a time. This limits memory use, because a runtime may
+ * return all the output for one input chunk at once.
+ */
 const PACKED_PART_BYTES = 16 * 1024;
 
 async function* partsOf(bytes: Uint8Array): AsyncGenerator<Uint8Array> {

@@ -1,6 +1,6 @@
 /**
- * The making of an incident's file from the black boxes of its nodes: one order, one clock, and
- * nothing that names anybody.
+ * Builds an incident file from the flight recorders of several nodes. The records are put in causal
+ * order, converted to one clock and anonymized.
  *
  * @module
  */
@@ -22,27 +22,26 @@ import {
 import { Pseudonyms } from "./pseudonyms.ts";
 import { happeningIn, type Run, stretchesOf, tracksOf } from "./runs.ts";
 
-/** The black box of a node. */
+/** The flight recorder data of one node. */
 export interface GivenBox {
-  /** Where it is from, for errors. */
+  /** The origin of the data, for use in error messages. */
   readonly source: string;
-  /** Its file, or all that the node has answered, one part behind the other. */
+  /** The contents of the flight recorder file, or the concatenated chunks that the node sent. */
   readonly pages: Uint8Array;
 }
 
-/** The file of an incident. */
 export interface MadeIncident {
   readonly header: IncidentHeader;
   readonly bytes: Uint8Array;
-  /** The node of each box that was given; null where it holds nothing. */
+  /** The node id for each input, in the same order. Null for a flight recorder without data. */
   readonly nodeIds: readonly (NodeId | null)[];
 }
 
 /**
- * Makes the file; with `hasNames` it says the address of each node.
+ * Builds an incident file. If `hasNames` is true, the header includes the address of each node.
  *
- * @throws {BadDataError} If no box holds anything, or one is of a later version.
- * @throws {InvalidRequestError} If they are of several clusters.
+ * @throws {BadDataError} If all flight recorders are empty, or if one has a newer format version.
+ * @throws {InvalidRequestError} If the flight recorders belong to different clusters.
  */
 export async function makeIncident(
   boxes: readonly GivenBox[],
@@ -93,7 +92,8 @@ function checkBoxes(
       "(size 0)",
     ]);
   }
-  // A cluster that was recovered has had another id before.
+  // One flight recorder can contain several cluster ids, because a recovery gives the cluster a new
+  // id.
   const known = new Set(stretches[first]!.map(({ beginning }) => beginning.clusterId));
   const other = stretches.findIndex((own) =>
     own.length > 0 && !own.some(({ beginning }) => known.has(beginning.clusterId))
@@ -107,7 +107,7 @@ function checkBoxes(
   );
 }
 
-/** The address of each node, by the latest configuration that has it. */
+/** Returns the address of each node, taken from the latest configuration that contains the node. */
 function namesOf(runs: readonly Run[]): Record<NodeId, Address> {
   const told = runs.flatMap((run) => {
     const own = [];
@@ -120,7 +120,7 @@ function namesOf(runs: readonly Run[]): Record<NodeId, Address> {
   return Object.fromEntries(members.map(({ id, address }) => [id, address]));
 }
 
-/** How far a run is written. */
+/** Tracks how much of a run has been written to the file. */
 interface Written {
   readonly track: number;
   readonly turns: Generator<StoredTurn>;
@@ -148,7 +148,7 @@ function* linesOf(
     const written = progress.get(run)!;
     const turn = written.turnsCount++;
     const causes: number[] = [];
-    // The inputs of a turn come before what it sends.
+    // Handle arrivals before sends, because the inputs of a turn precede its outputs.
     while (run.arrivals[written.arrivalsCount]?.turn === turn) {
       const { cause } = run.arrivals[written.arrivalsCount++]!;
       causes.push(cause === null ? 0 : sendingsCount + 1 - cause.number);

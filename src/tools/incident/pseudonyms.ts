@@ -1,9 +1,11 @@
 /**
- * The pseudonyms that take the place of all that could name a machine or a person. The core only
- * compares addresses and ids, so it does the same with any that are equal where those were.
+ * Replaces all text that could identify a host or a person with pseudonyms. Equal values get equal
+ * pseudonyms. The consensus core only compares addresses and ids, so it behaves the same way in a
+ * replay.
  *
- * Text is kept only in the fields that are listed here, and only as one word. So a field that is
- * added to the core later is left empty until somebody has looked at it.
+ * Text is preserved only in the fields that are listed here, and only if it is a single word. A new
+ * text field in the core is therefore blanked until a developer has reviewed it and added it to a
+ * list.
  *
  * @module
  */
@@ -11,7 +13,10 @@ import { splitAddress } from "../../base/address.ts";
 import type { Happening } from "../../core/black_box/happening.ts";
 import { ANY_INSTANCE } from "../../base/types.ts";
 
-/** The fields whose values are words of this program. */
+/**
+ * The fields whose values are fixed identifiers from raft's source code, and are therefore safe to
+ * keep.
+ */
 const WORD_FIELDS: ReadonlySet<string> = new Set([
   ...["type", "role", "mode", "turn", "timer", "action", "status"],
   ...["of", "result", "at", "event", "code", "systemCode"],
@@ -28,7 +33,7 @@ const ID_FIELDS: ReadonlySet<string> = new Set([
 export class Pseudonyms {
   readonly #numbers = new Map<string, number>();
 
-  /** The happening with nothing in it that names anybody. */
+  /** Returns an anonymized copy of the record. */
   hide(happening: Happening): Happening {
     return this.#hide("", happening) as Happening;
   }
@@ -43,14 +48,15 @@ export class Pseudonyms {
 
   #textOf(name: string, text: string): string {
     if (WORD_FIELDS.has(name)) return /^[A-Za-z_]+$/.test(text) ? text : "";
-    // An application's version may be any text.
+    // Keep only the version number, because an application's version string can contain any text.
     if (name === "version") return /^\d+\.\d+\.\d+(?![.\d])/.exec(text)?.[0] ?? "";
     if (text === "" || (name !== "address" && !ID_FIELDS.has(name))) return "";
     if (text === ANY_INSTANCE) return text;
     const number = this.#numbers.get(text) ?? this.#numbers.size + 1;
     this.#numbers.set(text, number);
     if (name !== "address") return number.toString(16).padStart(ANY_INSTANCE.length, "0");
-    // The core refuses what is no address, and is to refuse its pseudonym too.
+    // The core rejects an invalid address, so the pseudonym of an invalid address must also be
+    // invalid.
     return splitAddress(text) === null ? `machine-${number}` : `machine-${number}.invalid:1`;
   }
 }

@@ -1,9 +1,11 @@
 /**
- * The replay of an incident: today's core gets the inputs that each node's got, and what it does is
- * compared with what was recorded, turn by turn, and all that it knows at each checkpoint.
+ * Replays an incident. The recorded inputs of each node are fed to the consensus core of this
+ * release. The outputs are compared with the recording after each turn (one batch of inputs), and
+ * the complete state is compared at each checkpoint.
  *
- * The other nodes answered what was sent then. So behind a difference a node's inputs mean little,
- * and its replay goes on at its next checkpoint.
+ * The recorded inputs include the other nodes' responses to the original outputs, so they are no
+ * longer meaningful after a difference. The replay of that node therefore resumes at its next
+ * checkpoint.
  *
  * @module
  */
@@ -15,42 +17,48 @@ import { INCIDENT_FINDINGS_MAX } from "../../base/limits.ts";
 import type { NodeId } from "../../base/types.ts";
 import { type IncidentHappening, openIncident } from "./incident_file.ts";
 
-/** A place at which today's core does not do what the recorded one did, or fails as that did. */
+/**
+ * A point in the replay at which the current Raft implementation behaves differently from the
+ * recording, or throws an error.
+ */
 export interface ReplayFinding {
   /**
-   * `differs`: it does or knows something else. `breaks`: it throws. `mended`: the recorded one
-   * threw here, and it does not.
+   * The kind of finding:
+   * - `differs`: the output or the state differs from the recording.
+   * - `breaks`: the current implementation throws an error.
+   * - `mended`: the recorded node threw an error here, but the current implementation does not.
    */
   readonly kind: "differs" | "breaks" | "mended";
-  /** The node at which that is. */
+  /** The id of the affected node. */
   readonly nodeId: NodeId;
-  /** When, in milliseconds since the incident began. */
+  /** The time of the finding, in milliseconds since the start of the incident. */
   readonly atMs: number;
-  /** What the core was told in that turn, as JSON, one by one. */
+  /** The inputs that the node processed in this step, each as a JSON string. */
   readonly inputs: readonly string[];
-  /** What the recorded core did or knew. */
+  /** The output or state in the recording. */
   readonly recorded: string;
-  /** What today's does or knows. */
+  /** The output, state or error message of the current implementation. */
   readonly today: string;
 }
 
-/** What came of a replay. */
+/** The result of {@linkcode replayIncident}. */
 export interface Replay {
-  /** How many inputs today's cores were given. */
+  /** The number of inputs that were replayed, over all nodes. */
   readonly inputsCount: number;
-  /** How many times all that one knows was compared. */
+  /** The number of checkpoints at which the complete Raft state of a node was compared. */
   readonly checkpointsCount: number;
-  /** The first 100 findings, oldest first; none where all is as it was recorded. */
+  /** The first 100 findings, oldest first. Empty if the replay matches the recording. */
   readonly findings: readonly ReplayFinding[];
-  /** How many there are of each kind. */
+  /** The total number of findings of each kind. */
   readonly counts: Readonly<Record<ReplayFinding["kind"], number>>;
 }
 
 /**
- * Runs an incident again on the core of this version.
+ * Replays a recorded incident on the Raft implementation of this release, and reports any
+ * differences from the recording.
  *
- * @param file The bytes of a file that `raft incident save` has written.
- * @throws {BadDataError} If they are no incident, or a damaged one.
+ * @param file The contents of a file written by `raft incident save`.
+ * @throws {BadDataError} If the file is not an incident file, or is damaged.
  */
 export async function replayIncident(file: Uint8Array): Promise<Replay> {
   const { header, turns } = await openIncident(file);
@@ -78,16 +86,16 @@ interface Tally {
 
 type Found = Omit<ReplayFinding, "nodeId" | "atMs">;
 
-/** How many happenings tell a core's standing behind a beginning. */
+/** Number of state records (role, log and members) that follow each `begin` record. */
 const STANDING_COUNT = 3;
 
-/** Today's core in the place of one node's. */
+/** Replays the records of one node on the current consensus core. */
 class ReplayedCore {
   readonly #tally: Tally;
   readonly #notebook = new Notebook();
-  /** Null outside of a run, and behind a finding. */
+  /** Null between runs, and from a finding until the next `begin` record. */
   #core: Consensus | null = null;
-  /** Of the turn under way. */
+  /** The inputs of the current turn. */
   #inputs: unknown[] = [];
   #recorded: unknown[] = [];
   #standingLeft = 0;
@@ -113,7 +121,8 @@ class ReplayedCore {
       const difference = differenceOf(checkpoint, own);
       if (difference !== null) found = this.#found("differs", difference);
     }
-    // One that agrees goes on, so that a checkpoint which lacks something cannot hide a difference.
+    // If the core matches the checkpoint, keep it instead of restoring it from the checkpoint.
+    // Otherwise a field that is missing from checkpoints could hide a difference.
     if (options !== undefined) this.#core = new Consensus(options);
     else this.#core ??= Consensus.resume(checkpoint);
     this.#notebook.standing(this.#core);
@@ -159,7 +168,8 @@ class ReplayedCore {
       typeof jotting === "string" ? JSON.parse(jotting) : happeningOf(jotting as Row)
     );
     const recorded = this.#recorded;
-    // Both end with their effects, so a list that is longer differs before the other one ends.
+    // Both lists end with an `effects` record. Lists of different lengths therefore differ before
+    // the shorter one ends.
     const place = today.findIndex((one, at) => differenceOf(recorded[at], one) !== null);
     if (place < 0) {
       this.#inputs = [];
@@ -181,8 +191,9 @@ class ReplayedCore {
 }
 
 /**
- * The first field in which two values differ, with its path; null where none does. One that only
- * one of two objects has is of another version, and does not count.
+ * Describes the first field in which two values differ, including its path. Returns null if there
+ * is no difference. A field that exists in only one of the objects is ignored, because releases can
+ * add or remove fields.
  */
 function differenceOf(was: unknown, is: unknown): Pick<Found, "recorded" | "today"> | null {
   const path = pathToDifference(was, is);

@@ -1,9 +1,12 @@
 /**
- * The runs that black boxes hold: each is what one process of one node has recorded without a gap.
- * The runs of one data directory, one after the other, are its *track*.
+ * Splits flight recorder data into runs and tracks.
+ * - A *turn* is a group of records with one timestamp, usually a batch of inputs to the consensus
+ *   core and the resulting outputs.
+ * - A *run* is a sequence of turns that one process recorded without a gap.
+ * - A *track* is the sequence of all runs of one data directory.
  *
- * A run keeps its happenings packed, and beside them only what it takes to put them in order: the
- * time of each turn, and the ends of messages.
+ * A run keeps its records in encoded form. It decodes only the data that is needed for ordering:
+ * the time of each turn, and the sends and arrivals of messages.
  *
  * @module
  */
@@ -14,57 +17,74 @@ import { happeningOf } from "../../core/black_box/rows.ts";
 import type { Message } from "../../core/consensus/messages.ts";
 import type { NodeId } from "../../base/types.ts";
 
-/** The sending of a message, or its arrival. */
+/** The send or the arrival of a message. */
 export interface MessageEnd {
   readonly run: Run;
-  /** The place of its turn in the run. */
+  /** The index of the turn within `run`. */
   readonly turn: number;
-  /** The same at both ends; null where the other end is not the core's, and so not recorded. */
+  /**
+   * A key derived from the message content, equal for the send and the arrival. Null if the other
+   * end is handled outside the consensus core and is therefore not recorded.
+   */
   readonly key: string | null;
-  /** Messages with this key are sent within one heartbeat of each other, if more than one is. */
+  /**
+   * True if the content identifies the send time: all messages with this key are sent within one
+   * heartbeat interval.
+   */
   readonly isDated: boolean;
-  /** Pre-votes are repeated without a limit, so an identical one may lie in any gap. */
+  /**
+   * True for a pre-vote message. Pre-votes are repeated indefinitely, so any gap in the recording
+   * may contain an identical one.
+   */
   readonly isPreVote: boolean;
-  /** How long its run had been recording, up to the previous turn. */
+  /** The time from the start of the run to the previous turn, in milliseconds. */
   readonly recordedMs: number;
-  /** Of an arrival: the sending, where that is known. */
+  /** For an arrival: the matching send, or null if it is unknown. */
   cause: MessageEnd | null;
-  /** Of a sending: the same was sent before, or may have been. */
+  /** For a send: true if an identical message was sent earlier, or may have been. */
   isRepeat: boolean;
-  /** Of a sending: its place among all of the incident, from 1 on, once that is known. */
+  /**
+   * For a send: its position among all sends of the incident, starting at 1. It is 0 until the send
+   * is written to the file.
+   */
   number: number;
 }
 
-/** When that was, by the clock that its run has now. */
+/**
+ * Returns the time of a send or an arrival. The value changes when the clocks of the runs are
+ * aligned.
+ */
 export function timeOf({ run, turn }: MessageEnd): number {
   return run.timesMs[turn]!;
 }
 
-/** The happening that is stored so. */
+/** Decodes a stored record, which is either a row of numbers or an object. */
 export function happeningIn(stored: Stored): Happening {
   return Array.isArray(stored) ? happeningOf(stored) : stored as Happening;
 }
 
-/** What one process has recorded without a gap. */
+/** The turns that one process recorded without a gap. */
 export class Run {
   readonly beginning: Beginning;
-  /** All runs of its data directory. */
+  /** All runs of the same data directory, including this one. */
   readonly track: readonly Run[];
-  /** The time of each turn: by the clock of its black box, and later by that of the incident. */
+  /**
+   * The time of each turn. The values initially use the flight recorder's clock, and `orderTurns`
+   * converts them to the common clock of the incident.
+   */
   readonly timesMs: number[] = [];
   readonly sendings: MessageEnd[] = [];
   readonly arrivals: MessageEnd[] = [];
-  /** How far the time of day was ahead of the clock of its black box, at first and at last. */
+  /** The wall-clock time minus the flight recorder's time, at the first and at the last reading. */
   readonly wallAheadMs = { first: 0, last: 0 };
   readonly #contents: Uint8Array[] = [];
 
-  /** An empty one. */
   constructor(beginning: Beginning, track: readonly Run[]) {
     this.beginning = beginning;
     this.track = track;
   }
 
-  /** Adds the stretch that follows. */
+  /** Appends the next section of the flight recorder data. */
   add(content: Uint8Array): void {
     this.#contents.push(content);
     const { nodeId } = this.beginning;
@@ -88,7 +108,7 @@ export class Run {
     }
   }
 
-  /** Its turns, unpacked anew. */
+  /** Yields the turns of the run. Each call decodes them again. */
   *turns(): Generator<StoredTurn> {
     for (const content of this.#contents) yield* unpack(content);
   }
@@ -117,7 +137,10 @@ export class Run {
   }
 }
 
-/** What tells a message from others on the same way; null for the driver's own. */
+/**
+ * Returns the fields that distinguish a message from others between the same two nodes. Returns
+ * null for snapshot transfer messages, which the driver handles instead of the consensus core.
+ */
 function saidBy(message: Message): (number | string | boolean | null)[] | null {
   const { term } = message;
   switch (message.type) {
@@ -149,14 +172,18 @@ function saidBy(message: Message): (number | string | boolean | null)[] | null {
   }
 }
 
-/** Each heartbeat starts a round, and a vote is asked for once; a pre-vote comes again for ever. */
+/**
+ * True if the content of the message identifies its send time. Each heartbeat starts a new round of
+ * AppendEntries, and a vote is requested only once per term. Pre-votes do not qualify, because they
+ * are repeated indefinitely.
+ */
 export function isDatedMessage(message: Message): boolean {
   if (message.type === "appendEntriesRequest") return true;
   if (message.type === "appendEntriesResponse") return message.accepted;
   return message.type === "requestVoteRequest" && !message.preVote;
 }
 
-/** A stretch with what it begins with. */
+/** A section of flight recorder data, with its decoded `begin` record. */
 interface Stretch {
   readonly number: number;
   readonly isFollowed: boolean;
@@ -164,7 +191,10 @@ interface Stretch {
   readonly beginning: Beginning;
 }
 
-/** The stretches that some pages hold. */
+/**
+ * Returns the sections in the pages of a flight recorder. Skips any section that does not start
+ * with a `begin` record.
+ */
 export function stretchesOf(pages: Uint8Array): Stretch[] {
   return findStretches(pages).stretches.flatMap((found) => {
     const content = contentOf(pages, found);
@@ -175,7 +205,10 @@ export function stretchesOf(pages: Uint8Array): Stretch[] {
   });
 }
 
-/** The tracks of these stretches, by node id. What is there twice counts where it is longer. */
+/**
+ * Groups sections into runs and tracks, sorted by node id. If a section occurs twice, the longer
+ * copy is used.
+ */
 export function tracksOf(stretches: readonly Stretch[]): Run[][] {
   const sorted = [...stretches].sort((a, b) =>
     a.beginning.nodeId - b.beginning.nodeId ||

@@ -1,5 +1,6 @@
 /**
- * Which voters were available at each time of an incident, and whether they formed a quorum.
+ * Determines which voters were available at each time of an incident, and whether they formed a
+ * quorum.
  *
  * @module
  */
@@ -8,7 +9,10 @@ import type { NodeId } from "../../../base/types.ts";
 import type { Scene } from "./scene.ts";
 import { type Cut, type Members, type Moment, type Span, WEIGHTS } from "./story.ts";
 
-/** The facts about an incident that are known after its last turn. */
+/**
+ * The data collected from the whole incident: the node states, the timeline events and the network
+ * partitions.
+ */
 export interface Evidence {
   readonly scene: Scene;
   readonly moments: readonly Moment[];
@@ -21,14 +25,14 @@ export interface Interval {
   readonly members: Members;
   /** The nodes that were recording. */
   readonly recorders: readonly NodeId[];
-  /** The active faults of single voters. */
+  /** The faults of individual voters that were active throughout the interval. */
   readonly faults: readonly Moment[];
   readonly cuts: readonly Cut[];
 }
 
 const NO_MEMBERS: Members = { atMs: 0, voters: [], voterSets: [], learners: [], witness: 0 };
 
-/** Divides a span into intervals. A span of length 0 has one interval. */
+/** Divides a time span into intervals. A span of length 0 yields one interval. */
 export function intervalsOf(span: Span, { scene, moments, cuts: allCuts }: Evidence): Interval[] {
   const [fromMs, untilMs] = span;
   const nodes = [...scene.nodes.values()];
@@ -55,18 +59,21 @@ export function intervalsOf(span: Span, { scene, moments, cuts: allCuts }: Evide
   });
 }
 
-/** The voters that were neither recording nor proven to be down. */
+/** Returns the voters that were neither recording nor proven to be down. */
 export function unobservedVoters({ span, members, recorders, faults }: Interval): NodeId[] {
   const down = faults.filter((one) => isDown(one) && (one.provenFromMs ?? one.atMs) <= span[0]);
   return members.voters.filter((id) => !recorders.includes(id) && !affects(down, id));
 }
 
-/** Whether the recordings rule out that a quorum accepted writes without being recorded. */
+/**
+ * True if the unobserved voters are too few for a quorum, so that no write can have committed
+ * without being recorded.
+ */
 export function isObserved(interval: Interval): boolean {
   return !isQuorum(unobservedVoters(interval), interval.members);
 }
 
-/** Whether some voter without a fault could exchange messages with a quorum of such voters. */
+/** True if at least one healthy voter could exchange messages with a quorum of healthy voters. */
 export function hasConnectedQuorum({ members, faults, cuts }: Interval): boolean {
   const healthy = members.voters.filter((id) => !affects(faults, id));
   const isCut = (a: NodeId, b: NodeId): boolean =>
@@ -75,13 +82,13 @@ export function hasConnectedQuorum({ members, faults, cuts }: Interval): boolean
     healthy.some((id) => isQuorum(healthy.filter((other) => !isCut(id, other)), members));
 }
 
-/** Whether too few voters were running for a quorum. */
+/** True if too few voters were running to form a quorum. */
 export function isQuorumDown({ members, faults }: Interval): boolean {
   const down = faults.filter(isDown);
   return !isQuorum(members.voters.filter((id) => !affects(down, id)), members);
 }
 
-/** Whether the moment makes its node unable to count towards a quorum. */
+/** True if the timeline event prevents its node from counting towards a quorum. */
 export function isNodeFault({ condition, weight }: Moment): boolean {
   return condition === "stopped" || (condition !== undefined && weight >= WEIGHTS.trouble);
 }
@@ -94,7 +101,7 @@ export function overlaps(a: Span, b: Span): boolean {
   return a[0] <= b[1] && b[0] <= a[1];
 }
 
-/** The total length of spans that do not overlap, in milliseconds. */
+/** Returns the total length of the spans in milliseconds. The spans must not overlap. */
 export function lengthOf(spans: readonly Span[]): number {
   return spans.reduce((sum, [fromMs, untilMs]) => sum + untilMs - fromMs, 0);
 }

@@ -1,6 +1,6 @@
 /**
- * The blockages of single ways, made into moments: those at one time are one fault of the network,
- * unless a node that stood still or had just started explains them.
+ * Converts blocked network links into timeline events. Blockages that overlap in time are reported
+ * as one network fault. A blockage is ignored if a paused or just started node explains it.
  *
  * @module
  */
@@ -11,32 +11,34 @@ import type { Scene } from "./scene.ts";
 import { type Cut, type Moment, WEIGHTS } from "./story.ts";
 import { capital, lasting, named } from "./wording.ts";
 
-/** Messages in a row on one way, of which none came in time. */
+/** A series of consecutive messages from one node to another that were all lost or delayed. */
 export interface Blockage {
   readonly from: NodeId;
   readonly to: NodeId;
   readonly fromMs: number;
   untilMs: number;
-  /** Its sender led when it began. */
+  /** True if the sender was the leader when the blockage began. */
   readonly isOfLeader: boolean;
   count: number;
   lostCount: number;
-  /** The longest that one of them took which did arrive. */
+  /** The longest delay among the messages that did arrive, in milliseconds. */
   heldMs: number;
-  /** Messages got through the other way meanwhile. */
+  /** True if messages in the opposite direction were delivered during the blockage. */
   worksBack: boolean;
-  /** One came in time behind them. */
+  /** True if a later message arrived without delay, which proves that the blockage ended. */
   isOver: boolean;
 }
 
-/** Blockages at one time. */
+/** A group of blockages that overlap in time. */
 interface Fault {
   readonly blockages: Blockage[];
   readonly fromMs: number;
   untilMs: number;
 }
 
-/** Tells the moments, and returns what is to be drawn as cut. */
+/**
+ * Adds the timeline events for the blockages to `scene`. Returns the links to draw as partitioned.
+ */
 export function tellBlockages(blockages: readonly Blockage[], scene: Scene): Cut[] {
   const faults: Fault[] = [];
   const unexplained = blockages.filter((one) => !isExplained(one, scene));
@@ -54,7 +56,7 @@ export function tellBlockages(blockages: readonly Blockage[], scene: Scene): Cut
 function isExplained({ from, to, fromMs, untilMs }: Blockage, scene: Scene): boolean {
   const { heartbeatMs, electionTimeoutMs } = scene;
   return [scene.node(from), scene.node(to)].some(({ standstills, starts }) =>
-    // Connections take a moment to stand.
+    // Allow a margin after a pause or a start, because connections take time to be established.
     [...standstills, ...starts.map((atMs) => [atMs, atMs] as const)].some(([beginMs, endMs]) =>
       fromMs >= beginMs - 2 * heartbeatMs && fromMs <= endMs + electionTimeoutMs &&
       untilMs <= endMs + 2 * electionTimeoutMs
@@ -71,7 +73,8 @@ function tellFault({ blockages, fromMs, untilMs }: Fault, scene: Scene): Cut[] {
   const where = ways.length > 2
     ? `between ${named(nodes)}`
     : ways.map(({ from, to }) => `from node ${from} to node ${to}`).join(" and ");
-  // A sender that goes on sending has not stood still, and a receiver would be seen to by now.
+  // Treat a long delay of several messages as a partition. The sender was not paused, because it
+  // kept sending, and a pause of the receiver would have been detected after this long.
   const isHeldLong = heldMs >= 1.5 * scene.electionTimeoutMs && ways.some(({ count }) => count > 4);
   if (lostCount === 0 && !isHeldLong) {
     scene.tellOnce("held", {
@@ -105,7 +108,10 @@ function tellFault({ blockages, fromMs, untilMs }: Fault, scene: Scene): Cut[] {
   return ways.map(({ from, to }) => ({ from, to, span: [fromMs, untilMs] }));
 }
 
-/** Who sends as a leader within so many milliseconds of a fault led when it came. */
+/**
+ * A node that sends as leader within this many milliseconds after the start of a fault counts as
+ * the leader at that time.
+ */
 const LEADS_MS = 250;
 
 function describe(
@@ -137,10 +143,13 @@ function describe(
   return { kind: isOneWay ? "one_way" : "cut_off", nodes, clause, text };
 }
 
-/** The two sides that all these ways lead between, the smaller first; null where there are none. */
+/**
+ * Splits the nodes into two groups so that every blocked link connects one group with the other.
+ * Returns the smaller group first, or null if no such split exists.
+ */
 function sidesOf(ways: readonly Blockage[]): [NodeId[], NodeId[]] | null {
   const sides = new Map([[ways[0]!.from, true]]);
-  // A map is also walked through what is added to it meanwhile.
+  // Iteration over a Map also visits the entries that are added during the loop.
   for (const [id, side] of sides) {
     for (const { from, to } of ways) {
       const other = from === id ? to : to === id ? from : null;

@@ -1,6 +1,6 @@
 /**
- * The check of a happening before a story is made of it. A file is anybody's: what is taken for a
- * number must be one, and what is taken for a word must be a word.
+ * Validates a record before it is used for the incident timeline. An incident file is untrusted
+ * input, so numeric fields must be valid numbers, and text fields must be short identifiers.
  *
  * @module
  */
@@ -9,9 +9,9 @@ import { damaged, type IncidentHappening } from "../incident_file.ts";
 const ROLES: readonly unknown[] = ["follower", "preCandidate", "candidate", "leader"];
 
 /**
- * Checks the fields that a story reads.
+ * Validates the fields that the timeline reads.
  *
- * @throws {BadDataError} If one is not what it should be.
+ * @throws {BadDataError} If a field is missing or invalid.
  */
 export function checkHappening(happening: IncidentHappening, atMs: number): void {
   if (!isSound(happening)) throw damaged(`the event at ${atMs} ms has a missing or invalid field`);

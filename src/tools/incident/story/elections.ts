@@ -1,5 +1,6 @@
 /**
- * The watcher of leadership: why a term began, who voted, who led, and why a leader gave up.
+ * Finds the leadership events for the incident timeline: why each election started, how the nodes
+ * voted, which node won, and why a leader stepped down.
  *
  * @module
  */
@@ -12,13 +13,22 @@ import type { Figure, Scene, Watcher } from "./scene.ts";
 import { WEIGHTS } from "./story.ts";
 import { capital, lasting, named } from "./wording.ts";
 
-/** So many terms are open at once: an older one gets no more votes. */
+/**
+ * Maximum number of terms that are tracked at the same time. At this limit, the oldest term is
+ * reported and later votes for it are ignored.
+ */
 const OPEN_TERMS_MAX = 32;
 
-/** A leader that was asked to hand over, and stops within so many milliseconds, asked itself. */
+/**
+ * If a leader stops within this many milliseconds after a requested leadership transfer, the
+ * transfer is attributed to its shutdown.
+ */
 const STOPPING_MS = 5_000;
 
-/** Why a node stands: a clause that follows "because", and how much that matters. */
+/**
+ * The reason why a node started an election. `text` is a clause that follows "because", and
+ * `weight` is its severity (see `WEIGHTS`).
+ */
 interface Reason {
   readonly text: string;
   readonly weight: number;
@@ -33,17 +43,23 @@ interface Candidacy {
 interface Election {
   readonly candidates: Map<NodeId, Candidacy>;
   won: { readonly by: NodeId; readonly atMs: number } | null;
-  /** The leader of this term has asked another node to stand. */
+  /** The leadership transfer that the leader of this term started, if any. */
   handover: { atMs: number; from: NodeId; to: NodeId; why: string; isAsked: boolean } | null;
 }
 
-/** What a node knows of leaders in its present run. */
+/** The election state of one node during its current continuous recording. */
 interface View {
-  /** The last one, when it was last heard, and whether it was found gone since. */
+  /**
+   * The node's last known leader, the time of the last message from that leader, and whether the
+   * leader's process was found to have ended since then.
+   */
   leader: { readonly id: NodeId; heardMs: number; isGone: boolean } | null;
-  /** When it was asked to hand over. */
+  /** The time of the last request for this node to transfer its leadership. */
   askedMs: number;
-  /** It asks for pre-votes, so many times by now. */
+  /**
+   * The node's current series of pre-vote rounds, with the number of rounds so far. Null if the
+   * node is not requesting pre-votes.
+   */
   asking: (Candidacy & { count: number; lastMs: number }) | null;
 }
 
@@ -53,7 +69,7 @@ export class Elections implements Watcher {
   readonly #scene: Scene;
   readonly #views = new Map<NodeId, View>();
   readonly #elections = new Map<Term, Election>();
-  /** The latest term that is told, and the first one that anybody led in. */
+  /** The highest term that has been reported, and the lowest term that had a leader. */
   #toldTerm: Term = -1;
   #firstLedTerm: Term = Infinity;
 
@@ -110,7 +126,8 @@ export class Elections implements Watcher {
       if (now.term > node.term && (now.role === "candidate" || now.role === "leader")) {
         const reason = this.#askedBy(node) ?? view.asking?.reason ?? this.#reasonOf(node, view);
         this.#election(now.term).candidates.set(node.id, { atMs: nowMs, reason, votes: new Map() });
-        // One round that succeeds is part of its election.
+        // Do not report a single successful pre-vote round separately, because it is a normal part
+        // of the election.
         if (view.asking?.count === 1) view.asking = null;
         this.#endAsking(node, view, "Then a majority agreed.");
       }
@@ -205,10 +222,12 @@ export class Elections implements Watcher {
 
   #vote(response: RequestVoteResponse, { by, to }: { by: NodeId; to: NodeId }): void {
     if (response.preVote) return;
-    // Who refuses may be in any term.
+    // A rejection carries the voter's term, which can differ from the term of the election. Use the
+    // candidate's term instead.
     const term = response.voteGranted ? response.term : this.#scene.node(to).term;
     const { candidates, won } = this.#elections.get(term) ?? {};
-    // An answer long after the end had no part in it.
+    // Ignore a vote that comes long after the election was won, because it did not affect the
+    // result.
     if (won && this.#scene.nowMs - won.atMs > this.#scene.heartbeatMs) return;
     const votes = candidates?.get(to)?.votes;
     if (votes?.get(by) !== true) votes?.set(by, response.voteGranted === true);
@@ -225,7 +244,8 @@ export class Elections implements Watcher {
       (hasNoQuorum
         ? `no majority had responded for ${lasting(scene.electionTimeoutMs)}`
         : "the members had changed");
-    // A handover says it all, and may be told of only later in this turn.
+    // The step-down is only a detail if a leadership transfer explains it. A leader with a disk or
+    // state problem transfers leadership too, but that record may come later in this turn.
     const isTold = unfitness(node) !== null || this.#elections.get(node.term)?.handover;
     scene.tell({
       kind: "stepped_down",
@@ -298,7 +318,10 @@ export class Elections implements Watcher {
   }
 }
 
-/** Why a leader gives up in its present turn; null where it is fit. */
+/**
+ * Returns the disk or state problem that makes the leader step down in the current turn, or null if
+ * there is none.
+ */
 function unfitness(node: Figure): string | null {
   if (node.wasTold("storageStalled")) {
     return node.isFull ? "its disk was full" : "it could not sync its log to disk";

@@ -1,6 +1,6 @@
 /**
- * The watcher of what says by itself that it matters: members, logs that are cut, refusals, alarms
- * and the other events of a node's journal.
+ * Adds the records that need no further analysis to the incident timeline: membership changes, log
+ * truncations, rejected requests, alarms and the other events in a node's journal.
  *
  * @module
  */
@@ -15,7 +15,7 @@ import { named } from "./wording.ts";
 
 const { detail, notable, trouble, fault } = WEIGHTS;
 
-/** What a node did or found, behind its name. */
+/** The severity of an event, and the text that follows "Node N" in the timeline. */
 type Told = readonly [weight: number, text: string];
 
 const EVENTS: ReadonlyMap<string, Told> = new Map([
@@ -44,13 +44,16 @@ const OUTCOMES: ReadonlyMap<string, Told> = new Map([
   ["transfer target_down", [notable, "rejected a leadership transfer to a node that was down"]],
 ]);
 
-/** Nodes that join within so many milliseconds of the first start are part of it. */
+/**
+ * Nodes that join within this many milliseconds after the bootstrap count as part of the initial
+ * cluster setup.
+ */
 const FORMING_MS = 60_000;
 
 export class Journal implements Watcher {
   readonly #scene: Scene;
   #configurationIndex: Index = -1;
-  /** The members before a change that is under way. */
+  /** The members in the last configuration that was not a joint configuration. */
   #settled: Members | null = null;
 
   constructor(scene: Scene) {

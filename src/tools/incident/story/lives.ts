@@ -1,9 +1,12 @@
 /**
- * The watcher of lives: when a process starts, stops, fails, or is missed.
+ * Finds the liveness events for the incident timeline: when a node starts, stops, fails or becomes
+ * unreachable.
  *
- * The end of a recording says nothing by itself: it may have been saved there, or have a gap, and
- * a node at rest writes nothing. So a node is missed only from its last sign of life on, its own or
- * one that another node has had, and only where others find it gone, ask it in vain, or it starts.
+ * The end of a node's recording does not prove a failure. The incident may have been saved at that
+ * time, the recording may have a gap, or the node may be idle and write nothing. A node is
+ * therefore reported as down or unreachable only if other nodes find its port closed, their
+ * requests get no response, or it restarts. The absence begins no earlier than the node's last
+ * activity, as recorded by the node itself or by a peer.
  *
  * @module
  */
@@ -14,21 +17,27 @@ import type { Figure, Scene, Watcher } from "./scene.ts";
 import { type Moment, WEIGHTS } from "./story.ts";
 import { lasting, named } from "./wording.ts";
 
-/** What is known of a node that does not record, since its last sign of life. */
+/** The evidence about a node that is not recording, collected since its last known activity. */
 interface Absence {
-  /** Null where it has given none. */
+  /** The time of the node's last known activity, or null if there has been none. */
   readonly aliveMs: number | null;
-  /** Whether the recording that shows `aliveMs` would also show a later sign of life. */
+  /** True if the recording that provided `aliveMs` would also have shown any later activity. */
   readonly isAliveCurrent: boolean;
-  /** It said that it stops. */
+  /** The timeline event for the node's shutdown, if the node recorded one. */
   readonly stop: Moment | null;
-  /** The first closed connection to the node, and the first refused one. */
+  /**
+   * The first time that a connection to the node was closed (`cut`), and the first time that one
+   * was refused (`gone`).
+   */
   cut: Observation | null;
   gone: Observation | null;
   finders: NodeId[];
-  /** It was asked again and again in this time. */
+  /** The period in which other nodes repeatedly sent requests to the node. */
   asked: [fromMs: number, untilMs: number] | null;
-  /** When it completed a handshake, which a starting node does before it begins to record. */
+  /**
+   * The time at which the node completed a handshake. A starting node does this before it begins to
+   * record.
+   */
   reachedMs: number | null;
 }
 
@@ -37,13 +46,19 @@ interface Observation {
   readonly by: Figure;
 }
 
-/** How an absence ends: by a start, by another sign of life, or with the recording. */
+/**
+ * How an absence ends: with a restart (`start`), with other activity of the node (`sign`), or not
+ * before the recording ends (`none`).
+ */
 type Return = "start" | "sign" | "none";
 
-/** What a node has sent may arrive for so many milliseconds after its end. */
+/** Messages from a node can still arrive for this many milliseconds after it has stopped. */
 const LAST_WORDS_MS = 1_000;
 
-/** A handshake belongs to a start that is recorded within this many milliseconds. */
+/**
+ * A handshake counts as part of a node's startup if the start is recorded within this many
+ * milliseconds.
+ */
 const STARTUP_MS = 5_000;
 
 export class Lives implements Watcher {
@@ -91,7 +106,10 @@ export class Lives implements Watcher {
     }
   }
 
-  /** Null for a node that records. */
+  /**
+   * Returns the absence of a node, and creates it if necessary. Returns null if the node is
+   * recording.
+   */
   #of(id: NodeId): Absence | null {
     if (this.#scene.node(id).isRecording) return null;
     if (!this.#absences.has(id)) this.#absences.set(id, absence(null, null));
@@ -100,7 +118,10 @@ export class Lives implements Watcher {
     return isExpired ? this.#afterHandshake(id) : absent;
   }
 
-  /** Like `#of`, but a handshake ends the absence although no recorded start followed it. */
+  /**
+   * Like `#of`, but first ends the current absence if the node has completed a handshake, even
+   * though no start was recorded.
+   */
   #afterHandshake(id: NodeId): Absence | null {
     const reachedMs = this.#absences.get(id)?.reachedMs ?? null;
     if (reachedMs !== null) {
@@ -114,7 +135,8 @@ export class Lives implements Watcher {
     const { nowMs, electionTimeoutMs } = this.#scene;
     const absent = this.#of(id);
     if (absent === null || absent.reachedMs !== null) return;
-    // Those who ask have gaps, too.
+    // Start a new period after a long pause in the requests, because the recordings of the senders
+    // can also have gaps.
     const goesOn = absent.asked !== null &&
       (nowMs - absent.asked[1] < 3 * electionTimeoutMs || this.#isInVain(absent));
     absent.asked = [goesOn ? absent.asked![0] : nowMs, nowMs];
@@ -134,12 +156,13 @@ export class Lives implements Watcher {
 
   #begin(node: Figure, { options }: Beginning): void {
     const scene = this.#scene;
-    // Expires a handshake that is too old to belong to this start.
+    // Called for its side effect: it expires a handshake that is too old to belong to this start.
     this.#of(node.id);
     const isMissed = this.#judge(node, options ? "start" : "sign");
     this.#absences.delete(node.id);
     if (!options) return;
-    // A cluster is born with one entry, its members; who joins has none.
+    // An initial member starts with one log entry, the configuration. A joining node starts with an
+    // empty log.
     const isNew = options.lastIndex <= 1 && options.currentTerm <= 1;
     const isFirst = [...scene.nodes.values()].every(({ term }) => term <= 1);
     if (isNew && isFirst) scene.bornMs ??= scene.nowMs;
@@ -156,7 +179,10 @@ export class Lives implements Watcher {
     });
   }
 
-  /** Tells what the absence of a node was, if it was anything. */
+  /**
+   * Adds a timeline event if the node's absence was a shutdown or a failure. Returns true if it
+   * added an event.
+   */
   #judge(node: Figure, how: Return): boolean {
     const scene = this.#scene;
     const absent = this.#absences.get(node.id);
@@ -193,7 +219,8 @@ export class Lives implements Watcher {
     } as const;
     const noticedMs = Math.min(...[cut?.atMs, gone?.atMs, asked?.[0]].map((atMs) => atMs ?? nowMs));
     if (aliveMs === null) {
-      // The nodes of a new cluster start one after the other, and wait for each other.
+      // Do not report a late start in a new cluster, because its nodes start one after another and
+      // wait for each other.
       if (how !== "none" && bornMs !== null) return null;
       const state = isDown ? "down" : "unreachable";
       const text = `Node ${node.id} was already ${state} when it first appears in the recording.`;
@@ -202,7 +229,7 @@ export class Lives implements Watcher {
     const who = whoIs(node);
     const refused = `${named(finders)} found its port closed`;
     const first = cut !== null && cut.atMs <= (gone?.atMs ?? Infinity) ? cut : gone;
-    // The connections of a process close at once if it ends, and much later if its machine fails.
+    // Connections close immediately if a process ends, but only much later if its host fails.
     const isPrompt = first !== null && isDown &&
       (!isSilent || first.atMs - asked![0] < electionTimeoutMs) &&
       (first === cut || first.by.hasRecorded(aliveMs, first.atMs)) &&
@@ -230,7 +257,10 @@ export class Lives implements Watcher {
     return { ...about, atMs: aliveMs, provenFromMs: noticedMs, text: `${text} ${doubt}` };
   }
 
-  /** An observer that was down or paused notices a failure late, so it cannot date the failure. */
+  /**
+   * True if the observer was running normally before the observation. An observer that was down or
+   * paused notices a failure late, so its observation does not give the time of the failure.
+   */
   #wasRunning({ atMs, by }: Observation, sinceMs: number): boolean {
     const { electionTimeoutMs } = this.#scene;
     return !by.starts.some((startMs) => sinceMs < startMs && startMs <= atMs) &&
@@ -241,7 +271,7 @@ export class Lives implements Watcher {
   }
 }
 
-/** `source` is the node whose recording shows the sign of life. */
+/** Creates an absence. `source` is the node whose recording shows the activity at `aliveMs`. */
 function absence(aliveMs: number | null, source: Figure | null): Absence {
   return {
     aliveMs,
@@ -259,7 +289,7 @@ function isJustStopped({ stop }: Absence, nowMs: number): boolean {
   return stop !== null && nowMs < stop.atMs + LAST_WORDS_MS;
 }
 
-/** A node as a sentence begins with it. */
+/** Returns the name of a node for the start of a sentence: "Node 1", or "Node 1, the leader,". */
 export function whoIs({ id, role }: Figure): string {
   return role === "leader" ? `Node ${id}, the leader,` : `Node ${id}`;
 }

@@ -1,5 +1,6 @@
 /**
- * The watcher of what a node stands on: its processor, its disk and its clock.
+ * Finds the host problems for the incident timeline: process pauses, slow, stalled or full disks,
+ * and wrong clocks.
  *
  * @module
  */
@@ -13,34 +14,55 @@ import type { Figure, Scene, Watcher } from "./scene.ts";
 import { type Condition, WEIGHTS } from "./story.ts";
 import { lasting } from "./wording.ts";
 
-/** A timer that is so late, or a sync that takes so long, is told; never within 2 heartbeats. */
+/**
+ * A timer delay or an fsync of at least this many milliseconds is reported. The threshold is raised
+ * to two heartbeat intervals if that is longer.
+ */
 const LONG_MS = 250;
 
-/** A time of day that differs by less is not off: runs are not placed that exactly. */
+/**
+ * Wall-clock differences below this many milliseconds are not reported, because the recordings are
+ * not aligned precisely enough.
+ */
 const OFF_MS = 2_000;
 
-/** Something that has begun, and who its node was then. */
+/**
+ * The start time of a condition, and the label of the node at that time, such as "Node 1, the
+ * leader,".
+ */
 interface Begun {
   readonly atMs: number;
   readonly who: string;
 }
 
-/** What is known of a node in its present run. */
+/** The host state of one node during its current continuous recording. */
 class Machine {
-  /** By when each timer that is armed runs out at the latest. */
+  /** The latest time at which each armed timer should fire. */
   readonly dueMs = new Map<Timer, number>();
-  /** Its last record of effects, and whether that had to store a term or a vote. */
+  /**
+   * The time of the node's last `effects` record. `storesVote` is true if that turn had to persist
+   * a term or a vote.
+   */
   turnMs = 0;
   storesVote = false;
   willStoreVote = false;
   durableIndex: Index = 0;
-  /** Since when it waits for a sync, and whether it has given its disk up. */
+  /**
+   * The start of the pending fsync, or null if there is none. `isStalled` is true if the node has
+   * declared its disk stalled.
+   */
   sync: Begun | null = null;
   isStalled = false;
-  /** Since when it has no room, and when it last had none. */
+  /**
+   * The start of the current disk-full period, or null if the disk has space. `fullMs` is the end
+   * of the previous period.
+   */
   full: Begun | null = null;
   fullMs = -Infinity;
-  /** The core receives a missing data directory as a full disk. The event distinguishes them. */
+  /**
+   * True after a `directory_gone` event. The consensus core sees a missing data directory as a full
+   * disk, so only that event distinguishes the two.
+   */
   isDirectoryGone = false;
 }
 
@@ -48,7 +70,10 @@ export class Machines implements Watcher {
   readonly #scene: Scene;
   readonly #header: IncidentHeader;
   readonly #machines = new Map<NodeId, Machine>();
-  /** How far the time of day of each node was ahead when it was last seen. */
+  /**
+   * The last known offset of each node's wall clock from the incident's clock. Positive if the node
+   * is ahead.
+   */
   readonly #aheadMs = new Map<NodeId, number>();
 
   constructor(scene: Scene, header: IncidentHeader) {
@@ -80,7 +105,7 @@ export class Machines implements Watcher {
       case "effects":
         return this.#effects(node, machine, happening);
       case "begin":
-        // A disk may have been full for longer than is recorded.
+        // The disk may already have been full before the recording began.
         node.isFull = happening.checkpoint?.fields?.storageFull === true;
         if (node.isFull) this.#room(node, machine, true);
         return this.#checkClock(node, happening.wallMs);
@@ -116,7 +141,10 @@ export class Machines implements Watcher {
     } else if (!machine.isStalled) machine.sync = null;
   }
 
-  /** A node stood still where a timer is long overdue, and it has done nothing else either. */
+  /**
+   * Reports a pause if a timer is long overdue and the node has recorded no other turn in that
+   * time.
+   */
   #checkTimers(node: Figure, machine: Machine): void {
     const scene = this.#scene;
     const { nowMs } = scene;
@@ -124,7 +152,7 @@ export class Machines implements Watcher {
     if (nowMs - atMs < this.#longMs || nowMs - Math.min(...dueMs.values()) < this.#longMs) return;
     dueMs.clear();
     if (node.standstills.length < STORY_RUNS_MAX) node.standstills.push([atMs, nowMs]);
-    // Nobody knows when its sync has ended.
+    // Discard the pending fsync, because it may have finished at any time during the pause.
     if (machine.sync !== null && !machine.isStalled) machine.sync = null;
     const why = machine.isStalled
       ? "it was waiting for its disk"
@@ -148,7 +176,8 @@ export class Machines implements Watcher {
     const { sync, isStalled, fullMs } = machine;
     machine.sync = null;
     machine.isStalled = false;
-    // One that waits for room is part of the full disk.
+    // Do not report an fsync that waited for free space, because the disk-full event already covers
+    // it.
     if (sync === null || machine.full !== null || fullMs >= sync.atMs) return;
     if ((!isStalled && scene.nowMs - sync.atMs < this.#longMs)) return;
     const tookMs = scene.nowMs - sync.atMs;

@@ -1,6 +1,6 @@
 /**
- * Finds the cause of an outage. A fault counts only if it cost the quorum or affected the leader.
- * A fault that merely happened at the same time does not count.
+ * Finds the cause of an outage. A fault counts only if it caused the loss of the quorum or affected
+ * the leader. A fault that merely occurred at the same time does not count.
  *
  * @module
  */
@@ -18,15 +18,15 @@ import {
 import type { Condition, Moment, OutageCause, Span } from "./story.ts";
 import { listed, named } from "./wording.ts";
 
-/** The cause as a code, with the nodes involved and as a clause. */
+/** The cause of an outage: a code, the nodes involved and a description. */
 export interface Cause {
   readonly code: OutageCause;
   readonly nodes: readonly NodeId[];
-  /** Empty if the cause is unknown. */
+  /** A clause for the outage headline, such as "node 1 was down". Empty if the cause is unknown. */
   readonly text: string;
 }
 
-/** The predicate for one node, and for several. */
+/** The phrase that describes each condition, in singular and plural form. */
 const PREDICATES: Readonly<Record<Condition, readonly [string, string]>> = {
   "down": ["was down", "were down"],
   "stopped": ["was shut down", "were shut down"],
@@ -39,7 +39,10 @@ const PREDICATES: Readonly<Record<Condition, readonly [string, string]>> = {
   "directory_gone": ["had lost its data directory", "had lost their data directories"],
 };
 
-/** Explains the outage in `span`. `leaderId` is the leader before it, or null if that is unknown. */
+/**
+ * Returns the cause of the outage in `span`. `leaderId` is the leader before the outage, or null if
+ * it is unknown.
+ */
 export function causeOf(
   span: Span,
   { leaderId, evidence }: { readonly leaderId: NodeId | null; readonly evidence: Evidence },

@@ -1,8 +1,10 @@
 /**
- * Turns a period without proof of a possible write into the outages that the recordings show.
+ * Decides which parts of an `UnprovenPeriod` are outages, and describes each outage. In such a
+ * period, the recordings contain no proof that the cluster could accept a write.
  *
- * The absence of a proof is an outage only while the recordings rule out a working quorum. A gap in
- * the recordings therefore belongs to an outage only if too many voters were down during it.
+ * A missing proof means an outage only if the recordings also rule out a working quorum. A gap in
+ * the recordings therefore counts as part of an outage only if too many voters were down during the
+ * gap.
  *
  * @module
  */
@@ -22,29 +24,35 @@ import { type Cause, causeOf } from "./outage_cause.ts";
 import { type Outage, type Span, WEIGHTS } from "./story.ts";
 import { capital, durationOf, lasting, named } from "./wording.ts";
 
-/** The time between two proofs that the cluster could accept a write. */
+/**
+ * The time between two proofs that the cluster could accept a write. outages.ts explains what
+ * counts as a proof.
+ */
 export interface UnprovenPeriod {
   readonly span: Span;
-  /** False if the period begins with the recording, and not with a proof. */
+  /** True if the period starts at a proof, false if it starts at the beginning of the recording. */
   readonly isStartProven: boolean;
-  /** False if the period ends with the recording. */
+  /** True if the period ends at a proof, false if it lasts until the end of the recording. */
   readonly isEndProven: boolean;
-  /** The leader before the period, if it is known. */
+  /** The leader before the period, or null if unknown. */
   readonly leaderId: NodeId | null;
-  /** The leader after the period, if it was elected during the period. */
+  /** The leader that was elected during the period, or null if there was no new leader. */
   readonly newLeaderId: NodeId | null;
 }
 
-/** A part of a period that has no unexplained gap. */
+/**
+ * A part of an `UnprovenPeriod`. Periods are split at gaps in which no node recorded and the state
+ * of the quorum is unknown.
+ */
 interface Part {
   readonly period: UnprovenPeriod;
   readonly span: Span;
-  /** The intervals of the unexplained gap before the part. */
+  /** The intervals of the recording gap just before this part. Empty if there is no such gap. */
   readonly gap: readonly Interval[];
   readonly intervals: readonly Interval[];
 }
 
-/** The outages within a period, oldest first. */
+/** Returns the outages within a period, oldest first. */
 export function outagesOf(period: UnprovenPeriod, evidence: Evidence): Outage[] {
   return partsOf(period, evidence).filter((part) => isOutage(part, evidence))
     .map((part) => describe(part, evidence));
@@ -75,7 +83,11 @@ function isOutage({ period, span, gap, intervals }: Part, evidence: Evidence): b
     [...gap.slice(-1), ...intervals, ...atEnd].some(isQuorumDown);
 }
 
-/** In an idle cluster the last proof is some heartbeats older than the fault that followed it. */
+/**
+ * Returns the start time of the outage. In an idle cluster, the last proof can be several
+ * heartbeats older than the fault. So if a notable event closely follows the proof, the outage
+ * starts at that event.
+ */
 function startOf({ period, span, gap }: Part, { scene, moments }: Evidence): number {
   if (!period.isStartProven || gap.length > 0) return span[0];
   const latestMs = Math.min(span[1], span[0] + scene.electionTimeoutMs / 2);
@@ -95,10 +107,12 @@ function describe(part: Part, evidence: Evidence): Outage {
 
   const unobserved = intervals.filter((one) => !isObserved(one));
   const [totalMs, unobservedMs] = [lengthOf([span]), lengthOf(unobserved.map((one) => one.span))];
-  // The recordings of the nodes begin and end at slightly different times.
+  // Tolerate a little unobserved time, because the recordings of the nodes start and end at
+  // slightly different times.
   const isConfirmed = unobservedMs <= Math.min(electionTimeoutMs, totalMs) / 2;
   const unrecorded = intervals.filter(({ recorders }) => recorders.length === 0);
-  // A clean shutdown is recorded. After a crash, the last seconds of a recording may be missing.
+  // A crash can lose the last seconds of a recording, so a crashed node may have run for longer
+  // than its recording shows. A clean shutdown is always recorded.
   const mayBeShorter = unrecorded.some((interval) =>
     !isQuorumDown({ ...interval, faults: interval.faults.filter(({ kind }) => kind !== "ended") })
   );
@@ -154,7 +168,10 @@ function describe(part: Part, evidence: Evidence): Outage {
   };
 }
 
-/** The longest span without unobserved time, in which writes may have succeeded. */
+/**
+ * Returns the longest span that consists only of observed intervals. Unobserved intervals are
+ * excluded because writes may have succeeded during them.
+ */
 function observedSpan(intervals: readonly Interval[]): Span {
   let longest: Span = [0, 0];
   let startMs: number | null = null;

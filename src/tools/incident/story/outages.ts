@@ -1,7 +1,11 @@
 /**
- * Finds the periods in which no write could commit. Two things prove that a write can commit: the
- * leader commits and stores more entries, or a majority with free space acknowledges an idle leader.
- * outage_report.ts decides what the time between two proofs shows.
+ * Finds the periods in which no write could commit, by looking for proofs that a write could
+ * commit. There are two kinds of proof:
+ *
+ * - The leader commits and stores new entries.
+ * - The leader is idle, and a majority of voters with free disk space acknowledges its heartbeats.
+ *
+ * outage_report.ts decides whether the time between two proofs is an outage.
  *
  * @module
  */
@@ -12,10 +16,13 @@ import { outagesOf, type UnprovenPeriod } from "./outage_report.ts";
 import type { Figure, Scene, Watcher } from "./scene.ts";
 import { type Cut, type Outage, WEIGHTS } from "./story.ts";
 
-/** The last proof that a write could commit, or the start of the recording. */
+/**
+ * A time at which the recording proves that a write could commit. The start of the recording is
+ * also stored as a `Proof`, with a null term.
+ */
 interface Proof {
   readonly atMs: number;
-  /** Null for the start of the recording. */
+  /** Null if this value marks the start of the recording instead of a real proof. */
   readonly term: Term | null;
   readonly leaderId: NodeId | null;
 }
@@ -23,15 +30,15 @@ interface Proof {
 export class Outages implements Watcher {
   /** The outages, oldest first. Set by `finish`. */
   found: readonly Outage[] = [];
-  /** Whether there was at least one proof. */
+  /** True if the recording proves at least once that a write could commit. */
   wasWritable = false;
   readonly #scene: Scene;
   readonly #network: { readonly cuts: readonly Cut[] };
   readonly #periods: UnprovenPeriod[] = [];
-  /** When each node last acknowledged the leader of the latest term. */
+  /** The time at which each node last acknowledged the leader of the latest term. */
   readonly #answeredMs = new Map<NodeId, number>();
   #last: Proof | null = null;
-  /** Whether all recordings were interrupted after the last proof. */
+  /** True if there was a time after the last proof at which no node was recording. */
   #hasGap = false;
   #commitIndex: Index = 0;
 
@@ -67,7 +74,8 @@ export class Outages implements Watcher {
       if (message.type === "appendEntriesResponse" && !message.storageFull) {
         this.#answeredMs.set(from, nowMs);
       }
-      // A leader that does not record is believed.
+      // If the leader has no recording, treat its heartbeat to a caught-up follower as proof that a
+      // write could commit.
       const isIdle = message.type === "appendEntriesRequest" && !scene.node(from).isRecording &&
         message.leaderCommit >= node.lastIndex && node.termRuns.at(-1)?.term === node.term;
       if (isIdle) this.#prove(nowMs, node);
@@ -76,7 +84,10 @@ export class Outages implements Watcher {
     }
   }
 
-  /** Must be called after all other watchers have finished. */
+  /**
+   * Must be called after all other analyzers have finished, because it uses their events to explain
+   * the outages.
+   */
   finish(): void {
     const scene = this.#scene;
     if (this.#last !== null) this.#add(this.#last, null);
@@ -95,14 +106,18 @@ export class Outages implements Watcher {
     }
   }
 
-  /** Older terms prove nothing. After a gap, a recovered cluster may have a lower term. */
+  /**
+   * The lowest term that can still prove that a write could commit. After a gap in the recordings
+   * any term counts, because a recovered cluster may have a lower term.
+   */
   get #termMin(): Term {
     return this.#hasGap ? 0 : this.#last?.term ?? 0;
   }
 
   #prove(atMs: number, { term, leaderId }: Figure): void {
     const { nowMs, electionTimeoutMs } = this.#scene;
-    // Acknowledgements from before a gap prove nothing.
+    // Ignore acknowledgements older than an election timeout. They may date from before a gap in
+    // the recordings.
     if (atMs < nowMs - electionTimeoutMs) return;
     const last = this.#last;
     if (atMs < (last?.atMs ?? 0) || term < this.#termMin) return;
@@ -116,7 +131,10 @@ export class Outages implements Watcher {
     this.wasWritable = true;
   }
 
-  /** `next` is null if the recording ends without another proof. */
+  /**
+   * Records the period between two proofs. `next` is null if the recording ends without another
+   * proof.
+   */
   #add(last: Proof, next: Proof | null): void {
     if (next !== null && this.#periods.length === STORY_MOMENTS_MAX) {
       this.#scene.droppedCount += 1;

@@ -1,6 +1,9 @@
 /**
- * The scene of an incident while its turns pass: how each node stands now, and the moments so far.
- * Each watcher looks at one sort of trouble; it sees a happening before the scene takes it in.
+ * The state that is shared while an incident file is analyzed: the current state of each node, and
+ * the timeline events found so far.
+ *
+ * Each analyzer (`Watcher`) looks for one kind of fault. It receives each record before the shared
+ * state is updated, so it can compare the record with the node's previous state.
  *
  * @module
  */
@@ -19,32 +22,38 @@ import type { LogState, Members, Moment, NodeState, Span } from "./story.ts";
 import { Thinned } from "./thinned.ts";
 import { lasting } from "./wording.ts";
 
-/** What looks at all happenings, and tells the moments that it finds. */
+/** Receives every record of an incident, and adds the events that it detects to the timeline. */
 export interface Watcher {
   see(happening: IncidentHappening, node: Figure): void;
-  /** There are no more: it tells what has not ended. */
+  /** Called after the last record. Reports the faults that have not ended. */
   finish?(): void;
 }
 
-/** What comes again within so many milliseconds is the same moment. */
+/** Events of the same kind are merged if they are less than this many milliseconds apart. */
 const REPEAT_MS = 5_000;
 
-/** So many of the inputs before a record of effects are kept, and of the terms of a log. */
+/**
+ * Limits per node: the inputs buffered until the next `effects` record, and the most recent terms
+ * retained from its log.
+ */
 const [INPUTS_MAX, TERM_RUNS_MAX] = [256, 4];
 
-/** The last write of an idle flight recorder is up to this many milliseconds before `REST_MS`. */
+/**
+ * An idle flight recorder stops writing after `REST_MS`. Its last write can be up to this many
+ * milliseconds earlier.
+ */
 const IDLE_MARGIN_MS = 2_000;
 
-/** A node as it stands now. */
+/** The state of one node at the current position in the recording. */
 export class Figure {
   readonly id: NodeId;
   readonly runs: [fromMs: number, untilMs: number][] = [];
-  /** When it took no turn although one was due. */
+  /** The periods in which the node was paused: a timer was due, but the node did not run. */
   readonly standstills: Span[] = [];
   isRecording = false;
-  /** When its process started, as far as that is recorded. */
+  /** The recorded start times of the node's process. */
   readonly starts: number[] = [];
-  /** The last of them was the first start of its data directory. */
+  /** True if the latest start was the first start with this data directory. */
   isNew = false;
   role: NodeState["role"] = "unknown";
   term: Term = 0;
@@ -55,30 +64,40 @@ export class Figure {
   lastIndex: Index = 0;
   commitIndex: Index = 0;
   isFull = false;
-  /** When its log last changed or it last recorded a fault. Either keeps its file up to date. */
+  /**
+   * The last time that the node's log changed or the node recorded a fault. Both make the flight
+   * recorder keep writing its file.
+   */
   activeMs = -Infinity;
-  /** What it was told since its last record of effects, but for the steady flow of entries. */
+  /**
+   * The inputs that the node received since its last `effects` record, except AppendEntries
+   * messages of the current term.
+   */
   inputs: Input[] = [];
 
   constructor(id: NodeId) {
     this.id = id;
   }
 
-  /** Whether one run of its recording covers all of this time. */
+  /** Returns true if the node recorded without interruption from `fromMs` to `untilMs`. */
   hasRecorded(fromMs: number, untilMs: number): boolean {
     const run = this.runs.findLast(([beginMs]) => beginMs <= fromMs);
     return run !== undefined && run[1] >= untilMs;
   }
 
   /**
-   * Whether its flight recorder may have stopped writing at this time because the node was idle.
-   * The node may then have run for any time after the end of its recording.
+   * Returns true if the node's flight recorder may have stopped writing at `atMs` because the node
+   * was idle. In that case, the node may have kept running for any length of time after its
+   * recording ends.
    */
   mayBeIdle(atMs: number): boolean {
     return atMs - this.activeMs > REST_MS - IDLE_MARGIN_MS;
   }
 
-  /** Whether its present turn has such an input, or such a timer has run out in it. */
+  /**
+   * Returns true if `inputs` contains an input of the given type, or the expiry of the timer with
+   * the given name.
+   */
   wasTold(what: string): boolean {
     return this.inputs.some((input) =>
       (input.type === "timer" ? input.timer : input.type) === what
@@ -86,9 +105,12 @@ export class Figure {
   }
 }
 
-/** A moment that may come again. */
+/** A series of repeated timeline events that are merged into one event. */
 interface Repeated {
-  /** The worst one, at the time of the first; and how long it lasted. */
+  /**
+   * The most serious event of the series, with the start time of the first event. `lengthMs` is the
+   * duration of that most serious event.
+   */
   first: Moment;
   lengthMs: number;
   untilMs: number;
@@ -97,22 +119,27 @@ interface Repeated {
 
 export class Scene {
   nowMs = 0;
-  /** The present turn begins a stretch: it tells how its node stands, and no change. */
+  /**
+   * True while the records at the start of a recorded range are processed. These records describe
+   * the node's existing state, not changes to it.
+   */
   isStanding = false;
   heartbeatMs = 100;
   electionTimeoutMs = 1_000;
-  /** When the cluster first started; null where that is not recorded. */
+  /**
+   * The time at which the cluster was bootstrapped, or null if the recording does not include it.
+   */
   bornMs: number | null = null;
   readonly nodes = new Map<NodeId, Figure>();
   readonly members: Members[] = [];
   readonly states = new Thinned<readonly [NodeId, NodeState]>(STORY_STATES_MAX / 4);
   readonly logs = new Thinned<readonly [NodeId, LogState]>(STORY_STATES_MAX);
-  /** How many moments there was no room for. */
+  /** The number of timeline events that were dropped because of the size limit. */
   droppedCount = 0;
   #moments: Moment[] = [];
   readonly #repeated = new Map<string, Repeated>();
 
-  /** The node with this id, which is known from now on. */
+  /** Returns the node with this id, and creates it on first use. */
   node(id: NodeId): Figure {
     let node = this.nodes.get(id);
     if (node !== undefined) return node;
@@ -121,17 +148,20 @@ export class Scene {
     return node;
   }
 
-  /** The voters now. */
+  /** The voters of the latest known configuration. */
   get voters(): readonly NodeId[] {
     return this.members.at(-1)?.voters ?? [];
   }
 
-  /** Adds a moment, in any order. */
+  /** Adds an event to the timeline. Events may be added in any order. */
   tell(moment: Moment): void {
     if (this.#moments.push(moment) >= 2 * STORY_MOMENTS_MAX) this.#dropLightest();
   }
 
-  /** Adds a moment that is one with those of its `sort` shortly before. The worst speaks. */
+  /**
+   * Adds an event to the timeline, or merges it with a recent event that has the same `sort`. A
+   * merged event uses the text of the most serious occurrence.
+   */
   tellOnce(sort: string, moment: Moment): void {
     const before = this.#repeated.get(sort);
     const untilMs = moment.untilMs ?? moment.atMs;
@@ -148,7 +178,10 @@ export class Scene {
     this.#repeated.set(sort, { first: moment, lengthMs: untilMs - moment.atMs, untilMs, count: 1 });
   }
 
-  /** The moments so far, in the order of time; of two at once the heavier one is the cause. */
+  /**
+   * Returns the events found so far, in chronological order. Among simultaneous events the most
+   * serious comes first, because it is treated as the cause.
+   */
   moments(): Moment[] {
     for (const repeated of this.#repeated.values()) this.#tellRepeated(repeated);
     this.#repeated.clear();
@@ -156,13 +189,15 @@ export class Scene {
     return this.#moments.toSorted((a, b) => a.atMs - b.atMs || b.weight - a.weight);
   }
 
-  /** From `atMs` on the node is drawn as it stands now. */
+  /** Saves the node's current state, which the report page shows from `atMs` on. */
   keepState(node: Figure, atMs: number = this.nowMs): void {
     const { id, role, term, votedFor, termRuns } = node;
     this.states.add([id, { atMs, role, term, votedFor, termRuns }], atMs, id);
   }
 
-  /** Takes in what the watchers have seen. */
+  /**
+   * Updates the node's state from a record. Called after all analyzers have processed the record.
+   */
   take(happening: IncidentHappening, node: Figure): void {
     if (!node.isRecording && node.runs.push([this.nowMs, this.nowMs]) > STORY_RUNS_MAX) {
       throw damaged(`node ${node.id} has more than ${STORY_RUNS_MAX} recording periods`);
@@ -203,7 +238,7 @@ export class Scene {
     }
   }
 
-  /** A node that does not record is what its messages say. */
+  /** Infers the state of a node that is not recording from a message that it sent to `listener`. */
   #hear(node: Figure, message: Message, listener: Figure): void {
     if (node.isRecording || (node.runs.at(-1)?.[1] ?? -Infinity) > this.nowMs - 1) return;
     let { role, term, termRuns } = node;
@@ -214,7 +249,8 @@ export class Scene {
       this.#keepLog(node, { lastIndex, commitIndex: message.leaderCommit });
     } else if (message.type === "appendEntriesResponse") {
       [role, term] = ["follower", message.term];
-      // Logs that match at one entry match before it (§5.3).
+      // The follower accepted, so its log has the same terms as the leader's log up to that entry
+      // (Log Matching, §5.3).
       if (message.accepted) termRuns = listener.termRuns;
       const lastIndex = message.accepted ? message.matchIndex : node.lastIndex;
       const known = Math.max(...[...this.nodes.values()].map(({ commitIndex }) => commitIndex));

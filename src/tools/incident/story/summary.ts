@@ -1,6 +1,6 @@
 /**
- * The summary of an incident: the impact on writes, then its cause, then the timeline in episodes,
- * and what the recording lacks.
+ * Writes the text summary of an incident: the impact on writes, its cause, the timeline grouped
+ * into episodes of related events, and what is missing from the recording.
  *
  * @module
  */
@@ -11,42 +11,48 @@ import type { Scene } from "./scene.ts";
 import { type Episode, type Moment, type Outage, type Span, type Story, WEIGHTS } from "./story.ts";
 import { capital, durationOf, lasting, named } from "./wording.ts";
 
-/** The summary lists at most this many moments of an episode. */
+/** The maximum number of events that the summary lists for one episode. */
 const LISTED_MAX = 6;
 
-/** A moment within this many election timeouts of another one's start or end joins its episode. */
+/**
+ * An event joins an episode if it is within this many election timeouts of the start or end of an
+ * event in that episode.
+ */
 const REACH_TIMEOUTS = 4;
 
-/** The summary mentions a gap in a recording if it is longer than this, in milliseconds. */
+/**
+ * The summary mentions missing recording time only if more than this many milliseconds are missing.
+ */
 const LACK_MS = 5_000;
 
 interface Facts {
   readonly scene: Scene;
   readonly recorded: readonly Span[];
   readonly outages: readonly Outage[];
-  /** Whether the recording shows at least once that the cluster could accept a write. */
+  /** True if the recording proves at least once that the cluster could accept a write. */
   readonly wasWritable: boolean;
 }
 
-/** An episode, with the values that rank it. */
+/** An episode, with the values used to rank it by importance. */
 interface Ranked {
   readonly episode: Omit<Episode, "isMain">;
   readonly outage: Outage | undefined;
-  /** The text of its heaviest moment. */
+  /** The text of the episode's most serious event. */
   readonly heaviest: string;
 }
 
-/** Summarizes the moments, which are in chronological order. */
+/** Summarizes the timeline events, which must be in chronological order. */
 export function summarize(
   moments: readonly Moment[],
   facts: Facts,
 ): Pick<Story, "headline" | "verdict" | "episodes" | "limits"> {
   const { scene, recorded } = facts;
-  // Of equal episodes the latest comes first, because the file was probably saved for it.
+  // If episodes rank equally, the latest comes first, because it is probably the reason why the
+  // file was saved.
   const ranked = groupsOf(moments, scene).map((group) => episodeOf(group, facts)).reverse()
     .sort((a, b) => compareOutages(a.outage, b.outage) || b.episode.weight - a.episode.weight);
   const main = ranked[0];
-  // Brief outages must not displace the faults.
+  // Rank the other episodes by severity, so that brief outages do not push faults out of the list.
   const others = ranked.slice(1).sort((a, b) => importanceOf(b) - importanceOf(a));
   const episodes = [...ranked.slice(0, 1), ...others].slice(0, STORY_EPISODES_MAX)
     .map((one) => ({ ...one.episode, isMain: one === main })).sort((a, b) => a.span[0] - b.span[0]);
@@ -71,14 +77,17 @@ function importanceOf({ episode, outage }: Ranked): number {
   return episode.weight + (isSerious ? WEIGHTS.fault : 0);
 }
 
-/** An outage that has not ended sorts first, then the longer one, and no outage last. */
+/**
+ * Sorts an ongoing, confirmed outage first, then longer outages before shorter ones, and
+ * `undefined` last.
+ */
 function compareOutages(a: Outage | undefined, b: Outage | undefined): number {
   const isUrgent = (one?: Outage): boolean =>
     one?.isOngoing === true && one.certainty !== "unconfirmed";
   return Number(isUrgent(b)) - Number(isUrgent(a)) || (b?.durationMs ?? -1) - (a?.durationMs ?? -1);
 }
 
-/** The sentences about the impact in the whole recording. */
+/** Returns the sentences that describe the impact on writes over the whole recording. */
 function impactOf(moments: readonly Moment[], facts: Facts): string[] {
   const { scene, recorded, outages, wasWritable } = facts;
   const rejection = moments.find(({ rejectsWrites }) => rejectsWrites)?.text ?? "";
@@ -129,7 +138,8 @@ function groupsOf(moments: readonly Moment[], scene: Scene): Moment[][] {
   for (const moment of moments) {
     if (moment.weight === WEIGHTS.detail) continue;
     const isNear = (atMs: number): boolean => Math.abs(moment.atMs - atMs) <= reachMs;
-    // A clock offset causes nothing. A fault that lasts until the recording ends has no known end.
+    // Group clock offsets separately, because they do not cause other events. Ignore the end time
+    // of a fault that lasts until the end of the recording, because its real end is unknown.
     const reaches = (earlier: Moment): boolean => {
       const { kind, atMs, untilMs = atMs } = earlier;
       return (kind === "clock_off") === (moment.kind === "clock_off") &&
@@ -137,7 +147,7 @@ function groupsOf(moments: readonly Moment[], scene: Scene): Moment[][] {
           (isOutage(earlier) && moment.atMs <= untilMs) ||
           (moment.kind === "undated_outage" && moment.atMs <= untilMs && kind === "ended"));
     };
-    // Harmless moments some time earlier form an episode of their own.
+    // Do not join a group that has only harmless events from well before this event.
     const whileMs = scene.electionTimeoutMs / (moment.weight === WEIGHTS.fault ? 2 : 1);
     const isBefore = ({ weight, atMs }: Moment): boolean =>
       weight < WEIGHTS.trouble && atMs < moment.atMs - whileMs;

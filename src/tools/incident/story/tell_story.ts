@@ -1,6 +1,8 @@
 /**
- * The telling of an incident's story, in one pass over its turns and within bounds. It runs no
- * core: it says what was recorded, and where that fits two causes it names both.
+ * Builds the report of an incident in one pass over its records, with bounded memory.
+ *
+ * The analysis does not replay the Raft core. It reports only what was recorded. If the records fit
+ * two possible causes, the report names both.
  *
  * @module
  */
@@ -22,23 +24,23 @@ import type { Span, Story, StoryNode } from "./story.ts";
 import { summarize } from "./summary.ts";
 import { Ways } from "./ways.ts";
 
-/** The last time of day whose year has four digits. */
+/** The upper limit for wall-clock times, so that every year has four digits. */
 const WALL_MS_MAX = Date.UTC(9999, 0);
 
-/** The longest address that there is: a host name and a port. */
+/** The maximum length of an address: a host name and a port. */
 const NAME_CHARACTERS_MAX = 260;
 
 /**
- * Reads all turns of an incident, and tells its story.
+ * Reads all records of an incident and returns its report.
  *
- * @throws {BadDataError} If the file is damaged.
+ * @throws {BadDataError} If the file is corrupt.
  */
 export async function tellStory({ header, turns }: Incident): Promise<Story> {
   const { startsAtMs } = header;
   const scene = new Scene();
   const ways = new Ways(scene);
   const outages = new Outages(scene, ways);
-  // In the order in which they finish.
+  // The order matters: `finish` is called in this order, and the outage analyzer must be last.
   const watchers: readonly Watcher[] = [
     new Lives(scene),
     new Machines(scene, header),
@@ -92,7 +94,10 @@ export async function tellStory({ header, turns }: Incident): Promise<Story> {
   };
 }
 
-/** The inputs around which somebody will want to see everything. */
+/**
+ * The inputs that are important enough to keep the nearby messages and states in full detail during
+ * downsampling.
+ */
 const MARKED_INPUTS: ReadonlySet<string> = new Set([
   ...["storageStalled", "storageRoom", "transferLeadership", "connectionLost", "leaderSilent"],
 ]);
@@ -122,7 +127,8 @@ function nodesOf(scene: Scene, { names }: IncidentHeader): StoryNode[] {
     const name = names?.[id];
     return {
       id,
-      // No address has a character that a terminal would obey.
+      // Replace everything except printable ASCII, so that a name cannot send control sequences to
+      // a terminal.
       name: typeof name === "string"
         ? name.slice(0, NAME_CHARACTERS_MAX).replace(/[^ -~]/g, "?")
         : "",

@@ -1,14 +1,20 @@
 /**
- * A row of things in time that stays within a bound however many are added. What lies around a mark
- * is kept before all else; of the rest, each sort is kept at even intervals, as short as fit.
+ * Downsamples a time series to a fixed maximum number of items.
+ *
+ * The caller marks important times, and items near a mark have priority. The other items are
+ * sampled at regular intervals, separately for each category. The interval is the shortest that
+ * fits the limit.
  *
  * @module
  */
 
-/** So many things before and behind a mark are near it. */
+/** The number of items before and after a mark that get a higher priority. */
 const NEAR_COUNT = 1_024;
 
-/** What is next to a mark is worth as much as the first thing of its sort in 2^20 ms. */
+/**
+ * The priority of an item directly next to a mark. It equals the priority of the first item of a
+ * category in an interval of 2^20 ms.
+ */
 const MARK_WORTH = 20;
 
 interface Kept<Thing> {
@@ -17,24 +23,31 @@ interface Kept<Thing> {
 }
 
 export class Thinned<Thing> {
-  /** How many were added. */
+  /** The total number of items added, including dropped items. */
   count = 0;
   readonly #countMax: number;
   readonly #lastMs = new Map<number | string, number>();
   #kept: Kept<Thing>[] = [];
   #sinceMarkCount = Infinity;
 
-  /** Keeps so many in the end, and twice as many meanwhile. */
+  /**
+   * `take` returns at most `countMax` items. About twice as many are buffered while items are
+   * added.
+   */
   constructor(countMax: number) {
     this.#countMax = countMax;
   }
 
-  /** Adds one. Those of the sort null are the last to go. */
+  /**
+   * Adds an item. `sort` is its category. Items with a null category have the highest priority and
+   * are dropped last.
+   */
   add(thing: Thing, atMs: number, sort: number | string | null): void {
     this.count += 1;
     let worth = 2 * MARK_WORTH;
     if (sort !== null) {
-      // It is the first of its sort in an interval of 2^level ms.
+      // A higher level means that the item is the first of its category in a longer interval, of
+      // about 2^level ms.
       const level = 32 - Math.clz32(atMs ^ (this.#lastMs.get(sort) ?? -1));
       this.#lastMs.set(sort, atMs);
       worth = Math.max(level, nearness(this.#sinceMarkCount));
@@ -44,7 +57,10 @@ export class Thinned<Thing> {
     if (this.#kept.length >= 2 * this.#countMax + NEAR_COUNT) this.#thin(NEAR_COUNT);
   }
 
-  /** Something happens now. */
+  /**
+   * Marks the current position as important. This raises the priority of the items just before and
+   * after it.
+   */
   mark(): void {
     const count = Math.min(NEAR_COUNT, this.#sinceMarkCount, this.#kept.length);
     for (let back = 0; back < count; back += 1) {
@@ -54,18 +70,21 @@ export class Thinned<Thing> {
     this.#sinceMarkCount = 0;
   }
 
-  /** Those that are kept, as they were added. */
+  /** Returns the retained items, in the order in which they were added. */
   take(): Thing[] {
     this.#thin(0);
     return this.#kept.map(({ thing }) => thing);
   }
 
-  /** The last ones are spared, as a mark may yet come. */
+  /**
+   * Drops the items with the lowest priority. The newest `sparedCount` items are exempt, because a
+   * later mark may still raise their priority.
+   */
   #thin(sparedCount: number): void {
     const spared = this.#kept.splice(this.#kept.length - sparedCount);
     const worths = Float64Array.from(this.#kept, ({ worth }) => worth).sort((a, b) => a - b);
     const least = worths.at(-this.#countMax) ?? -1;
-    // Of those that are worth just enough, as many as there is room for, evenly.
+    // Fill the remaining capacity with evenly spaced items whose priority is exactly at the cutoff.
     const [first, last] = [worths.indexOf(least), worths.lastIndexOf(least)];
     const share = (this.#countMax - (worths.length - 1 - last)) / (last - first + 1);
     let owed = 0;

@@ -1,7 +1,8 @@
 /**
- * The watcher of messages: what became of each, and the times in which a way from one node to
- * another let nothing through. A message is lost only if its receiver recorded for long enough to
- * have got it.
+ * Analyzes the network during an incident. It matches each sent message with its arrival, and finds
+ * the periods in which a link from one node to another delivered nothing in time.
+ *
+ * A message counts as lost only if the receiver was recording for long enough to have received it.
  *
  * @module
  */
@@ -15,16 +16,22 @@ import type { Figure, Scene, Watcher } from "./scene.ts";
 import type { Cut, MessageKind, StoryMessage } from "./story.ts";
 import { Thinned } from "./thinned.ts";
 
-/** A message that has not arrived after so many milliseconds never does. */
+/** Stop waiting for the arrival of a message after this many milliseconds. */
 const WAY_MS_MAX = 120_000;
 
-/** One that takes longer than this, and than half an election timeout, was held up. */
+/**
+ * A message counts as delayed if it takes longer than both this many milliseconds and half an
+ * election timeout.
+ */
 const LATE_MS = 250;
 
 interface Way {
   readonly from: NodeId;
   readonly to: NodeId;
-  /** When the latest message that came in time was sent, and how long it took. */
+  /**
+   * The send time of the latest message that arrived in time. `tookMs` is the latency of that
+   * message.
+   */
   workedMs: number;
   tookMs: number;
   blockage: Blockage | null;
@@ -33,18 +40,24 @@ interface Way {
 interface Sending {
   readonly way: Way;
   readonly message: [...StoryMessage];
-  /** When the way back had last worked, and whether the sender led. */
+  /**
+   * The `workedMs` of the link in the opposite direction, at the time when this message was sent.
+   */
   readonly backWorkedMs: number;
   readonly isOfLeader: boolean;
 }
 
 export class Ways implements Watcher {
   readonly messages = new Thinned<StoryMessage>(STORY_MESSAGES_MAX);
-  /** Known at the end. */
+  /** The periods in which a link was blocked. Set by `finish`. */
   cuts: Cut[] = [];
   readonly #scene: Scene;
   readonly #ways = new Map<NodeId, Map<NodeId, Way>>();
-  /** By their numbers, which have no gaps; judged in that order, from `#first` on. */
+  /**
+   * The sent messages, indexed by sequence number minus `#firstNumber`. Sequence numbers have no
+   * gaps. Messages are classified in this order, and `#first` is the index of the next message to
+   * classify.
+   */
   #sendings: (Sending | null)[] = [];
   #first = 0;
   #firstNumber = 1;
@@ -61,7 +74,8 @@ export class Ways implements Watcher {
     const { from, message } = happening.input;
     const way = this.#way(from, node.id);
     if (happening.cause === 0) {
-      // Its sending is not recorded: it is drawn as long as the last one.
+      // The recording does not include the sending of this message. Estimate the send time from the
+      // link's last latency.
       const sentMs = Math.max(0, rounded(nowMs - way.tookMs));
       return this.#keep([sentMs, from, node.id, kindOf(message), way.tookMs], message);
     }
@@ -97,7 +111,8 @@ export class Ways implements Watcher {
     const said = send.type === "snapshot" || send.type === "base" ? null : send.message;
     const kind = said === null ? "snapshot" : send.type === "entries" ? "entries" : kindOf(said);
     const message: Sending["message"] = [nowMs, node.id, send.to, kind, "unknown"];
-    // The arrivals of a snapshot's chunks name no sending, and are drawn by themselves.
+    // The arrival of a snapshot chunk does not refer to a send record. Such chunks are added to the
+    // report when they arrive.
     const isPaired = said !== null && !said.type.startsWith("installSnapshot");
     if (isPaired) this.#keep(message, said);
     const way = this.#way(node.id, send.to);
@@ -113,7 +128,10 @@ export class Ways implements Watcher {
     this.messages.add(message, sentMs, isOfElection ? null : `${from} ${to} ${kind}`);
   }
 
-  /** Judges those that have arrived, were sent before this time, or have no more room to wait. */
+  /**
+   * Classifies pending messages in order as timely, delayed or lost. Stops at the first message
+   * that was sent after `sentMs` and has not arrived, unless too many messages are pending.
+   */
   #judgeUntil(sentMs: number): void {
     const sendings = this.#sendings;
     for (; this.#first < sendings.length; this.#first += 1) {
@@ -137,7 +155,8 @@ export class Ways implements Watcher {
       message[4] = "lost";
     }
     const fate = message[4];
-    // Between followers nothing is sent for hours.
+    // End a blockage after a long time without messages. A link between two followers can be unused
+    // for hours.
     if (sentMs - (way.blockage?.untilMs ?? sentMs) > 3 * scene.electionTimeoutMs) {
       this.#unblock(way);
     }

@@ -1,12 +1,13 @@
 /**
- * The words for times and nodes, the same in a story and on its page.
+ * Formats times and lists of nodes. The text of an incident report and its web page both use these
+ * functions.
  *
  * @module
  */
 import type { NodeId } from "../../../base/types.ts";
 import type { Outage } from "./story.ts";
 
-/** A duration, as exact as people want it: "0.2 ms", "340 ms", "1.2 s", "5 min", "3.5 h". */
+/** Formats a duration with a readable precision: "0.2 ms", "340 ms", "1.2 s", "5 min", "3.5 h". */
 export function lasting(ms: number): string {
   if (ms < 9.95) return `${ms.toFixed(1)} ms`;
   if (ms < 999.5) return `${Math.round(ms)} ms`;
@@ -23,33 +24,32 @@ const QUALIFIERS: Readonly<Record<Outage["certainty"], string>> = {
   "unconfirmed": "",
 };
 
-/** The length of an outage, such as "at least 2.1 s". */
+/** Formats the duration of an outage with its certainty, such as "at least 2.1 s". */
 export function durationOf(outage: Pick<Outage, "certainty" | "durationMs">): string {
   return QUALIFIERS[outage.certainty] + lasting(outage.durationMs);
 }
 
-/** A time of day in UTC, to the millisecond: "03:14:15.926". */
+/** Formats a time of day in UTC with milliseconds: "03:14:15.926". */
 export function timeOfDay(wallMs: number): string {
   return new Date(wallMs).toISOString().slice(11, 23);
 }
 
-/** A day and a time in UTC, to the second: "2026-01-31 03:14:15". */
+/** Formats a date and time in UTC: "2026-01-31 03:14:15". */
 export function dayAndTime(wallMs: number): string {
   return new Date(wallMs).toISOString().slice(0, 19).replace("T", " ");
 }
 
-/** "node 1", or "nodes 1, 2 and 3". */
+/** Formats node ids as "node 1" or "nodes 1, 2 and 3". */
 export function named(nodes: Iterable<NodeId>): string {
   const ids = [...nodes].sort((a, b) => a - b);
   return `${ids.length === 1 ? "node" : "nodes"} ${listed(ids)}`;
 }
 
-/** "a", "a and b", or "a, b and c". */
+/** Formats a list as "a", "a and b" or "a, b and c". */
 export function listed(items: readonly (string | number)[]): string {
   return items.length < 2 ? items.join("") : `${items.slice(0, -1).join(", ")} and ${items.at(-1)}`;
 }
 
-/** As a sentence begins. */
 export function capital(text: string): string {
   return text.charAt(0).toUpperCase() + text.slice(1);
 }
