@@ -1,6 +1,6 @@
 /**
- * Copies of many small pieces of bytes, in a few large pages: an array with memory of its own for
- * each command and answer would double the time of a rehearsal.
+ * An arena that stores copies of many small byte arrays in a few large pages. A separate allocation
+ * for each command and result would double the duration of a rehearsal.
  *
  * @module
  */
@@ -11,7 +11,7 @@ export class BytePages {
   #page = new Uint8Array(0);
   #usedBytes = 0;
 
-  /** A copy, as a view into a page. */
+  /** Copies `bytes` into a page and returns a view of the copy. */
   keep(bytes: Uint8Array): Uint8Array {
     if (this.#usedBytes + bytes.length > this.#page.length) {
       this.#page = new Uint8Array(Math.max(PAGE_BYTES, bytes.length));

@@ -1,6 +1,7 @@
 /**
- * The recording of a running cluster, from the member that has kept the most: a snapshot that it
- * has anyway, and the committed entries behind it. No node takes a snapshot for this.
+ * Downloads the input of a rehearsal from a running cluster: an existing snapshot and the committed
+ * entries after it. The source is the member that retains the most entries. No node has to take a
+ * new snapshot.
  *
  * @module
  */
@@ -30,34 +31,39 @@ import { RECORDING_PROTOCOL } from "../../core/wire/messages/hello.ts";
 import { type RecordedSnapshot, Recording } from "./recording.ts";
 import { isOfWitness } from "../../core/wire/messages/node_status.ts";
 
-/** How a rehearsal reaches a cluster: as a `RaftClient` does. */
+/**
+ * Options for connecting to the cluster whose data is rehearsed. They work like the options of
+ * `RaftClient`.
+ */
 export interface RehearsedCluster {
-  /** Some nodes; the others are found. */
+  /** The addresses of one or more nodes. The other nodes are discovered automatically. */
   readonly endpoints: readonly Address[];
-  /** The name of the cluster, where nodes of several share a port. */
+  /** The name of the cluster. Needed if nodes of several clusters share a port. */
   readonly clusterName?: string;
-  /** Whether a cluster with another name is refused. */
+  /** If true, a cluster with a name other than `clusterName` is rejected. */
   readonly isNameRequired?: boolean;
-  /** A certificate that may save a backup; plain unless given. */
+  /** The TLS settings. The certificate must have permission to save a backup. Default: no TLS. */
   readonly tls?: TlsSource | undefined;
-  /** The time to find the nodes, in milliseconds; 5,000 unless given. */
+  /** The timeout for finding the nodes, in milliseconds. Default: 5,000. */
   readonly timeoutMs?: number;
 }
 
-/** A node that has opened what it keeps. */
+/** A node that has opened its snapshot and log for download. */
 interface Source extends RecordingOpenedAnswer {
   readonly link: Link;
   readonly address: Address;
-  /** When it said so, by the clock of the wall here. */
+  /** The local wall-clock time at which the node's response arrived. */
   readonly wallMs: number;
 }
 
 const FIND_MS_DEFAULT = 5_000;
 
 /**
- * Reads it, for machines whose oldest version is this one.
+ * Downloads a snapshot and the entries after it from the cluster.
  *
- * @throws {RaftError} If no node answers, none is new enough, or it is not allowed.
+ * @param version The oldest state machine version that the rehearsed code supports.
+ * @throws {RaftError} If no node responds, all nodes run a release that is too old, or permission
+ *   is denied.
  */
 export async function recordCluster(
   runtime: Runtime,
@@ -70,7 +76,8 @@ export async function recordCluster(
     try {
       return await download(sources.reduce((best, one) => size(one) > size(best) ? one : best));
     } catch (error) {
-      // The node has forgotten the entries meanwhile.
+      // `NotFoundError` means that the node compacted the entries during the download, so try
+      // again.
       if (!(error instanceof NotFoundError) || count === REHEARSAL_READS_MAX) throw error;
     } finally {
       for (const { link } of sources) link.close();
@@ -78,7 +85,7 @@ export async function recordCluster(
   }
 }
 
-/** Every member that can be read from: at least one. */
+/** Opens a download on every member that can serve one. Throws if no member can. */
 async function openAll(
   runtime: Runtime,
   { timeoutMs = FIND_MS_DEFAULT, tls, ...where }: RehearsedCluster,
@@ -102,7 +109,8 @@ async function openAll(
   const sources = tries.flatMap((one) => one.status === "fulfilled" ? [one.value] : []);
   if (sources.length > 0) return sources;
   const errors = tries.flatMap((one) => one.status === "rejected" ? [one.reason] : []);
-  // That one node is too old says less than why a newer one did not serve.
+  // Prefer an error from an up-to-date node, because it is more useful than "this node's release is
+  // too old".
   throw errors.find((error) => !(error instanceof RefusedError)) ?? errors[0] ??
     nodes.find(({ error }) => error !== null)?.error ??
     new UnreachableError(`No node responded at ${where.endpoints.join(", ")}`);
@@ -112,7 +120,8 @@ async function open(
   link: Link,
   { address, version, timeoutMs }: { address: Address; version: MachineVersion; timeoutMs: number },
 ): Promise<RecordingOpenedAnswer> {
-  // A request that a node does not know would end the connection without a word.
+  // Request the status first to learn the node's protocol version. An older node would close the
+  // connection without an error message if it received an unknown request.
   await link.ask({ type: "status", requestId: 0 }, { timeoutMs, connectTimeoutMs: timeoutMs });
   if (link.protocol < RECORDING_PROTOCOL) {
     throw new RefusedError(
@@ -131,7 +140,10 @@ async function open(
   throw new InternalError(`Unexpected response "${answer.type}"`, "no");
 }
 
-/** The entries come first: the node holds the snapshot open, and may forget them. */
+/**
+ * Downloads the entries before the snapshot, because the node may compact its log at any time but
+ * keeps the snapshot file open.
+ */
 async function download(source: Source): Promise<Recording> {
   const { nodeId, address, firstIndex, lastIndex, snapshotBytes } = source;
   const recording = new Recording(`node ${nodeId} at ${address}`, firstIndex - 1);

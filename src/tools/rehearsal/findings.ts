@@ -1,5 +1,6 @@
 /**
- * The findings of a rehearsal: what runs show when they are compared, each with its entry.
+ * Compares the runs of a rehearsal, and collects the faults and warnings. Each finding names the
+ * log entry at which it appeared.
  *
  * @module
  */
@@ -13,26 +14,35 @@ import type { RehearsalCheck, RehearsalFinding } from "./rehearsal_report.ts";
 import { escaped, shown } from "./shown_bytes.ts";
 import { type StateDifference, stateDifference } from "./state_difference.ts";
 
-/** A run that says how it should be, and one that is judged. */
+/** A reference run, and the run that is checked against it. */
 export type RunPair = readonly [expected: MachineRun, found: MachineRun];
 
-/** What a comparison is about. */
+/** The check that a comparison belongs to, and the text for its findings. */
 export interface Subject {
   readonly check: RehearsalCheck;
-  /** Who did it, as a sentence begins. */
+  /** The start of a finding's message, which names the code under test. Example: "The new code". */
   readonly who: string;
   readonly fix: string;
-  /** What it is about instead, where the first code throws at a snapshot of the second. */
+  /**
+   * The subject to report instead if the code of the reference run throws while restoring a
+   * snapshot from the checked run.
+   */
   readonly ofUnread?: Subject;
 }
 
-/** Two states that differ at a position, and were alike at an earlier one, if that is not −1. */
+/**
+ * A difference between the states of two runs at `position`. `alikeAt` is the last position at
+ * which the states were known to match, or -1 if there is none.
+ */
 interface Parting extends StateDifference {
   readonly position: number;
   readonly alikeAt: number;
 }
 
-/** Into how many parts a stretch is cut, to find the step at which two states part. */
+/**
+ * The number of parts into which a range of steps is split in each round of the search for the step
+ * at which two states diverge.
+ */
 const NARROWING_PARTS = 8;
 
 const FAILED_TO = {
@@ -47,31 +57,28 @@ export class Findings {
   readonly warnings: RehearsalFinding[] = [];
   readonly checks = new Set<RehearsalCheck>();
   readonly #stage: Stage;
-  /** The runs whose throws are among the findings. */
+  /** The runs whose exception is already reported in a finding. */
   readonly #told = new WeakSet<MachineRun>();
 
-  /** Nothing is found yet. */
   constructor(stage: Stage) {
     this.#stage = stage;
   }
 
-  /** Notes what may be harmless, once for each check. */
+  /** Adds a warning, unless the same check already has one. */
   warn(finding: RehearsalFinding): void {
     if (!this.warnings.some(({ check }) => check === finding.check)) this.warnings.push(finding);
   }
 
-  /** Whether a check has found a fault. */
   hasFailed(check: RehearsalCheck): boolean {
     return this.faults.some((fault) => fault.check === check);
   }
 
-  /** Notes a fault. */
   fail(finding: RehearsalFinding): void {
     this.checks.add(finding.check);
     this.faults.push(finding);
   }
 
-  /** The place behind so many steps. */
+  /** Returns the log index and the state machine version after the first `position` steps. */
   behind(steps: readonly Step[], position: number): Pick<RehearsalFinding, "index" | "version"> {
     const meta = this.#stage.snapshot?.meta;
     let version = meta === undefined ? MACHINE_VERSION_MIN : machineVersionOf(meta.configuration);
@@ -81,7 +88,7 @@ export class Findings {
     return { index: steps[position - 1]?.index ?? meta?.lastIncludedIndex ?? 0, version };
   }
 
-  /** The place of the step behind a position. */
+  /** Returns the log index, state machine version and command of `steps[position]`. */
   at(steps: readonly Step[], position: number): Omit<RehearsalFinding, "check" | "message"> {
     const step = steps[position]!;
     const command = step.type === "command"
@@ -92,7 +99,7 @@ export class Findings {
     return { ...this.behind(steps, position + 1), command: shown(command) };
   }
 
-  /** What a run has thrown, which must have failed. */
+  /** Returns a finding for the exception that ended `run`. The run must have failed. */
   thrown(run: MachineRun, { check, who, fix }: Subject): RehearsalFinding {
     const { during, error } = run.failure!;
     this.#told.add(run);
@@ -105,7 +112,10 @@ export class Findings {
     return { check, message, ...place, found, stack: stackOf(error), fix };
   }
 
-  /** Notes where the second run first differs from the first; true where it does not. */
+  /**
+   * Compares two runs, and records the first difference in their results and the first difference
+   * in their states. Returns true if no fault was added.
+   */
   async compare(runs: RunPair, subject: Subject): Promise<boolean> {
     const [expected, found] = runs;
     const { check, who, fix } = subject;
@@ -123,7 +133,8 @@ export class Findings {
       const isAsExpected = expected.failure !== null && found.position >= expected.position;
       if (!isAsExpected) this.fail(this.thrown(found, subject));
     }
-    // A state that differs before any answer does is nearer to the cause.
+    // Also compare the states up to the first different result, because an earlier state difference
+    // is closer to the cause.
     const first = await this.#parting(runs, alike);
     if (first !== null) {
       const parting = await this.#narrowed(runs, first);
@@ -143,11 +154,15 @@ export class Findings {
     return this.faults.length === count;
   }
 
-  /** The first fault of the states up to a position, or else the first that has an excuse. */
+  /**
+   * Returns the first state difference up to position `end` that is a fault. If there is none,
+   * returns the first difference that may be harmless, or null.
+   */
   async #parting([expected, found]: RunPair, end: number): Promise<Parting | null> {
     const { code } = expected.plan;
     const isSameCode = code === found.plan.code && code === (found.plan.restarts?.code ?? code);
-    // Who has put the time into a state has hardly put it into the hash.
+    // Do not trust equal hashes if the code read the clock or `Math.random`. It may have stored
+    // such a value in its state without including the value in the hash.
     const { hasReadClock, hasReadChance } = found.surroundings;
     const trustsHash = isSameCode && (!!found.plan.restarts || !(hasReadClock || hasReadChance));
     const isRepeated = isSameCode && !found.plan.restarts;
@@ -165,7 +180,10 @@ export class Findings {
     return excused;
   }
 
-  /** Runs both again with stops that are ever closer, until one step is left, or it is gone. */
+  /**
+   * Repeats both runs with state checks at ever closer positions. Stops when a single step is found
+   * to cause the difference, or when the difference no longer appears.
+   */
   async #narrowed(runs: RunPair, parting: Parting): Promise<Parting> {
     const { alikeAt, position } = parting;
     if (alikeAt < 0 || position - alikeAt <= 1 || runs[1].plan.restarts) return parting;
@@ -179,7 +197,7 @@ export class Findings {
   }
 }
 
-/** The positions that cut a stretch into so many equal parts, its ends included. */
+/** Returns the positions that split a range into `parts` equal parts, including both ends. */
 export function spread({ from, to }: { from: number; to: number }, parts: number): number[] {
   const cut = (_: unknown, part: number): number => from + Math.round((to - from) * part / parts);
   return [...new Set(Array.from({ length: parts + 1 }, cut))];
@@ -193,7 +211,9 @@ function messageOf(error: unknown): string {
   return escaped(error instanceof Error ? error.message || error.name : describeValue(error));
 }
 
-/** The first places of the stack of what was thrown first, up to where the machine was called. */
+/**
+ * Returns the top stack frames of the error's root cause, up to the call into the state machine.
+ */
 function stackOf(error: unknown): string[] {
   if (!(error instanceof Error)) return [];
   if (error.cause instanceof Error) return stackOf(error.cause);

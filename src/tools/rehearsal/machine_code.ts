@@ -1,6 +1,9 @@
 /**
- * The code of a state machine, of which a rehearsal makes many machines. One of them is used at a
- * time, so code that keeps its state in a module, or is one object, can be rehearsed too.
+ * Creates the state machine instances that a rehearsal needs from one release of the application's
+ * code.
+ *
+ * Only one instance is in use at a time. A rehearsal therefore also works with code that keeps its
+ * state in module variables, or whose factory always returns the same object.
  *
  * @module
  */
@@ -12,23 +15,29 @@ import type { StateMachine } from "../../core/state_machine/state_machine.ts";
 import type { Format, MachineVersion, MachineVersions } from "../../base/types.ts";
 import { Surroundings } from "./surroundings.ts";
 
-/** Makes a machine in its first state. */
+/** Creates a state machine in its initial state. */
 export type MachineMaker = () => StateMachine | Promise<StateMachine>;
 
-/** A machine behind its gate. */
+/**
+ * A state machine and its `CommandGate`, which adds deduplication and version handling as on a real
+ * node.
+ */
 export interface Replica {
   readonly machine: ToldMachine;
   readonly gate: CommandGate;
 }
 
-/** The snapshot of a machine alone, without the tables of its gate. */
+/** A snapshot of the state machine only, without the deduplication tables of its `CommandGate`. */
 export interface MachineSnapshot {
   readonly bytes: Uint8Array;
   readonly format: Format;
   readonly version: MachineVersion;
 }
 
-/** How machines are made, and whether nothing else goes on in this process meanwhile. */
+/**
+ * The factory for state machines. `isAlone` is true if nothing else runs in this process, so `Date`
+ * and `Math.random` can stay replaced while an async factory is awaited.
+ */
 interface Making {
   readonly make: MachineMaker;
   readonly isAlone: boolean;
@@ -37,10 +46,13 @@ interface Making {
 const METHODS = ["apply", "query", "takeSnapshot", "restoreSnapshot"];
 
 export class MachineCode {
-  /** Those that it can act as. */
+  /** The range of state machine versions that the code supports. */
   readonly versions: MachineVersions;
   readonly #make: (surroundings: Surroundings) => ReturnType<MachineMaker>;
-  /** The state that every machine is made with; null where they differ, or cannot tell it. */
+  /**
+   * A snapshot of the initial state. Null if new instances have different snapshots, or if taking
+   * the snapshot throws.
+   */
   #first: Uint8Array | null = null;
 
   private constructor({ make, isAlone }: Making, { gate }: Replica) {
@@ -49,10 +61,11 @@ export class MachineCode {
   }
 
   /**
-   * Looks at what is made, before any machine has been used.
+   * Validates the factory and saves the initial state. Must be called before any instance has been
+   * used.
    *
-   * @param name That of the option, for errors.
-   * @throws {InvalidRequestError} If that is no state machine.
+   * @param name The name of the option that supplied the factory, for error messages.
+   * @throws {InvalidRequestError} If the factory does not return a state machine.
    */
   static async of(name: string, making: Making): Promise<MachineCode> {
     const machine = await making.make();
@@ -64,18 +77,23 @@ export class MachineCode {
       const first = snapshotOf(replica).bytes;
       if (isSameBytes(first, snapshotOf(other).bytes)) code.#first = first;
     } catch {
-      // The first run says what it throws.
+      // Ignore the exception here. The first run will report it.
     }
     return code;
   }
 
-  /** A machine into which a snapshot is restored next. */
+  /**
+   * Creates an instance without resetting its state. The caller must restore a snapshot into it.
+   */
   async make(surroundings: Surroundings): Promise<Replica> {
     const machine = await this.#make(surroundings);
     return { machine, gate: new CommandGate(machine) };
   }
 
-  /** A machine for the first entry of all: one that shares its state with others is set back. */
+  /**
+   * Creates an instance in the initial state, for a replay from the first log entry. If the
+   * instance shares its state with earlier instances, the initial snapshot is restored into it.
+   */
   async makeFirst(surroundings: Surroundings): Promise<Replica> {
     const replica = await this.make(surroundings);
     const first = this.#first;
@@ -85,7 +103,7 @@ export class MachineCode {
     return replica;
   }
 
-  /** A machine that has read a snapshot. */
+  /** Creates an instance and restores the given snapshot into it. */
   async makeFrom({ bytes, format, version }: MachineSnapshot): Promise<Replica> {
     const replica = await this.make(new Surroundings("still"));
     const { gate, machine } = replica;
@@ -96,7 +114,10 @@ export class MachineCode {
   }
 }
 
-/** Takes a snapshot, always at the same time of day: it may say when it was taken. */
+/**
+ * Takes a snapshot with the clock fixed, because a state machine may write the current time into
+ * its snapshots.
+ */
 export function snapshotOf({ machine, gate: { format, inForce } }: Replica): MachineSnapshot {
   const chunks = new Surroundings("still").around(() =>
     drawAll(beginSnapshot(machine, ...inForce.told))
@@ -104,7 +125,10 @@ export function snapshotOf({ machine, gate: { format, inForce } }: Replica): Mac
   return { bytes: joinBytes(chunks), format, version: inForce.version };
 }
 
-/** Copies of the chunks of a snapshot, whose memory a machine may use again. */
+/**
+ * Reads all chunks of a snapshot. Each chunk is copied, because the state machine may reuse its
+ * buffer.
+ */
 export function drawAll(chunks: Iterator<Uint8Array, void>): Uint8Array[] {
   const all: Uint8Array[] = [];
   for (let next = chunks.next(); next.done !== true; next = chunks.next()) {
@@ -113,7 +137,7 @@ export function drawAll(chunks: Iterator<Uint8Array, void>): Uint8Array[] {
   return all;
 }
 
-/** Chunks that a machine may keep, and write to. */
+/** Yields copies of the chunks, so that the state machine may retain or modify them. */
 export async function* copiesOf(chunks: readonly Uint8Array[]): AsyncGenerator<Uint8Array, void> {
   for (const chunk of chunks) yield chunk.slice();
 }

@@ -1,7 +1,9 @@
 /**
- * One run of a recording through a state machine, by way of the gate as at a node, and all that was
- * seen of it: each answer and its time, and the state at some stops. A _position_ is a number of
- * steps that are done.
+ * Replays a recording once through a state machine, using a `CommandGate` as a real node does. The
+ * run records the result and duration of each step, and the state at selected positions.
+ *
+ * A _position_ is the number of steps applied so far. A _stop_ is a position at which the run
+ * pauses to capture the state.
  *
  * @module
  */
@@ -24,46 +26,58 @@ import {
 import type { RecordedSnapshot, Step } from "./recording.ts";
 import { type Moment, Surroundings } from "./surroundings.ts";
 
-/** What all runs of a rehearsal have in common. */
+/** The inputs and services shared by all runs of a rehearsal. */
 export interface Stage {
   readonly snapshot: RecordedSnapshot | null;
   readonly queries: readonly Uint8Array[];
-  /** Gives others their turn. */
+  /** Used to yield to the event loop between batches of steps. */
   readonly turns: Pick<Clock, "defer">;
-  /** Times the steps. */
+  /** The clock that measures the duration of each step. */
   readonly clock: Pick<Clock, "nowMs">;
-  /** Hears that so many more steps are done; what it throws ends the rehearsal. */
+  /**
+   * Progress callback, called with the number of steps just applied. If it throws, the rehearsal is
+   * aborted.
+   */
   readonly advanced: (count: number) => void;
 }
 
-/** What one run does. */
+/** The options of one run. */
 export interface RunPlan {
   readonly code: MachineCode;
   readonly steps: readonly Step[];
-  /** The positions at which the state is looked at, ascending; the run ends at the last. */
+  /**
+   * The positions at which the state is captured, in ascending order. The run ends at the last
+   * position.
+   */
   readonly stops: readonly number[];
   readonly moment: Moment;
-  /** Where it begins; with the recording unless given. */
+  /** The state to start from. Default: the start of the recording. */
   readonly from?: SavedState | undefined;
-  /** The stops at which it saves the state, for other runs to begin with. */
+  /** The stops at which the run saves its full state, so that other runs can start from there. */
   readonly saves?: readonly number[];
-  /** Whether it asks of each command if the machine would let it into the log. */
+  /**
+   * If true, the run checks for each command whether the state machine would have rejected it
+   * before it entered the log.
+   */
   readonly asksRefusal?: boolean;
-  /** The stops at which a new machine goes on from a snapshot, and its code. */
+  /**
+   * Simulated restarts. At each stop in `at`, the run takes a snapshot and continues with a new
+   * instance of `code` restored from that snapshot.
+   */
   readonly restarts?: { readonly at: readonly number[]; readonly code: MachineCode };
 }
 
-/** The snapshot of a gate at a position. */
+/** A full snapshot at a position, including the tables of the `CommandGate`. */
 export interface SavedState {
   readonly position: number;
   readonly chunks: readonly Uint8Array[];
   readonly taken: Pick<Configuration, "format" | "machineVersion">;
 }
 
-/** The bytes that a machine gave, or in words why there are none. */
+/** The result bytes from the state machine, or a message that explains why there is no result. */
 export type Answer = Uint8Array | string;
 
-/** All that can be seen of a state. */
+/** The parts of a state machine's state that can be observed through its interface. */
 export interface SeenState {
   readonly snapshot: MachineSnapshot;
   readonly hash: StateHash | null;
@@ -71,20 +85,26 @@ export interface SeenState {
   readonly answers: readonly Answer[];
 }
 
-/** What a machine threw, and at what: the start, a step, a look at its state, or a restart. */
+/**
+ * An exception thrown by the state machine, and the phase of the run in which it was thrown. `look`
+ * is the phase that captures the state.
+ */
 export interface RunFailure {
   readonly during: "start" | "step" | "look" | "restart";
   readonly error: unknown;
 }
 
-/** How many steps, and for how many milliseconds, are done before others have their turn. */
+/** A run yields to the event loop after this many steps, or after `SLICE_MS` milliseconds. */
 const SLICE_STEPS = 4096;
 const SLICE_MS = 50;
 
-/** How many steps are done while a snapshot is drawn, of which it must show nothing. */
+/**
+ * The number of steps applied between starting a snapshot and reading its chunks. The snapshot must
+ * not include their effects.
+ */
 const STEPS_MEANWHILE = 16;
 
-/** What an answer that is kept takes besides its bytes. */
+/** The estimated memory overhead of each retained result. */
 const ANSWER_OVERHEAD_BYTES = 100;
 
 const NOT_KEPT = "(result not retained: there were too many results)";
@@ -93,23 +113,29 @@ const ENCODER = new TextEncoder();
 export class MachineRun {
   readonly plan: RunPlan;
   readonly surroundings: Surroundings;
-  /** The checksum of the answer to each step. */
+  /** The checksum of each step's result. */
   readonly digests: Uint32Array;
   readonly timesMs: Float32Array;
-  /** By position; none while the machine lacks the version in force. */
+  /**
+   * The captured states, by position. No state is captured while the code does not support the
+   * active version.
+   */
   readonly states = new Map<number, SeenState>();
-  /** The same of those that it was to save. */
+  /** The full snapshots requested by `plan.saves`, by position. */
   readonly saved = new Map<number, SavedState>();
-  /** How far it came. */
+  /** The number of steps applied so far, including those before `plan.from`. */
   position: number;
   failure: RunFailure | null = null;
-  /** The first command that the machine would not have let into the log, if it was asked. */
+  /**
+   * The first command that the state machine would have rejected before it entered the log. Set
+   * only if `plan.asksRefusal` is true.
+   */
   refused: { readonly position: number; readonly reason: string } | null = null;
   readonly #stage: Stage;
   readonly #answers: Answer[] = [];
   #answerBytes = 0;
   readonly #pages = new BytePages();
-  /** The version that the rehearsal has raised it to; 0 before. */
+  /** The version to which the rehearsal has upgraded the state machine, or 0 before the upgrade. */
   #raised: MachineVersion = 0;
 
   private constructor(stage: Stage, plan: RunPlan) {
@@ -121,14 +147,14 @@ export class MachineRun {
     this.timesMs = new Float32Array(plan.steps.length);
   }
 
-  /** Runs to the last stop, or until the machine throws. */
+  /** Executes a run up to its last stop, or until the state machine throws. */
   static async of(stage: Stage, plan: RunPlan): Promise<MachineRun> {
     const run = new MachineRun(stage, plan);
     await run.#run();
     return run;
   }
 
-  /** The answer to the step behind this position. */
+  /** Returns the result of `plan.steps[position]`. */
   answerAt(position: number): Answer {
     return this.#answers[position - (this.plan.from?.position ?? 0)] ?? NOT_KEPT;
   }
@@ -182,7 +208,7 @@ export class MachineRun {
     return replica;
   }
 
-  /** Does a slice of the steps before a stop. */
+  /** Applies one batch of steps, without going past `stop`. */
   #go(replica: Replica, stop: number): void {
     const { clock } = this.#stage;
     const end = Math.min(stop, this.position + SLICE_STEPS);
@@ -225,7 +251,8 @@ export class MachineRun {
     const context = { index, term, logTimeMs };
     if (step.type === "command") {
       const { payload } = step;
-      // What the new rules refuse would never come to their `apply`.
+      // After a simulated upgrade, skip the commands that the new version rejects. In a real
+      // cluster they would never reach `apply`.
       const refusal = this.#raised === 0
         ? null
         : gate.refusal(payload.subarray(0, COMMAND_ID_BYTES), payload.slice(COMMAND_ID_BYTES));
@@ -242,7 +269,10 @@ export class MachineRun {
     return "";
   }
 
-  /** As a node does that is started again: its snapshot was written while it went on. */
+  /**
+   * Simulates a node restart: takes a snapshot and restores it into a new instance. As on a real
+   * node, more steps are applied while the snapshot is being written.
+   */
   async #restart(replica: Replica, code: MachineCode): Promise<Replica> {
     const { gate } = replica;
     const taken = takenOf(replica);
@@ -253,14 +283,15 @@ export class MachineRun {
         const meanwhile = this.plan.steps.slice(this.position, this.position + STEPS_MEANWHILE);
         for (const step of meanwhile) this.#apply(replica, step);
       } catch {
-        // The run comes to that step itself.
+        // Ignore the exception here. The run will apply the same step later and report it then.
       }
       return drawAll(begun);
     });
     this.#raised = raised;
     const earlier = [...this.states.values()].at(-1);
     if (earlier === undefined) return await this.#restore(code, { chunks, taken });
-    // A node that lags gets a snapshot too, in place of an earlier state of which nothing may stay.
+    // Restore the snapshot over an older state, as a lagging follower does. This checks that
+    // nothing of the older state remains.
     const lagging = await code.makeFrom(earlier.snapshot);
     await lagging.gate.restoreSnapshot(copiesOf(chunks), taken);
     return lagging;

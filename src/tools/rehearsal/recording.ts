@@ -1,6 +1,6 @@
 /**
- * A recording of what a cluster did: a snapshot and the entries behind it, in memory. So every run
- * of a rehearsal gets the same, whatever the node does meanwhile.
+ * The input of a rehearsal: a snapshot from a cluster and the log entries after it. They are copied
+ * into memory, so every run gets the same input even if the source node keeps running.
  *
  * @module
  */
@@ -19,7 +19,10 @@ import {
 import { decodeConfiguration } from "../../core/wire/messages/storage_codec.ts";
 import { BytePages } from "./byte_pages.ts";
 
-/** What is done to a machine: an entry of the log, or the raise that a rehearsal puts in. */
+/**
+ * One input to the state machine: a log entry, or a version upgrade (`raise`) that the rehearsal
+ * inserts.
+ */
 export type Step =
   & ApplyContext
   & (
@@ -29,41 +32,41 @@ export type Step =
     | { readonly type: "raise"; readonly version: MachineVersion }
   );
 
-/** A snapshot with the state that it carries. */
+/** The metadata and content of a snapshot. */
 export interface RecordedSnapshot {
   readonly meta: SnapshotMeta;
   readonly chunks: readonly Uint8Array[];
 }
 
 export class Recording {
-  /** Where it is from, in words. */
+  /** A description of the data source, for messages. */
   readonly origin: string;
-  /** The state before the first step; null where the log is there from its beginning. */
+  /** The state before the first step, or null if the recording starts at the first log entry. */
   snapshot: RecordedSnapshot | null = null;
   readonly steps: Step[] = [];
-  /** The last entry, of the snapshot or behind it. */
+  /** The index of the last recorded entry, or the snapshot's last index if there are no entries. */
   lastIndex: Index;
-  /** Whether there were more entries than a rehearsal takes. */
+  /** True if entries were left out because the recording reached its size limit. */
   isCut = false;
-  /** Whether it is of a backup, which never has entries. */
+  /** True if the source is a backup. A backup contains no log entries. */
   isBackup = false;
-  /** The time of the wall at which log time was 0, or later; null where nobody knows. */
+  /** An upper bound for the wall-clock time at which log time was 0, or null if unknown. */
   birthWallMs: LogTimeMs | null = null;
   #bytes = 0;
   readonly #pages = new BytePages();
 
-  /** Begins behind the entry with this index. */
+  /** Creates an empty recording whose first entry will be `index + 1`. */
   constructor(origin: string, index: Index) {
     this.origin = origin;
     this.lastIndex = index;
   }
 
-  /** About how large a snapshot may get on the way. */
+  /** A rough estimate of the size of a snapshot taken during the replay. */
   get stateBytes(): number {
     return this.snapshot?.chunks.reduce((sum, { length }) => sum + length, 0) || this.#bytes;
   }
 
-  /** Takes a copy of the next entry; false where there is no room for it. */
+  /** Copies the next entry into the recording. Returns false if the size limit is reached. */
   add({ index, term, timestampMs: logTimeMs, kind }: EntryHeader, payload: Uint8Array): boolean {
     this.#bytes += payload.length;
     this.isCut = this.#bytes > REHEARSAL_LOG_BYTES_MAX ||

@@ -1,11 +1,16 @@
 /**
- * The runs of a rehearsal, and which is compared with which.
+ * Decides which runs a rehearsal executes, and which runs are compared. The old code is the release
+ * that the cluster runs now, and the new code is the release under test.
  *
- * First the new code acts as the version that was in force at each entry, and must do just what the
- * code in force does. Where it has a later version it is then raised to that, and may answer as it
- * likes. In both it must be sound by itself: throw nothing, do the same in other surroundings, and
- * the same by way of snapshots. A check is left out where an earlier one has failed that would make
- * it fail too.
+ * 1. The new code replays each entry with the version that was active at that entry. It must behave
+ *    exactly like the old code.
+ * 2. If the new code supports a later version, it is upgraded to that version and replays the
+ *    entries again. Its results may then differ.
+ *
+ * In both phases, the new code must not throw. It must also behave the same with a different clock
+ * and different random numbers, and after restoring its own snapshots.
+ *
+ * A check is skipped if an earlier failure would make it fail too.
  *
  * @module
  */
@@ -22,11 +27,11 @@ import type { RehearsalReport, RehearsedVersion } from "./rehearsal_report.ts";
 import { shown } from "./shown_bytes.ts";
 import { checkSpeed } from "./speed_check.ts";
 
-/** What is rehearsed. */
+/** The recording and the code to rehearse. */
 export interface Cast {
   readonly recording: Recording;
   readonly code: MachineCode;
-  /** The code in force; null where it is not known. */
+  /** The code that the cluster runs now, or null if it was not supplied. */
   readonly oldCode: MachineCode | null;
   readonly heartbeatMs: number;
 }
@@ -64,12 +69,11 @@ export class Rehearsal {
   readonly findings: Findings;
   readonly #stage: Stage;
   readonly #cast: Cast;
-  /** The version in force at the last entry. */
+  /** The state machine version that is active at the last entry. */
   readonly version: MachineVersion;
   next: RehearsedVersion | null = null;
   applyMs: RehearsalReport["applyMs"] = { old: null, new: null };
 
-  /** Runs nothing yet. */
   constructor(stage: Stage, cast: Cast) {
     const { steps } = cast.recording;
     this.#stage = stage;
@@ -78,16 +82,16 @@ export class Rehearsal {
     this.version = this.findings.behind(steps, steps.length).version;
   }
 
-  /** How many runs it takes as a rule. */
+  /** The estimated number of runs, for progress reporting. */
   get runCount(): number {
     const { code, oldCode } = this.#cast;
     return 3 + (oldCode === null ? 0 : 1) + (code.versions.newest > this.version ? 4.5 : 0);
   }
 
   /**
-   * Makes every check that can be made.
+   * Runs all checks that are possible with the given input.
    *
-   * @throws {InvalidRequestError} If the code in force cannot be that.
+   * @throws {InvalidRequestError} If the old code cannot be the code that the cluster runs.
    */
   async run(): Promise<void> {
     const { findings } = this;
@@ -149,7 +153,10 @@ export class Rehearsal {
     });
   }
 
-  /** False where the run did not even begin, or lacks a version: then nothing more can be said. */
+  /**
+   * Reports an exception from the run as a fault. Returns false if no further check is possible,
+   * because the run failed to start or the code does not support a required version.
+   */
   #checkThrows(run: MachineRun): boolean {
     const { findings } = this;
     if (run.failure?.during !== "start") findings.checks.add("throws");
@@ -186,7 +193,7 @@ export class Rehearsal {
         `context.version is ${later} or more`;
     const subject = { check: "same_rules", who: "The new code", fix, ofUnread: WAY_BACK } as const;
     const isAlike = await findings.compare([old, run], subject);
-    // Behind its throw nothing was compared.
+    // The entries after the exception were not compared, so do not list the check as performed.
     if (isAlike && run.failure !== null) findings.checks.delete("same_rules");
     if (old.failure !== null && run.position > old.position) {
       const mended = { ...subject, who: "The old code", fix: MENDED };
@@ -198,7 +205,10 @@ export class Rehearsal {
     return !findings.hasFailed("same_rules") && run.position === steps.length;
   }
 
-  /** Whether the code does again what it did in this run; `runs` are all that it made. */
+  /**
+   * Repeats `run` to check that the code is deterministic and can continue from its own snapshots.
+   * Returns all runs, including `run`, and whether the checks passed.
+   */
   async #checkAlone(run: MachineRun): Promise<{ runs: MachineRun[]; isSound: boolean }> {
     const { findings } = this;
     const { code, steps, from } = run.plan;
@@ -212,7 +222,8 @@ export class Rehearsal {
         "the command, and do not change state in a query or a snapshot",
     };
     const runs = [run];
-    // At fewer stops, in case that it is the looking which changes a state.
+    // Capture the state at fewer stops than the first run did. This detects code whose state is
+    // changed by a query or a snapshot.
     const stops = run.plan.stops.filter((stop, at) => at % 2 === 0 || stop === steps.length);
     for (const moment of hasReadClock ? ["later", "earlier"] as const : ["later"] as const) {
       runs.push(await this.#run({ code, steps, from, stops, moment }));
@@ -223,7 +234,8 @@ export class Rehearsal {
         "results of this rehearsal";
       findings.warn({ check: "deterministic", message, ...findings.behind(steps, run.position) });
     }
-    // Restarts are dear, for the remembered answers; and the runs with a raise overlap.
+    // Use fewer restarts in runs with an upgrade, because those runs overlap. A restart is
+    // expensive, because it copies the deduplication cache.
     const isRaised = steps !== this.#cast.recording.steps;
     const at = isRaised ? stops.slice(1) : run.plan.stops;
     runs.push(await this.#run({ code, steps, from, restarts: { at, code } }));
@@ -231,12 +243,15 @@ export class Rehearsal {
     return { runs, isSound: isSound && run.failure === null };
   }
 
-  /** Each code goes on from a snapshot of the other one, half way and at the end. */
+  /**
+   * Checks that the old code and the new code can each continue from the other's snapshots, taken
+   * halfway and at the end.
+   */
   async #checkHandovers(old: MachineRun, run: MachineRun): Promise<void> {
     const { findings } = this;
     const { steps, stops } = run.plan;
     findings.checks.add("old_snapshot").add("way_back");
-    // Then each reads what it would have written itself.
+    // If both releases write identical snapshots, restoring the other's snapshot tests nothing new.
     const isAlike = [...run.states].every(([position, { snapshot }]) =>
       isSameBytes(snapshot.bytes, old.states.get(position)?.snapshot.bytes ?? snapshot.bytes)
     );
@@ -254,8 +269,11 @@ export class Rehearsal {
   }
 
   /**
-   * Raises before the first entry, so that every command meets the new rules; half way, so that
-   * they meet a state that was upgraded; and behind the last, as the cluster will.
+   * Tests the upgrade to the newest version at three positions:
+   *
+   * - Before the first entry, so that the new version applies every command.
+   * - Halfway, so that the new version applies commands to an upgraded state.
+   * - After the last entry, which is where the real cluster will upgrade.
    */
   async #checkNextVersion(present: MachineRun): Promise<void> {
     const { findings } = this;
@@ -281,7 +299,10 @@ export class Rehearsal {
     }
   }
 
-  /** The other answers of a run whose first step is the raise. */
+  /**
+   * Counts the results that the upgrade changes, and describes the first change. The first step of
+   * `raised` must be the upgrade.
+   */
   #changes(present: MachineRun, raised: MachineRun): RehearsedVersion {
     const { steps, code: { versions: { newest: version } } } = raised.plan;
     const isChanged = (at: number): boolean => raised.digests[at + 1] !== present.digests[at];

@@ -1,20 +1,25 @@
 /**
- * The report of a rehearsal: data that `raft rehearse -o json` prints as it is.
+ * The report of a rehearsal. `raft rehearse -o json` prints this data unchanged.
  *
  * @module
  */
 import type { Index, LogTimeMs, MachineVersion } from "../../base/types.ts";
 
 /**
- * What a rehearsal checks.
+ * The checks of a rehearsal. The old code is the release that the cluster runs now, and the new
+ * code is the release under test.
  *
- * - `old_snapshot`: the new code reads the snapshots of the code in force
- * - `throws`: it takes every entry
- * - `same_rules`: as the version in force it answers the same, and has the same state
- * - `deterministic`: it does the same at another time and with other random numbers
- * - `round_trip`: it goes on from its own snapshots as if nothing had happened
- * - `way_back`: so does the code in force, from the snapshots of the new code
- * - `speed`: no entry holds up a heartbeat, or takes far longer than it did
+ * - `old_snapshot`: The new code can restore the snapshots of the old code.
+ * - `throws`: The new code applies every entry without throwing.
+ * - `same_rules`: At the active version, the new code has the same results and state as the old
+ *   code.
+ * - `deterministic`: The new code behaves the same with a different clock and different random
+ *   numbers.
+ * - `round_trip`: The new code behaves the same after restoring its own snapshots.
+ * - `way_back`: The old code can continue from the snapshots of the new code, so a rollback is
+ *   possible.
+ * - `speed`: No entry takes longer than the heartbeat interval, or much longer than with the old
+ *   code.
  */
 export type RehearsalCheck =
   | "old_snapshot"
@@ -25,71 +30,97 @@ export type RehearsalCheck =
   | "way_back"
   | "speed";
 
-/** Something that a rehearsal has found. Bytes are shown as text or hexadecimal, and shortened. */
+/**
+ * A fault or warning from a rehearsal. Bytes are shown as text or hexadecimal, and long values are
+ * shortened.
+ */
 export interface RehearsalFinding {
-  /** Which check has found it. */
+  /** The check that produced this finding. */
   readonly check: RehearsalCheck;
-  /** What happened, as a sentence. */
+  /** A sentence that describes the problem. */
   readonly message: string;
-  /** The entry at or behind which it showed; 0 before the first. */
+  /**
+   * The index of the log entry at or after which the problem appeared. 0 if it appeared before the
+   * first entry.
+   */
   readonly index: Index;
-  /** The version that the machine acted as. */
+  /** The state machine version that was active at that entry. */
   readonly version: MachineVersion;
-  /** The command of that entry, where it is that one which is meant. */
+  /**
+   * The command of the entry at `index`. Set only if the problem can be attributed to that entry.
+   */
   readonly command?: string;
-  /** What the code in force gave, or the first run of the new code. */
+  /** The expected value, from the old code or from the first run of the new code. */
   readonly expected?: string;
-  /** What came in its place. */
+  /** The actual value, or the message of the exception. */
   readonly found?: string;
-  /** Where in the code it was thrown. */
+  /** The stack frames of the exception, if the code threw one. */
   readonly stack?: readonly string[];
-  /** What can be done. */
+  /** A suggested fix. */
   readonly fix?: string;
 }
 
-/** The run by the rules of a version that is not in force yet. */
+/**
+ * The result of replaying the commands with a state machine version that the cluster has not
+ * activated yet.
+ */
 export interface RehearsedVersion {
-  /** The newest version of the new code. */
+  /** The newest version that the new code supports. */
   readonly version: MachineVersion;
-  /** How many commands it answers in another way, or refuses; that is what a version is for. */
+  /**
+   * The number of commands that this version rejects or for which it returns a different result.
+   * Such changes are expected in a new version, and are not faults.
+   */
   readonly changedAnswers: number;
-  /** The first of them. */
+  /** The first changed result, or null if no result changed. */
   readonly firstChange: RehearsalFinding | null;
 }
 
-/** What a rehearsal has tried, and found. */
+/** The result of a rehearsal: what was tested, and which problems were found. */
 export interface RehearsalReport {
-  /** Whether there is no fault. */
+  /** True if no fault was found. */
   readonly ok: boolean;
-  /** Why the new code must not be deployed. */
+  /** The problems that make the new code unsafe to deploy. */
   readonly faults: readonly RehearsalFinding[];
-  /** What may be harmless, and is worth a look. */
+  /** The problems that may be harmless, but that you should review. */
   readonly warnings: readonly RehearsalFinding[];
-  /** The checks that were made, whatever they found. */
+  /** The checks that were performed, whether they passed or failed. */
   readonly checks: readonly RehearsalCheck[];
-  /** What could not be tried, and why. */
+  /** Sentences that explain what could not be tested, and why. */
   readonly notes: readonly string[];
-  /** Where snapshot and entries are from, in words. */
+  /** A description of the source of the snapshot and the log entries. */
   readonly origin: string;
-  /** The last entry of the snapshot that it began with; 0 where it began with the first entry. */
+  /**
+   * The last index of the snapshot from which the replay started, or 0 if it started at the first
+   * log entry.
+   */
   readonly snapshotIndex: Index;
-  /** The last entry. */
+  /** The last log index that the rehearsal covered. */
   readonly lastIndex: Index;
-  /** How many of the entries are commands, repeated ones and those about sessions included. */
+  /**
+   * The number of entries that are commands, including duplicates and session management commands.
+   */
   readonly commands: number;
-  /** How many are ticks. */
+  /** The number of entries that are ticks, which only advance log time. */
   readonly ticks: number;
-  /** The log time of the first and the last command; null without commands. */
+  /** The log time of the first and the last command, or null if there are no commands. */
   readonly logTime: { readonly firstMs: LogTimeMs; readonly lastMs: LogTimeMs } | null;
   /**
-   * The dates by which these two had been sent, where a running cluster was asked. They may be
-   * older: log time stands still while there is no leader.
+   * The latest dates at which the first and the last command can have been sent, in ISO 8601
+   * format. The commands may be older, because log time stops while there is no leader. Null if
+   * there are no commands, or if the source is not a running cluster.
    */
   readonly sentBy: { readonly first: string; readonly last: string } | null;
-  /** The version in force at the last entry. */
+  /** The state machine version that is active at the last entry. */
   readonly version: MachineVersion;
-  /** Null where the new code has no later one, or did not come so far. */
+  /**
+   * The result of testing the upgrade to the newest version. Null if the new code has no version
+   * later than `version`, or if an earlier fault prevented the test.
+   */
   readonly next: RehearsedVersion | null;
-  /** How long all entries took, in milliseconds; null for code that did not run. */
+  /**
+   * The total time that the old and the new code took to apply all entries, in milliseconds. Null
+   * for code that did not run.
+   */
   readonly applyMs: { readonly old: number | null; readonly new: number | null };
 }

@@ -1,6 +1,6 @@
 /**
- * The trial of a new release of a state machine with what a cluster has really done, before any
- * node runs it.
+ * Tests a new release of a state machine against real data from a cluster, before the release is
+ * deployed.
  *
  * @module
  */
@@ -28,33 +28,52 @@ import { type Cast, Rehearsal } from "./rehearsal.ts";
 import type { RehearsalReport } from "./rehearsal_report.ts";
 import { recordBackup, recordDirectory } from "./stored_recording.ts";
 
-/** What {@linkcode rehearse} is given: the code, and one of `dataPath`, `backupPath`, `cluster`. */
+/**
+ * Options for {@linkcode rehearse}. Specify exactly one data source: `dataPath`, `backupPath` or
+ * `cluster`.
+ */
 export interface RehearsalOptions {
-  /** Makes a machine of the new code in its first state; called many times. */
+  /** Creates a state machine of the new release, in its initial state. Called many times. */
   readonly createMachine: MachineMaker;
-  /** The same of the code in force. Without it the new code is only compared with itself. */
+  /**
+   * Creates a state machine of the release that the cluster runs now. If omitted, the new code is
+   * compared only with itself.
+   */
   readonly createOldMachine?: MachineMaker | undefined;
-  /** The data directory of a node, which may be running. */
+  /** The data directory of a node. The node may be running. */
   readonly dataPath?: string;
-  /** A backup. It holds no commands, so snapshots and `upgrade` are all that is tried. */
+  /**
+   * The path of a backup. A backup contains no commands, so only snapshots and `upgrade` are
+   * tested.
+   */
   readonly backupPath?: string;
-  /** A running cluster. */
+  /** A running cluster from which to download a snapshot and log entries. */
   readonly cluster?: RehearsedCluster;
-  /** Queries whose answers show the state; no log holds any. */
+  /**
+   * Queries whose results are used to compare states. You must supply them, because the log
+   * contains no queries.
+   */
   readonly queries?: readonly Uint8Array[];
-  /** That of the cluster, in milliseconds: an entry must take less. 100 unless given. */
+  /**
+   * The cluster's heartbeat interval, in milliseconds. Applying an entry must take less time than
+   * this. Default: 100.
+   */
   readonly heartbeatMs?: number;
-  /** Hears how many entries are done of all runs together, and about how many there are. */
+  /** Called with the number of entries applied so far in all runs, and the estimated total. */
   readonly onProgress?: (done: number, total: number) => void;
-  /** Ends the runs, with an `AbortedError`. */
+  /** Aborts the rehearsal, which then rejects with an `AbortedError`. */
   readonly signal?: AbortSignal | undefined;
-  /** Times the entries; that of the runtime unless given. With one that stands none is slow. */
+  /**
+   * The clock that measures how long each entry takes. With a clock that never advances, no entry
+   * is reported as slow. Default: the clock of the runtime.
+   */
   readonly clock?: Pick<Clock, "nowMs">;
-  /** Files and network; those of this process unless given. */
+  /** The runtime for file and network access. Default: the runtime of this process. */
   readonly runtime?: Runtime;
   /**
-   * Whether nothing else goes on in this process: then the rehearsal's clock stays while a machine
-   * is waited for, so that it holds for a module that is imported too.
+   * Set to true if nothing else runs in this process. `Date` and `Math.random` then stay replaced
+   * while a state machine factory is awaited, so they also apply to a module that the factory
+   * imports.
    *
    * @ignore
    */
@@ -68,13 +87,16 @@ const NAMES = [
 ];
 
 /**
- * Sends what a cluster has done through the code in force and the new one, and says where they
- * differ: in an answer, a throw, a state, a snapshot or their speed. It changes nothing anywhere,
- * unless the machines do. While one of them runs, `Date` and `Math.random` are the rehearsal's.
+ * Replays a cluster's commands through the old and the new release of a state machine. Reports
+ * differences in results, exceptions, state, snapshots and speed.
  *
- * @returns What was tried and found; faults are in it, and not thrown.
- * @throws {RaftError} If there is nothing to be read, or the old code cannot be that in force.
+ * The rehearsal does not modify its data source. It has no side effects other than those of your
+ * state machines. While a state machine runs, `Date` and `Math.random` are replaced in order to
+ * detect nondeterminism.
  *
+ * @returns The report. Faults are returned in the report, not thrown.
+ * @throws {RaftError} If the data source cannot be read, or if the old code cannot be the code that
+ *   the cluster runs.
  * @example
  * ```ts
  * import type { StateMachine } from "raft";

@@ -1,16 +1,22 @@
 /**
- * Commands, answers and snapshots as a report shows them: one short line each.
+ * Formats commands, results and snapshots for a rehearsal report, each as one short line.
  *
  * @module
  */
 import { toText } from "../../base/runtime/escaped_text.ts";
 import type { Answer } from "./machine_run.ts";
 
-/** How many bytes are shown, and how many of them before the first that differs. */
+/**
+ * The maximum number of bytes shown. `BEFORE_BYTES` of them are context before the first
+ * difference.
+ */
 const SHOWN_BYTES = 160;
 const BEFORE_BYTES = 40;
 
-/** Text as it is, else hexadecimal; of what is long, the part where `other` begins to differ. */
+/**
+ * Formats bytes as text if possible, otherwise as hexadecimal. A long value is shortened to the
+ * part around its first difference from `other`.
+ */
 export function shown(answer: Answer, other: Answer = ""): string {
   if (typeof answer === "string") return `(${escaped(answer)})`;
   if (answer.length === 0) return "(no bytes)";
@@ -28,14 +34,14 @@ export function shown(answer: Answer, other: Answer = ""): string {
   return `${start > 0 ? "…" : ""}${line}${end < answer.length ? "…" : ""} (${answer.length} bytes)`;
 }
 
-/** Where the character of UTF-8 begins that this byte would belong to. */
+/** Returns the offset at which the UTF-8 character containing `bytes[offset]` starts. */
 function characterAt(bytes: Uint8Array, offset: number): number {
   let at = offset;
   while (at > Math.max(0, offset - 3) && ((bytes[at] ?? 0) & 0xc0) === 0x80) at -= 1;
   return at;
 }
 
-/** The same without control characters, which would play with a terminal. */
+/** Escapes control characters, so that the text is safe to print in a terminal. */
 export function escaped(text: string): string {
   return text.replace(
     /\p{Cc}/gu,

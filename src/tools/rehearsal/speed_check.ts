@@ -1,28 +1,38 @@
 /**
- * The check that the new code is fast enough: no entry takes as long as a heartbeat, during which a
- * node would do nothing else, and neither one nor all of them far longer than they did.
+ * Checks that the new code is fast enough:
  *
- * A machine stalls now and then, and collects garbage: so of each step the fastest run counts.
+ * - No entry may take as long as the heartbeat interval, because a node is blocked while it applies
+ *   an entry.
+ * - Neither a single entry nor all entries together may take much longer than with the old code.
+ *
+ * Each step is measured by its fastest run, to filter out garbage collection and pauses of the
+ * host.
  *
  * @module
  */
 import type { Findings } from "./findings.ts";
 import type { MachineRun } from "./machine_run.ts";
 
-/** How many times as long as before is a fault, and how many worth a warning. */
+/**
+ * The slowdown factor that counts as a fault. `WARNING_FACTOR` is the slowdown that causes a
+ * warning.
+ */
 const FAULT_FACTOR = 10;
 const WARNING_FACTOR = 2;
 
 const FIX = "do less work per entry: a node is blocked while it applies an entry";
 
-/** The runs of the new code, and how long each of their steps took before, where that is known. */
+/**
+ * The runs of the new code. `before` returns the baseline duration of a step in milliseconds, or
+ * NaN if unknown. It is null if there is no baseline.
+ */
 interface Timed {
   readonly runs: readonly MachineRun[];
   readonly before: ((position: number) => number) | null;
   readonly heartbeatMs: number;
 }
 
-/** Notes what is too slow. */
+/** Adds a fault or a warning to `findings` if the new code is too slow. */
 export function checkSpeed(findings: Findings, { runs, before, heartbeatMs }: Timed): void {
   const { plan: { steps, from }, position: end } = runs[0]!;
   const sum = { ms: 0, beforeMs: 0 };

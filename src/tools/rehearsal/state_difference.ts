@@ -1,9 +1,9 @@
 /**
- * The difference between two states, as far as it can be seen from outside.
+ * Compares the observable states of two state machines.
  *
- * Hashes, deadlines and the answers to queries must be equal. Snapshots need not be: a map has its
- * keys in the order in which they came. So two are taken for the same where one is the other in
- * another order, or where the code in force makes the same of both.
+ * State hashes, deadlines and query results must be equal. Snapshots may differ, for example
+ * because a map lists its keys in insertion order. Two snapshots count as equivalent if they differ
+ * only in order, or if the old code restores both to the same state.
  *
  * @module
  */
@@ -13,31 +13,40 @@ import { type MachineCode, snapshotOf } from "./machine_code.ts";
 import type { Answer, SeenState } from "./machine_run.ts";
 import { shown } from "./shown_bytes.ts";
 
-/** What differs. */
+/** One difference between two states. */
 export interface StateDifference {
-  /** As in `another ${what}`. */
+  /**
+   * The name of the value that differs, such as "snapshot". It follows "has a different" in a
+   * message.
+   */
   readonly what: string;
   readonly expected: Answer;
   readonly found: Answer;
-  /** Why it may mean nothing; null where it is a fault. */
+  /** The reason why the difference may be harmless, or null if it is a fault. */
   readonly excuse: string | null;
-  /** What the code threw that was to read the snapshot which was found, if it did. */
+  /** The exception that the reference code threw while restoring the `found` snapshot, if any. */
   readonly unread?: unknown;
 }
 
-/** How two states came about. */
+/**
+ * Describes how the two compared states were produced, which determines the differences that are
+ * acceptable.
+ */
 export interface Kinship {
-  /** That of the state that is expected. */
+  /** The code that produced the expected state. */
   readonly code: MachineCode;
   readonly isSameCode: boolean;
-  /** Whether one code has done the same twice: then nothing explains another order. */
+  /**
+   * True if the same code ran the same steps twice without restarts. A different order in the
+   * snapshots is then not acceptable.
+   */
   readonly isRepeated: boolean;
-  /** Whether a hash that is equal shows that snapshots mean the same. */
+  /** True if equal state hashes are enough to treat different snapshots as equivalent. */
   readonly trustsHash: boolean;
   readonly queries: readonly Uint8Array[];
 }
 
-/** The gravest difference; null where there is none. */
+/** Returns the most serious difference between two states, or null if there is none. */
 export async function stateDifference(
   [one, other]: readonly [expected: SeenState, found: SeenState],
   kinship: Kinship,
@@ -68,7 +77,8 @@ export async function stateDifference(
       excuse: "the code writes different bytes even for two snapshots of the same state",
     };
   }
-  // What a machine loses in reading it would lose of both.
+  // Do not compare the restored states if both come from the same code. If its restore loses data,
+  // it loses that data from both snapshots and hides the difference.
   if (isSameCode) return snapshots;
   try {
     const isAlike = isReordered(again[0], (await retaken(code, other))[0]);
@@ -78,7 +88,7 @@ export async function stateDifference(
   }
 }
 
-/** Two snapshots of a machine that has read one. */
+/** Restores the state's snapshot into a new instance, and takes two snapshots of that instance. */
 async function retaken(code: MachineCode, state: SeenState): Promise<[Uint8Array, Uint8Array]> {
   const replica = await code.makeFrom(state.snapshot);
   return [snapshotOf(replica).bytes, snapshotOf(replica).bytes];
@@ -89,7 +99,10 @@ function isSame(one: Answer, other: Answer): boolean {
   return isSameBytes(one, other);
 }
 
-/** Of JSON the parts are compared; of another form no more is known than its bytes. */
+/**
+ * Returns true if two snapshots appear to differ only in order. JSON is compared structurally. For
+ * other formats, only the number of occurrences of each byte value is compared.
+ */
 function isReordered(one: Uint8Array, other: Uint8Array): boolean {
   try {
     return sorted(JSON.parse(toText(one) ?? "")) === sorted(JSON.parse(toText(other) ?? ""));
@@ -101,7 +114,10 @@ function isReordered(one: Uint8Array, other: Uint8Array): boolean {
   }
 }
 
-/** A text that is the same for values whose parts are. */
+/**
+ * Serializes a JSON value in a canonical form that ignores the order of array elements and object
+ * keys.
+ */
 function sorted(value: unknown): string {
   if (typeof value !== "object" || value === null) return JSON.stringify(value);
   const parts = Array.isArray(value)

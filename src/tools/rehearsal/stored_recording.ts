@@ -1,8 +1,9 @@
 /**
- * The recording in a data directory or a backup, read without the lock and without a change.
+ * Reads the input of a rehearsal from a data directory or a backup. It does not take the directory
+ * lock, and it modifies no file.
  *
- * A directory does not say how far its log is committed: the last few entries may be of commands
- * that never took effect. They are commands of real clients all the same.
+ * A data directory does not store the commit index, so the last few entries may never have been
+ * committed. They are still useful, because they are commands from real clients.
  *
  * @module
  */
@@ -27,7 +28,7 @@ import { openIfThere } from "../../core/storage/sync_file.ts";
 import type { MachineVersion } from "../../base/types.ts";
 import { type RecordedSnapshot, Recording } from "./recording.ts";
 
-/** The snapshot of a backup; it has no entries. */
+/** Reads a backup into a recording, which has a snapshot but no entries. */
 export async function recordBackup(
   runtime: Runtime,
   path: string,
@@ -42,16 +43,20 @@ export async function recordBackup(
   return recording;
 }
 
-/** Which directory is read, and the oldest version that its reader can act as. */
+/**
+ * The data directory to read, and the oldest state machine version that the rehearsed code
+ * supports.
+ */
 interface WantedDirectory {
   readonly path: string;
   readonly version: MachineVersion;
 }
 
 /**
- * As much as a data directory has, also beside its running node.
+ * Reads the oldest usable snapshot and the entries after it from a data directory. The node may be
+ * running.
  *
- * @throws {BadDataError} If it is none, or damaged.
+ * @throws {BadDataError} If the path is not a data directory, or its data is corrupt.
  */
 export async function recordDirectory(
   runtime: Runtime,
@@ -70,7 +75,10 @@ export async function recordDirectory(
   );
 }
 
-/** Null where the node has removed meanwhile what was to be read. */
+/**
+ * Makes one attempt to read the directory. Returns null if the running node deleted the snapshot or
+ * entries during the attempt.
+ */
 async function recordView(
   view: LogView,
   { path, version }: WantedDirectory,
@@ -93,7 +101,8 @@ async function recordView(
   }
   for await (const entry of readEntries(view, { from, to: Infinity })) {
     if (entry.index === from) {
-      // A snapshot from a leader has replaced this log.
+      // If the terms differ, a snapshot from the leader has replaced this log, so its entries are
+      // obsolete.
       if (entry.term !== start?.meta.lastIncludedTerm) break;
     } else if (entry.index !== recording.lastIndex + 1) return null;
     else if (!recording.add(entry, entry.payload)) break;

@@ -1,37 +1,49 @@
 /**
- * The clock and the chance that a state machine finds, if it looks for them where it should not.
+ * Replaces the clock and `Math.random` while a state machine runs, to detect code that depends on
+ * them.
  *
- * Two runs one after the other may well see the same second, or toss a coin alike. So one of them
- * is more than a year later, and each of its random numbers is the mirror of the other's. The
- * globals are replaced only while code runs that does not wait: nothing else ever sees them.
+ * Two consecutive runs could see the same second or make the same random choice by chance. To
+ * prevent this, one run's clock is more than a year ahead, and each of its random numbers is 1
+ * minus the number in the other run.
+ *
+ * `around` replaces the globals only during a synchronous call, so other code never sees the
+ * replacements.
  *
  * @module
  */
 import { finishHash, HASH_SEED, hashInteger } from "../../core/state_machine/content_hash.ts";
 
-/** When a run takes place; `still` is always the same instant, for a look at a state. */
+/**
+ * The time that a run sees: the real time (`now`), over a year ahead (`later`), or a fixed time in
+ * the past (`earlier` and `still`). `still` is used to capture states reproducibly.
+ */
 export type Moment = "now" | "later" | "earlier" | "still";
 
-/** Another year, month, day of the week, hour, minute, second and millisecond. */
+/**
+ * The clock offset of a `later` run. It changes the year, month, weekday, hour, minute, second and
+ * millisecond.
+ */
 const SHIFT_MS = (((409 * 24 + 13) * 60 + 31) * 60 + 37) * 1000 + 457;
 
-/** An instant of 2001, before every date in a command. */
+/** A time in 2001, earlier than any date that a command is expected to contain. */
 const LONG_AGO_MS = 1_000_000_000_000;
 
 export class Surroundings {
-  /** Whether the code has asked for the date. */
+  /** True if the code has read the current date. */
   hasReadClock = false;
-  /** Whether it has asked for a random number. */
+  /** True if the code has called `Math.random`. */
   hasReadChance = false;
   readonly #moment: Moment;
   #drawnCount = 0;
 
-  /** Nothing is replaced yet. */
   constructor(moment: Moment) {
     this.#moment = moment;
   }
 
-  /** Calls `work` in these surroundings. */
+  /**
+   * Calls `work` with the clock and `Math.random` replaced, and restores them as soon as it
+   * returns.
+   */
   around<Result>(work: () => Result): Result {
     const leave = this.#enter();
     try {
@@ -41,7 +53,10 @@ export class Surroundings {
     }
   }
 
-  /** The same until `work` is done, for a process in which nothing else goes on. */
+  /**
+   * Like `around`, but keeps the replacements until the promise from `work` settles. Safe only if
+   * nothing else runs in this process.
+   */
   async during<Result>(work: () => Result | Promise<Result>): Promise<Result> {
     const leave = this.#enter();
     try {
@@ -85,7 +100,10 @@ export class Surroundings {
   }
 }
 
-/** Gives an object other properties, as far as it lets that be done; returns what undoes it. */
+/**
+ * Overrides properties of an object, skipping those that cannot be redefined. Returns a function
+ * that restores the originals.
+ */
 function replace(object: object, values: Readonly<Record<string, unknown>>): () => void {
   const before = Object.entries(values).map(([name, value]) => {
     const descriptor = Object.getOwnPropertyDescriptor(object, name);
