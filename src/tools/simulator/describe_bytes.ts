@@ -1,16 +1,20 @@
 /**
- * Bytes as the messages of tests show them.
+ * Formats bytes for test failure messages.
  *
  * @module
  */
 
 const TEXT_BYTES_MAX = 160;
 const HEX_BYTES_MAX = 32;
-/** What a text does not have that people are to read. */
+/**
+ * Matches a control character or the replacement for invalid UTF-8. Either means that the bytes are
+ * not readable text.
+ */
 const CONTROL = /[\p{Cc}\ufffd]/u;
 
 /**
- * Bytes as text in quotes where they are one, else in hexadecimal digits; the beginning of many.
+ * Formats bytes as a quoted string if they are readable text, and as hexadecimal otherwise. Long
+ * values are truncated.
  */
 export function describeBytes(bytes: Uint8Array): string {
   const text = new TextDecoder().decode(bytes.subarray(0, TEXT_BYTES_MAX));

@@ -1,5 +1,5 @@
 /**
- * The errors that a request may end with in a simulated cluster.
+ * Defines which errors a request may fail with in a simulated cluster.
  *
  * @module
  */
@@ -12,7 +12,7 @@ import {
 } from "../../base/errors.ts";
 import { FileError, LockedError, NetworkError } from "../../base/runtime/runtime.ts";
 
-/** What ends a node or a connection, and is told to no request. */
+/** Errors that stop a node or close a connection. They must never be returned for a request. */
 const OTHERS = [
   BadDataError,
   FileError,
@@ -23,7 +23,9 @@ const OTHERS = [
   StorageError,
 ];
 
-/** Whether whoever sent a request has to expect this; everything else is a defect. */
+/**
+ * Returns true if a request may legitimately fail with this error. Any other error indicates a bug.
+ */
 export function isExpected(error: unknown): error is RaftError {
   return error instanceof RaftError && !OTHERS.some((type) => error instanceof type);
 }

@@ -1,6 +1,7 @@
 /**
- * The checks for common mistakes in a state machine and its trials, made before these do harm
- * elsewhere: an answer that is a text or a promise, a command that is no bytes.
+ * Early checks for common mistakes in a user's state machine and simulation options, such as
+ * returning a string or a promise instead of bytes. Without these checks, the mistakes would cause
+ * confusing failures elsewhere.
  *
  * @module
  */
@@ -8,12 +9,15 @@ import { plainBytes } from "../../base/bytes.ts";
 import { checkBytes, checkMethods, describeValue, invalid, isBytes } from "../../base/checks.ts";
 import type { StateMachine } from "../../core/state_machine/state_machine.ts";
 
-/** What every machine has. */
+/** The methods that every state machine must implement. */
 export const MACHINE_METHODS: readonly (keyof StateMachine)[] = [
   ...["apply", "query", "takeSnapshot", "restoreSnapshot"] as const,
 ];
 
-/** The bytes of an answer, which may still be the machine's own. */
+/**
+ * Validates that a state machine returned bytes. The bytes are not copied, so the state machine may
+ * still modify them.
+ */
 export function answerBytes(name: "apply" | "query", answer: unknown): Uint8Array {
   if (isBytes(answer)) return plainBytes(answer);
   throw new TypeError(
@@ -23,9 +27,9 @@ export function answerBytes(name: "apply" | "query", answer: unknown): Uint8Arra
 }
 
 /**
- * Refuses what no machine can be tried with.
+ * Validates the options of a state machine simulation.
  *
- * @throws {InvalidRequestError} If an option cannot be meant.
+ * @throws {InvalidRequestError} If an option is invalid.
  */
 export function checkTrial(
   options: {

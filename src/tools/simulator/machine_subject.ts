@@ -1,6 +1,7 @@
 /**
- * The subject of one run with a state machine of a user's: machines that are watched, an operator
- * who deploys their releases, and clients that know nothing of what they send.
+ * Connects a user's state machine to a simulation run. It provides three parts: state machines that
+ * are checked against a reference, a simulated operator who rolls out new releases, and clients
+ * that treat commands as opaque bytes.
  *
  * @module
  */
@@ -23,25 +24,25 @@ import { isExpected } from "./expected_error.ts";
 import { MachineWatch, type MachineWatchOptions } from "./machine_watch.ts";
 import type { Prng } from "./prng.ts";
 
-/** How many lines of what happened a failure shows. */
+/** Number of recently applied entries that a failure report shows. */
 export const LINES_SHOWN = 20;
 
 const PAUSE_MS_MAX = 100;
 const RETRIES_MAX = 2;
 const QUERY_CHANCE = 0.2;
 
-/** What is tried. */
+/** The state machine under test, and how to generate commands for it. */
 export interface MachineTrial extends Omit<MachineWatchOptions, "threw" | "versionAt" | "found"> {
   readonly createCommand: (prng: Prng) => Uint8Array;
-  /** Is told what happens on the way through the releases. */
+  /** Increments a named counter of events during the rollout of releases. */
   readonly count: (what: string) => void;
 }
 
-/** The parts of a run that has begun. */
+/** The state of a run after it has started. */
 interface Run extends SubjectScene {
   readonly trial: MachineTrial;
   readonly watch: MachineWatch;
-  /** Null where there is one release. */
+  /** Null if there is only one release. */
   readonly rollout: Rollout | null;
 }
 
@@ -67,7 +68,7 @@ export function machineSubject(
     },
   });
   return {
-    // Older programs know no versions.
+    // Do not simulate older raft binaries, because they do not support state machine versions.
     ...(first.newest > MACHINE_VERSION_MIN ? { olderChance: 0 } : {}),
     begin: (scene) => {
       const rollout = releases.length > 1 ? new Rollout(scene, trial) : null;
@@ -80,7 +81,8 @@ export function machineSubject(
       if (what !== "stuck" && !(what instanceof StateMachineError)) {
         return run.rollout?.explains(id, what) ?? false;
       }
-      // The watch has found every other throw.
+      // The failure is expected if a state machine threw an allowed exception. `MachineWatch` has
+      // already reported any other exception as a defect.
       if (hasThrown) count(what === "stuck" ? "stuck_alarms" : "stuck_alone");
       return hasThrown;
     },
@@ -88,7 +90,10 @@ export function machineSubject(
   };
 }
 
-/** Asks a node that has just thrown for its state: the watch finds it out where it tells. */
+/**
+ * Sends a query and a snapshot request to a node whose state machine has just thrown. The stuck
+ * node must not pass them to the state machine, and `MachineWatch` reports a defect if it does.
+ */
 function askStuck(node: SimulatedNode): void {
   node.machine.runtime?.process.schedule(() => {
     const raft = node.running?.raft;
@@ -97,7 +102,10 @@ function askStuck(node: SimulatedNode): void {
   }, 1);
 }
 
-/** Clients that send commands and queries. What they are answered the nodes are watched for. */
+/**
+ * Clients that send commands and queries. They do not check the results, because `MachineWatch`
+ * checks them on the nodes.
+ */
 class MachineClients implements Workload {
   calledCount = 0;
   answeredCount = 0;
@@ -153,7 +161,11 @@ class MachineClients implements Workload {
     return command;
   }
 
-  /** A command that is too early goes only where an application may send it. */
+  /**
+   * Sends a command. If the command needs a state machine version that is not active yet, it is
+   * sent only in ways that are allowed for a real application: from outside if all older releases
+   * reject it, or from inside a node that supports the version.
+   */
   #send(worker: Worker, command: Uint8Array): Promise<unknown> | void {
     const { trial: { releases, count }, watch, rollout, cluster } = this.#run;
     const needed = releases.at(-1)!.neededBy(command);
@@ -166,7 +178,7 @@ class MachineClients implements Workload {
     const { id, running, machine: { runtime } } = worker.prng.pick(cluster.nodes);
     if (running === null || !runtime || rollout.programAt(id)!.release.newest < needed) return;
     count("early_commands_at_nodes");
-    // Nobody waits for it: it ends with the process of its node.
+    // Do not await this proposal, because it never settles if the node's process crashes.
     runtime.process.schedule(() => {
       const inside = { ...worker, runtime, client: running.raft.client };
       this.#propose(inside, command).catch(this.#options.found);

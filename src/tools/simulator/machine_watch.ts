@@ -1,11 +1,16 @@
 /**
- * The comparison of the state machines of all nodes with one that applies the whole log without a
- * crash: at the same entry each must give the same answer and have the same state, as far as
- * queries show it, and what a snapshot restores must be a state that there was. With what the
- * simulator checks of the log and of reads, that is linearizability, without a search.
+ * Compares every node's state machine with a reference model, which applies the whole log and never
+ * crashes.
  *
- * Of several releases the earliest one that has a version says what its rules are. Where only such
- * have it as cannot begin with the first entry, the first node that comes to an entry does.
+ * At each entry, a node must return the same result as the model and have the same state, as far as
+ * queries reveal it. A restored snapshot must equal a state that existed earlier. Together with the
+ * simulator's checks of the log and of reads, this verifies linearizability without searching for a
+ * valid order of operations.
+ *
+ * If there are several releases, the earliest release that supports a state machine version defines
+ * the correct behavior for that version. If none of the releases that support the version can
+ * replay the log from the first entry, the first node that applies an entry defines the expected
+ * result.
  *
  * @module
  */
@@ -32,81 +37,101 @@ import { describeBytes } from "./describe_bytes.ts";
 import { answerBytes } from "./machine_checks.ts";
 import type { Release } from "./releases.ts";
 
-/** What {@linkcode MachineWatch} works with. */
 export interface MachineWatchOptions {
-  /** Oldest first; the last one is that which is tried. */
+  /** The releases of the state machine, oldest first. The last one is the release under test. */
   readonly releases: readonly Release[];
-  /** Makes the machine that the others are compared with, in the place of those of the releases. */
+  /** Creates the reference model. If undefined, instances of the releases serve as the models. */
   readonly createModel: (() => ModelMachine) | undefined;
   readonly queries: readonly Uint8Array[];
-  /** Throws where something is wrong with a state of the last release. */
+  /**
+   * Checks the invariants of a state machine of the last release, and throws if one is violated.
+   */
   readonly check: (machine: StateMachine) => void;
-  /** Whether earlier releases may throw at an entry. */
+  /**
+   * If true, earlier releases are allowed to throw while they apply an entry, because the last
+   * release fixes that bug.
+   */
   readonly mendsThrows: boolean;
-  /** Is told where one has. */
+  /** Called when an earlier release throws such an allowed exception on a node. */
   readonly threw: (node: NodeId) => void;
-  /** The version in force at an entry, by the log of a node; null where that does not tell. */
+  /**
+   * Returns the state machine version that is active at an index according to the node's log, or
+   * null if unknown.
+   */
   readonly versionAt: (node: NodeId, index: Index) => MachineVersion | null;
-  /** Takes what was found. */
+  /** Records a property violation. */
   readonly found: (error: unknown) => void;
 }
 
 /**
- * What a model needs to have: it is never crashed, and takes no snapshots. One that says its
- * `machineVersions` is told the version in force, as a `VersionedStateMachine` is.
+ * The methods that a reference model must implement. The simulator never crashes a model, so a
+ * model needs no snapshot methods. If the model declares `machineVersions`, it receives the active
+ * version, as a `VersionedStateMachine` does.
  */
 export type ModelMachine = Pick<StateMachine, "apply" | "query" | "tick">;
 
-/** What a machine answered at an entry, and then to the queries; null for a query it lacks. */
+/**
+ * The result of applying an entry, followed by the result of each query after that entry. A query
+ * result is null if the release or version does not support the query.
+ */
 type Answers = readonly (Uint8Array | null)[];
 
-/** An entry as a machine gets it. */
+/** A log entry in the form in which it is passed to the state machine. */
 interface Entry {
   readonly context: ApplyContext & Partial<VersionContext>;
   readonly command: Uint8Array | "tick" | "upgrade";
 }
 
-/** A machine, and what is known of it. */
+/** A state machine instance, on a node or used as a model. */
 interface Replica {
   readonly machine: ToldMachine & Partial<VersionedStateMachine>;
-  /** Null for a model that was given. */
+  /** Null for a model from `createModel`. */
   readonly release: Release | null;
-  /** The version of its state. */
+  /** The state machine version of the instance's current state. */
   version: MachineVersion;
 }
 
-/** That of a node, from one start to its end. */
+/** The state machine instance of one node process, from its start until it ends. */
 interface Life extends Replica {
   readonly node: NodeId;
   readonly release: Release;
   hasRestored: boolean;
-  /** The entry at which it has thrown; 0 for none. */
+  /** Index of the entry at which the state machine threw, or 0 if it has not thrown. */
   stuckIndex: Index;
 }
 
-/** What is right after an entry, and which release says so. */
+/** The expected results after an entry, and the release that produced them. */
 interface Known extends VersionContext {
   readonly answers: Answers;
   readonly release: Release | null;
 }
 
-/** Queries are asked at no time of their own. */
+/**
+ * The context for the comparison queries. A log time of 0 means that they see the state as of the
+ * last entry.
+ */
 const AT_LAST_ENTRY = { logTimeMs: 0 };
 const NO_ANSWER = new Uint8Array(0);
 
 export class MachineWatch {
-  /** The entries that were applied, a line each. */
+  /** One line of text for each applied entry, for failure reports. */
   readonly lines: string[] = [];
   /** The latest version that any node has applied. */
   version: MachineVersion;
   readonly #options: MachineWatchOptions;
   readonly #last: Release;
-  /** Those that have come as far as any node. */
+  /**
+   * The models that are still in use. A model is dropped if it throws or does not support the
+   * active version.
+   */
   readonly #models = new Set<Replica & { readonly inForce: VersionInForce }>();
-  /** By the index of the entry and the version: one entry may raise several. */
+  /**
+   * The expected results, keyed by entry index and version. The key includes the version because
+   * one entry can upgrade through several versions.
+   */
   readonly #known = new Map<string, Known>();
 
-  /** Begins with the first state. */
+  /** Creates the models and records their initial state. */
   constructor(options: MachineWatchOptions) {
     this.#options = options;
     const { releases, createModel } = options;
@@ -122,7 +147,7 @@ export class MachineWatch {
     this.#known.set("first", { answers, version, release: first!.release });
   }
 
-  /** Makes the machine of a node, which is watched from its first state on. */
+  /** Creates a node's state machine, wrapped so that every call to it is checked. */
   create(node: NodeId, release: Release): StateMachine {
     const machine: Replica["machine"] = release.create();
     const version = release.oldest;
@@ -136,7 +161,8 @@ export class MachineWatch {
       },
       takeSnapshot: (...told) => {
         this.#checkCall(life, "takes a snapshot", told[0]);
-        // A node that cannot take one goes on with a longer log, so nothing else would tell.
+        // Report snapshot failures here. The node would just continue with a longer log, so no
+        // other check would detect them.
         const what = () => "taking a snapshot failed";
         const chunks = this.#call(what, () => beginSnapshot(machine, ...told as []));
         return {
@@ -188,7 +214,10 @@ export class MachineWatch {
     return answer;
   }
 
-  /** An entry is applied by the version that the log gives it, which has to know its command. */
+  /**
+   * Checks that the entry is applied with the version that is active at its index, and that this
+   * version supports the command.
+   */
   #checkVersion(life: Life, { command, context: { index } }: Entry): void {
     const version = this.#options.versionAt(life.node, index) ?? life.version;
     if (version !== life.version) {
@@ -202,7 +231,10 @@ export class MachineWatch {
     );
   }
 
-  /** A machine is told the version of its state, and nothing at all once it has thrown. */
+  /**
+   * Checks that a call passes the version of the current state, and that the state machine is not
+   * called again after it has thrown.
+   */
   #checkCall(life: Life, does: string, context: object | undefined): void {
     const { version = MACHINE_VERSION_MIN } = (context ?? {}) as Partial<VersionContext>;
     if (life.stuckIndex > 0) {
@@ -213,7 +245,10 @@ export class MachineWatch {
     }
   }
 
-  /** A machine must read every snapshot of a version that it has, unless the disk fails. */
+  /**
+   * Restores a snapshot. A state machine must be able to read every snapshot of a version that it
+   * supports, so any failure other than a disk error is a defect.
+   */
   async #restore(life: Life, chunks: AsyncIterable<Uint8Array>): Promise<void> {
     let isRead = true;
     const read = async function* (): AsyncGenerator<Uint8Array> {
@@ -255,7 +290,10 @@ export class MachineWatch {
     );
   }
 
-  /** What is right: the first node that comes to an entry takes the models along. */
+  /**
+   * Returns the expected results for an entry. When the first node reaches the entry, the models
+   * apply it too, and their results are cached.
+   */
   #knownAt(entry: Entry, own: Known): Known {
     const { version } = own;
     const key = `${entry.context.index} ${version}`;
@@ -276,7 +314,10 @@ export class MachineWatch {
     return known;
   }
 
-  /** Its answer; null where it comes no further. */
+  /**
+   * Applies an entry to a model and returns the result. Returns null if the model throws or does
+   * not support the version.
+   */
   #feedModel(
     model: Replica & { readonly inForce: VersionInForce },
     { command, context: { index, term, logTimeMs } }: Entry,
@@ -298,7 +339,7 @@ export class MachineWatch {
     }
   }
 
-  /** A state that comes of a snapshot must be one that there was. */
+  /** Checks that the state restored from a snapshot equals a state that existed earlier. */
   #recognize(life: Life): void {
     const found = this.#ask(life);
     for (const { answers: [, ...state], version } of this.#known.values()) {
@@ -326,7 +367,8 @@ export class MachineWatch {
       try {
         return answerBytes("query", machine.query(query, context)).slice();
       } catch (cause) {
-        // The query may be newer than the release, or than the version.
+        // An earlier release or version may not support this query, so a failure there is not a
+        // defect.
         const isEarlier = (release ?? this.#last) !== this.#last || version < this.#last.newest;
         if (isEarlier) return null;
         this.#failed(`query failed on ${describeBytes(query)}`, cause);
@@ -366,7 +408,7 @@ export class MachineWatch {
   }
 }
 
-/** Hands a machine an entry, and returns its answer. */
+/** Applies an entry to a state machine and returns the result. */
 function feed(machine: Replica["machine"], { command, context }: Entry): Uint8Array {
   if (typeof command !== "string") return answerBytes("apply", machine.apply(command, context));
   machine[command]?.(context as ApplyContext & VersionContext);

@@ -1,10 +1,13 @@
 /**
  * The only source of randomness in a simulation.
  *
- * Model: sfc32 (Chris Doty-Humphrey's small fast counter generator) on 32-bit integer arithmetic,
- * which every JavaScript engine computes alike; no logarithm, power or other approximated function.
- * A generator that is forked by label depends on the seed and the label only, not on how many
- * numbers were drawn before: a change in one part of a run leaves the draws of other parts alone.
+ * The generator is sfc32 (Chris Doty-Humphrey's Small Fast Counter). It uses 32-bit integer
+ * arithmetic, which gives the same results on every JavaScript engine. It avoids logarithms, powers
+ * and other functions that engines approximate differently.
+ *
+ * A forked generator depends only on the seed and its label, not on how many numbers were drawn
+ * before. A change in one part of a run therefore does not affect the random numbers of other
+ * parts.
  *
  * @module
  */
@@ -14,7 +17,7 @@ import type { Random } from "../../base/runtime/runtime.ts";
 const TWO_TO_32 = 4294967296;
 const WARM_UP_ROUNDS = 12;
 
-/** Two 32-bit hashes of a text, mixed as in the finalizer of MurmurHash3. */
+/** Returns a seeded 32-bit hash of `text`. The final mixing step is the MurmurHash3 finalizer. */
 function hashText(text: string, seed: number): number {
   let hash = (seed ^ 0x9e3779b9) >>> 0;
   for (let position = 0; position < text.length; position++) {
@@ -26,16 +29,18 @@ function hashText(text: string, seed: number): number {
   return (hash ^ (hash >>> 16)) >>> 0;
 }
 
-/** A seeded generator: the same seed gives the same numbers on every runtime. */
+/**
+ * A seeded pseudorandom number generator. The same seed gives the same numbers on every runtime.
+ */
 export class Prng implements Random {
-  /** The seed as text; it names a run and replays it. */
+  /** The seed as a string. It identifies a run, and you can use it to replay that run. */
   readonly seed: string;
   #a: number;
   #b: number;
   #c: number;
   #counter = 1;
 
-  /** Creates a generator from a number or any text. */
+  /** Creates a generator from a numeric or string seed. */
   constructor(seed: number | string) {
     this.seed = String(seed);
     this.#a = hashText(this.seed, 1);
@@ -44,12 +49,15 @@ export class Prng implements Random {
     for (let round = 0; round < WARM_UP_ROUNDS; round++) this.uint32();
   }
 
-  /** An independent stream, named by `label`; the same label gives the same stream again. */
+  /**
+   * Returns an independent generator derived from the seed and `label`. The same label always gives
+   * the same sequence.
+   */
   fork(label: string): Prng {
     return new Prng(`${this.seed}/${label}`);
   }
 
-  /** A uniform integer from 0 to 2^32 − 1. */
+  /** Returns a uniformly distributed integer from 0 to 2^32 − 1. */
   uint32(): number {
     const result = (this.#a + this.#b + this.#counter) | 0;
     this.#counter = (this.#counter + 1) | 0;
@@ -59,12 +67,12 @@ export class Prng implements Random {
     return result >>> 0;
   }
 
-  /** A multiple of 2^-32 from 0 up to, but not, 1. */
+  /** Returns a number from 0 (inclusive) to 1 (exclusive), in steps of 2^-32. */
   fraction(): number {
     return this.uint32() / TWO_TO_32;
   }
 
-  /** A uniform integer from `min` to `max`, both included. */
+  /** Returns a uniformly distributed integer from `min` to `max`, both inclusive. */
   range(min: number, max: number): number {
     const span = max - min + 1;
     assert(Number.isSafeInteger(min) && Number.isSafeInteger(max), () => `range ${min} to ${max}`);
@@ -72,19 +80,19 @@ export class Prng implements Random {
     return min + Math.floor(this.uint32() * span / TWO_TO_32);
   }
 
-  /** True with the given probability, from 0 (never) to 1 (always). */
+  /** Returns true with the given probability, from 0 (never) to 1 (always). */
   chance(probability: number): boolean {
     assert(probability >= 0 && probability <= 1, () => `probability ${probability} is from 0 to 1`);
     return this.uint32() < probability * TWO_TO_32;
   }
 
-  /** One of `choices`, which must not be empty. */
+  /** Returns a random element of `choices`, which must not be empty. */
   pick<Choice>(choices: readonly Choice[]): Choice {
     assert(choices.length > 0, "pick needs a choice, got none");
     return choices[this.range(0, choices.length - 1)] as Choice;
   }
 
-  /** Puts `items` into a random order, in place, and returns them. */
+  /** Shuffles `items` in place and returns the same array. */
   shuffle<Item>(items: Item[]): Item[] {
     for (let last = items.length - 1; last > 0; last--) {
       const other = this.range(0, last);

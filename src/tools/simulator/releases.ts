@@ -1,5 +1,6 @@
 /**
- * The releases of an application's state machine that a simulated cluster goes through.
+ * The releases of an application's state machine that are deployed, one after another, to a
+ * simulated cluster.
  *
  * @module
  */
@@ -12,18 +13,21 @@ import { describeVersions } from "../../core/state_machine/versioned_state_machi
 import type { MachineVersion, MachineVersions } from "../../base/types.ts";
 import { MACHINE_METHODS } from "./machine_checks.ts";
 
-/** One release. */
+/** One release of the state machine code, with the range of versions that it supports. */
 export class Release implements MachineVersions {
-  /** What messages call it: the option that it comes from. */
+  /**
+   * The name used in messages. It is the option that supplied the release, such as
+   * `earlierReleases[0]`.
+   */
   readonly name: string;
   readonly create: () => StateMachine;
   readonly oldest: MachineVersion;
   readonly newest: MachineVersion;
-  /** A machine that applies nothing: it is asked about commands. */
+  /** A state machine instance that is used only to inspect commands. It never applies an entry. */
   readonly #machine: ToldMachine;
   readonly #inForce: VersionInForce;
 
-  /** Makes one machine, to learn what it has. */
+  /** Creates one state machine instance to find out which versions the release supports. */
   constructor(name: string, create: () => StateMachine) {
     if (typeof create !== "function") {
       throw invalid(name, create, "a function that creates a state machine");
@@ -37,12 +41,14 @@ export class Release implements MachineVersions {
     this.newest = this.#inForce.versions.newest;
   }
 
-  /** The version that it says a command needs. */
+  /** Returns the state machine version that `command` requires, according to this release. */
   neededBy(command: Uint8Array): MachineVersion {
     return this.#inForce.neededBy(command);
   }
 
-  /** Whether it keeps a command out of the log where it leads. */
+  /**
+   * True if a leader that runs this release rejects `command` instead of appending it to the log.
+   */
   refuses(command: Uint8Array): boolean {
     if (this.neededBy(command) > this.newest) return true;
     const told = this.#inForce.isTold ? [{ version: this.newest }] : [];
@@ -55,9 +61,10 @@ export class Release implements MachineVersions {
 }
 
 /**
- * All releases, oldest first.
+ * Returns all releases, oldest first.
  *
- * @throws {InvalidRequestError} If one cannot follow the one before it in any cluster.
+ * @throws {InvalidRequestError} If a release does not support the newest version of the previous
+ *   release, and so can never be deployed after it.
  */
 export function releasesOf(
   { createMachine, earlierReleases = [] }: {

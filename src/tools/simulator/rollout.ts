@@ -1,10 +1,17 @@
 /**
- * The operator who takes a simulated cluster through the releases of its state machine, node by
- * node, whatever else goes wrong meanwhile: straight up; with the version held, and then back or
- * on; or back from half of the way. Now and then a node gets a release that the cluster has left
- * behind, or one without rules that are still needed: it is refused, and gets the right one.
+ * A simulated operator that deploys the releases of a state machine node by node, while faults are
+ * being injected. For each release, the operator picks from these scenarios at random:
  *
- * No version may be raised that a member has not agreed to, and each must be in the end.
+ * - Upgrade directly.
+ * - Deploy with `holdVersion`, and then either roll back or complete the upgrade.
+ * - Deploy to some of the nodes without a hold, and then roll back.
+ *
+ * Sometimes the operator deploys a wrong release to one node: a release that is too old for the
+ * cluster, or one that has dropped a version that is still needed. The node is expected to refuse
+ * to run, and then gets the correct release.
+ *
+ * Two properties are checked. The leader must not upgrade to a version unless every server has
+ * agreed to it. Every version upgrade must eventually happen.
  *
  * @module
  */
@@ -18,46 +25,57 @@ import type { Prng } from "./prng.ts";
 import type { Release } from "./releases.ts";
 import { isRefusing, type SimulatedNode } from "./cluster/simulated_cluster.ts";
 
-/** How often the operator looks at what is waited for, in milliseconds. */
+/** How often the operator polls a condition that it is waiting for. */
 const LOOK_EVERY_MS = 100;
 
-/** The longest pauses between two nodes, of which a seed has one. */
+/** Choices for the maximum pause between deploying to two nodes. Each seed picks one value. */
 const PAUSES_MS = [20, 200, 600];
 
-/** How long a release runs at most before the next step, in milliseconds. */
+/** The maximum time that a release runs before the next step of the rollout. */
 const STAY_MS_MAX = 1_500;
 
-/** What a node is started with. */
+/** The release and the flags that a node is started with. */
 export interface Program {
   readonly release: Release;
   readonly holdVersion: boolean;
-  /** It may lack a version of the cluster. */
+  /**
+   * True if the release may lack a version that the cluster needs, so the node may refuse to run.
+   */
   readonly isRisky: boolean;
 }
 
-/** One start of a node. */
+/** A record of one start of a node. */
 interface Start {
   readonly program: Program;
   readonly atMs: number;
 }
 
-/** Steps, and between them the milliseconds to wait. */
+/**
+ * A sequence of rollout steps. Each yielded number is the delay before the next step, in
+ * milliseconds.
+ */
 type Steps = Generator<number, void>;
 
 export class Rollout {
-  /** What the operator is at; null once the last release runs everywhere, with its version. */
+  /**
+   * A description of the current step, for failure messages. Null after the last release runs on
+   * every node and its version is active.
+   */
   unfinished: string | null = "the first release is deployed";
   readonly #scene: SubjectScene;
   readonly #count: (what: string) => void;
   readonly #prng: Prng;
   readonly #pauseMs: number;
-  /** What each node gets at its next start. */
+  /** The release and flags that each node will use at its next start. */
   readonly #programs = new Map<NodeId, Program>();
   readonly #starts = new Map<NodeId, Start[]>();
-  /** The configurations that were looked at, by index and term. */
+  /** The version upgrade entries that were already checked, keyed by index and term. */
   readonly #seen = new Set<string>();
 
-  /** Begins with the first release on every node; `count` is told what happens. */
+  /**
+   * Assigns the first release to every node and schedules the rollout. `count` is called with the
+   * name of each rollout event, for statistics.
+   */
   constructor(
     scene: SubjectScene,
     { releases, count }: {
@@ -82,19 +100,22 @@ export class Rollout {
     scene.world.scheduler.schedule(go, 0);
   }
 
-  /** A node starts: with this. */
+  /** Records that a node is starting, and returns the release and flags that it must use. */
   start(id: NodeId): Program {
     const program = this.#programs.get(id)!;
     this.#starts.get(id)!.push({ program, atMs: this.#scene.world.scheduler.nowMs });
     return program;
   }
 
-  /** What a node was last started with. */
+  /** Returns the release and flags of the node's most recent start. */
   programAt(id: NodeId): Program | undefined {
     return this.#starts.get(id)!.at(-1)?.program;
   }
 
-  /** Whether a node has stopped as it was given a release that may not fit, and does not. */
+  /**
+   * True if `error` is expected, because the node was deliberately given a release that lacks a
+   * required version.
+   */
   explains(id: NodeId, error: Error): boolean {
     const isRefused = this.programAt(id)?.isRisky === true &&
       hasReasonCode(error, "machine_version_missing");
@@ -126,7 +147,11 @@ export class Rollout {
     this.unfinished = null;
   }
 
-  /** Without a hold the way back is open until the last member has the release: who knows when? */
+  /**
+   * Deploys `next` and then rolls back to `before`. Without a hold, a rollback is possible only
+   * until the last member has the new release. The operator cannot know when that happens, so the
+   * rollback may be refused.
+   */
   *#tryAndUndo(before: Release, next: Release): Steps {
     const prng = this.#prng;
     const holdVersion = prng.chance(0.7);
@@ -139,20 +164,25 @@ export class Rollout {
     this.#count(holdVersion ? "held_and_back" : "back_without_hold");
   }
 
-  /** One node has the wrong release for a while: if any is out of the cluster, that one. */
+  /**
+   * Runs the wrong release on one node for a while. Prefers a node that was removed from the
+   * cluster.
+   */
   *#mistake(what: string, release: Release): Steps {
     const { nodes } = this.#scene.cluster;
     const node = nodes.find(({ removed }) => removed) ?? this.#prng.pick(nodes);
     const right = this.#programs.get(node.id)!;
     this.#count(what);
-    // One that is taken after all must not close the way back.
+    // The node may accept the wrong release. Hold the version so that a rollback stays possible.
     const holdVersion = release.newest > right.release.newest;
     yield* this.#deploy({ release, holdVersion, isRisky: true }, [node]);
     yield this.#prng.range(0, STAY_MS_MAX);
     yield* this.#deploy(right, [node]);
   }
 
-  /** A node that is down gets the program when it comes back. */
+  /**
+   * Restarts `nodes` one at a time with `program`. A node that is down gets it at its next start.
+   */
   *#deploy(program: Program, nodes = this.#scene.cluster.nodes): Steps {
     const { cluster, timeline } = this.#scene;
     const prng = this.#prng;
@@ -179,7 +209,8 @@ export class Rollout {
       const status = leader?.running?.status();
       const waits = status?.machine?.waits.map(({ id, reason }) => ` (node ${id}: ${reason})`);
       this.unfinished = `version ${version} is not active${waits?.join("") ?? ""}`;
-      // An only member that throws stops as soon as it leads.
+      // In a single-node cluster whose state machine throws, the node stops as soon as it becomes
+      // leader. So read the version from its log instead of waiting for a leader.
       const alone = cluster.nodes.length === 1 ? cluster.nodes[0]!.watch.configuration : null;
       if (alone !== null && machineVersionOf(alone) >= version) return;
       if (status === undefined || status.configurationIndex > status.commitIndex) continue;
@@ -188,7 +219,10 @@ export class Rollout {
     }
   }
 
-  /** Waits until no node says that it needs a version before this one, and helps by snapshots. */
+  /**
+   * Waits until no node needs a version older than `version`. Triggers snapshots, so that nodes do
+   * not have to replay old entries.
+   */
   *#awaitUnneeded(version: MachineVersion): Steps {
     const ready = new Set<string>();
     for (;; yield LOOK_EVERY_MS) {
@@ -199,20 +233,26 @@ export class Rollout {
       if (needing.length === 0) return;
       const node = this.#prng.pick(needing);
       this.unfinished = `node ${node.id} still needs a version before ${version}`;
-      // What fails is tried again.
+      // Ignore a failed snapshot, because the loop retries.
       node.running?.raft.triggerSnapshot().catch(() => {});
       this.#replaceGone();
     }
   }
 
-  /** A member whose data have rotted is gone for good: it is removed, and joins anew. */
+  /**
+   * Replaces a member that cannot start because its data is corrupt. The member is removed and then
+   * joins again.
+   */
   #replaceGone(): void {
     const { cluster } = this.#scene;
     const node = cluster.nodes.find((one) => isRefusing(one) && !one.lost);
     if (node !== undefined && cluster.members.replace(node.id)) this.#count("members_replaced");
   }
 
-  /** The first node that has an entry is the leader that made it. */
+  /**
+   * Checks that every server has agreed to a newly appended version upgrade. Each entry is checked
+   * only on the first node that appends it, which is the leader that created it.
+   */
   #checkRaises(node: SimulatedNode): void {
     const [before, latest] = node.watch.configurations.slice(-2);
     if (before === undefined || latest === undefined) return;
@@ -223,7 +263,8 @@ export class Rollout {
     this.#seen.add(key);
     this.#count(this.#scene.isCalm() ? "raises_after_faults" : "raises_amid_faults");
     this.#scene.timeline.add(`node ${node.id} upgrades the version to ${version}`);
-    // It may go by what a member said that has been started anew since.
+    // The leader may rely on a report that a member sent before restarting. So accept every release
+    // that the member has run since the leader's last start.
     const sinceMs = this.#starts.get(node.id)!.at(-1)!.atMs;
     for (const { id } of allServers(latest.configuration)) {
       const starts = this.#starts.get(id)!;
@@ -240,7 +281,9 @@ function programOf(release: Release): Program {
   return { release, holdVersion: false, isRisky: false };
 }
 
-/** The last version that a program agrees to. */
+/**
+ * Returns the highest version that a node with this release and these flags agrees to upgrade to.
+ */
 function agreedBy({ release, holdVersion }: Program): MachineVersion {
   return holdVersion ? release.oldest : release.newest;
 }

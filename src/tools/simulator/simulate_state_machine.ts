@@ -1,6 +1,6 @@
 /**
- * The trial of a state machine of your own in whole clusters on virtual time, with crashes,
- * partitions and failing disks, each cluster from one seed.
+ * Tests an application's state machine in simulated clusters, with crashes, network partitions and
+ * disk failures. Each cluster runs on virtual time and is determined by one seed.
  *
  * @module
  */
@@ -21,83 +21,94 @@ const DURATION_MS_DEFAULT = 10_000;
 const CLIENTS_DEFAULT = 3;
 const SHRINK_RUNS_MAX = 20;
 
-/** What {@linkcode simulateStateMachine} is given: the same as `stateMachineContract`, and more. */
+/**
+ * Options for {@linkcode simulateStateMachine}. They extend the options of `stateMachineContract`.
+ */
 export interface StateMachineSimulationOptions<Machine extends StateMachine = StateMachine> {
-  /** Makes a machine in its first state. */
+  /** Creates a state machine in its initial state. */
   readonly createMachine: () => Machine;
   /**
-   * Makes the machines of the releases before that of `createMachine`, oldest first. Each cluster
-   * begins with the first and gets the others node by node, amid the faults: straight up, with the
-   * version held and then back or on, and without older rules once no member needs them.
+   * Factories for the releases that came before `createMachine`, oldest first. Each cluster starts
+   * with the first release. The later releases are deployed node by node while faults are injected.
+   * The scenarios include a direct upgrade, an upgrade with a version hold that is then rolled back
+   * or completed, and dropping old versions after no member needs them.
    */
   readonly earlierReleases?: readonly (() => StateMachine)[];
   /**
-   * The new release mends a throw: where an earlier one throws at an entry, its node is stuck until
-   * it gets one that does not. Every throw is a fault unless given.
+   * Set this to true if the new release fixes an exception in an earlier release. An earlier
+   * release may then throw at an entry, and its node stays stuck until it gets a release that does
+   * not throw. Default: false, so every exception fails the simulation.
    */
   readonly mendsThrows?: boolean;
   /**
-   * Makes a command that a client may send, by what it draws from `prng` and nothing else. One that
-   * needs a later version is sent before its time too: by the `client` of a node whose release has
-   * that version, and from outside where the earlier releases refuse it.
+   * Creates a command for a client to send. Use `prng` as the only source of variation.
+   *
+   * A command that requires a later version is also sent before that version is active. It is sent
+   * through the `client` of a node whose release supports the version. If the earlier releases
+   * reject the command, it is also sent by external clients.
    */
   readonly createCommand: (prng: Prng) => Uint8Array;
-  /** Queries whose answers together show the state. */
+  /** Queries whose results together reveal the state. They are used to compare the nodes. */
   readonly queries: readonly Uint8Array[];
   /**
-   * Throws where a state may not be as it is: an invariant. Called with the machines of
-   * `createMachine` at all nodes, after each entry and each snapshot that they restore.
+   * Checks your invariants, and throws if the state violates one. It is called on every node that
+   * runs the `createMachine` release, after each applied entry and each restored snapshot.
    */
   readonly check?: (machine: Machine) => void;
   /**
-   * Makes what says how the answers have to be: another machine that does the same in a way that is
-   * easily seen to be right. Unless given it is a machine that is never crashed, of the earliest
-   * release that has the version in force.
+   * Creates the reference model that defines the expected results. This is a second implementation,
+   * simple enough to be obviously correct. Default: an instance of your state machine that never
+   * crashes, from the earliest release that supports the active version.
    */
   readonly createModel?: () => ModelMachine;
-  /** The first seed, 1 unless given: everything that happens follows from it. */
+  /** The first seed. A seed determines everything that happens in its run. Default: 1. */
   readonly seed?: number;
-  /** How many seeds are run, one after the other; 10 unless given. */
+  /** The number of consecutive seeds to run. Default: 10. */
   readonly seeds?: number;
   /**
-   * The virtual milliseconds with clients and faults in each run; unless given 10,000, and that for
-   * each of `earlierReleases` where there are several. What is left to deploy then meets no faults.
+   * How long clients and faults are active in each run, in virtual milliseconds. Releases that are
+   * not deployed by then are deployed without faults. Default: 10,000, multiplied by the number of
+   * `earlierReleases` if there are several.
    */
   readonly durationMs?: number;
-  /** How many nodes a cluster has; drawn from the seed unless given. */
+  /** The number of nodes in each cluster. Default: chosen by the seed. */
   readonly nodeCount?: number;
-  /** How many clients send commands; 3 unless given. */
+  /** The number of clients that send commands. Default: 3. */
   readonly clientCount?: number;
-  /** The kinds of faults that may happen, of `faultKinds`; drawn from the seed unless given. */
+  /** The kinds of faults to inject, from `faultKinds`. Default: chosen by the seed. */
   readonly kinds?: readonly FaultKind[];
-  /** The numbers of the faults that happen, as a failure names them; all unless given. */
+  /**
+   * Injects only the faults with these sequence numbers. A failure message lists the numbers that
+   * reproduce it. Default: all faults.
+   */
   readonly faults?: readonly number[];
 }
 
-/** What was tried. */
+/** Statistics of a successful {@linkcode simulateStateMachine} call. */
 export interface StateMachineSimulationReport {
-  /** How many clusters. */
+  /** The number of seeds that were run. Each seed is one cluster. */
   readonly seeds: number;
-  /** How many commands and queries clients sent. */
+  /** The number of commands and queries that clients sent. */
   readonly operations: number;
-  /** How often each kind of fault happened. */
+  /** The number of injected faults, by kind. */
   readonly faults: Readonly<Record<string, number>>;
   /**
-   * With `earlierReleases`: how often each thing happened on the way through them, such as
-   * `straight_up`, `held_and_back`, `held_and_released`, `back_too_late` and `rules_deleted`.
+   * How often each rollout event occurred, such as `straight_up` (direct upgrade), `held_and_back`
+   * (hold, then rollback), `held_and_released` (hold, then upgrade), `back_too_late` (rollback
+   * after the upgrade) and `rules_deleted` (old version dropped). Present only with
+   * `earlierReleases`.
    */
   readonly rollouts?: Readonly<Record<string, number>>;
 }
 
 /**
- * Runs clusters whose nodes have your state machine, while clients send commands and things go
- * wrong. Every node must answer each command, and then the queries, as a machine does that applies
- * the whole log and never crashes.
+ * Runs your state machine in simulated clusters, while clients send commands and faults are
+ * injected. After each command, every node must return the same command result and query results as
+ * a state machine that applies the whole log and never crashes.
  *
- * @throws {StateMachineSimulationError} With the first seed that shows a fault, what happened, and
- * the options that repeat the smallest such run.
- * @throws {InvalidRequestError} Where an option cannot be meant.
- *
+ * @throws {StateMachineSimulationError} If a seed fails. The error contains the first failing seed,
+ *   a timeline, and the options that reproduce the smallest failing run.
+ * @throws {InvalidRequestError} If an option is invalid.
  * @example
  * ```ts
  * import { KeyValueStore } from "raft";
@@ -146,7 +157,7 @@ export async function simulateStateMachine<Machine extends StateMachine>(
       hooks: { subject, drain },
       shrinkRunsMax: faults === undefined ? SHRINK_RUNS_MAX : 0,
     });
-    // Nothing stops a run early here.
+    // The outcome is null only if a hook stops the run, and no such hook is set here.
     const { failure, result } = outcome!;
     if (failure !== null) throw new StateMachineSimulationError(failure);
     results.push(result);
@@ -156,14 +167,17 @@ export async function simulateStateMachine<Machine extends StateMachine>(
   return releases.length === 1 ? report : { ...report, rollouts };
 }
 
-/** A state machine did something in a simulated cluster that it may not. */
+/** Thrown if a state machine behaved incorrectly in a simulated cluster. */
 export class StateMachineSimulationError extends Error {
   /** The class name, stable under minification. */
   override readonly name = "StateMachineSimulationError";
-  /** The options that repeat the run, beside those that say what the machine is. */
+  /**
+   * The options that reproduce the run. Pass them together with the options that define your state
+   * machine.
+   */
   readonly replay: SimulationOptions & { readonly seeds: 1 };
 
-  /** Creates the error of what a run showed. */
+  /** Creates the error from the failure of a simulation run. */
   constructor({ violation, fields }: SimulationFailure) {
     const { seed, ...others } = fields.options;
     const replay = { seed, seeds: 1, ...others } as const;

@@ -1,7 +1,8 @@
 /**
- * One run of a simulated cluster from one seed: nodes, clients and faults together, then the faults
- * end and everything must come to rest, with every property of the paper's Figure 3, the durability
- * of every acknowledged write and the linearizability of what clients saw.
+ * Runs one simulated cluster from one seed. First, nodes and clients run while faults are injected.
+ * Then the faults stop, and the cluster must settle. The run checks the safety properties in Figure
+ * 3 of the Raft paper, the durability of every acknowledged write, and the linearizability of the
+ * client history.
  *
  * @module
  */
@@ -30,23 +31,32 @@ import {
 import { SimulatedCrashError } from "./world/simulated_process.ts";
 import { SimulatedWorld } from "./world/simulated_runtime.ts";
 
-/** How much virtual time passes between two breaths. */
+/**
+ * The virtual time between two calls of the `breathe` hook, which yields to the real event loop.
+ */
 const SLICE_MS = 2_000;
 
-/** A cluster without faults must do a write within so many election timeouts, */
+/**
+ * After the faults end, a write must succeed within this many election timeouts, plus
+ * `RECONNECT_MS_MAX`.
+ */
 const SERVE_ELECTION_TIMEOUTS_MAX = 20;
-/** and what dials anew and what TCP sends again: neither goes by the election timeout. */
+/**
+ * Extra time for reconnects and TCP retransmissions, which do not scale with the election timeout.
+ */
 const RECONNECT_MS_MAX = 4_000;
-/** How long a cluster without faults may take until every node has applied everything. */
+/** The time limit for every node to apply all entries after the faults end. */
 const REST_MS_MAX = 60_000;
-/** How long the rest of a change of releases may take then: a failed snapshot costs a minute. */
+/**
+ * The time limit for completing a release rollout after the faults end. It is long because each
+ * failed snapshot causes a delay of one minute.
+ */
 const FINISH_MS_MAX = 300_000;
 
 /**
- * Runs one seed.
+ * Simulates a cluster with clients and faults for one seed, and returns a report of the run.
  *
- * @throws {InvalidRequestError} Where an option cannot be meant.
- *
+ * @throws {InvalidRequestError} If an option is invalid.
  * @example
  * ```ts
  * import { simulate } from "raft/testing";
@@ -64,7 +74,7 @@ export async function simulate(
   return await new Simulation(options, hooks).run();
 }
 
-/** Refuses what would have a run try less than it was asked for, or never end. */
+/** Rejects options that would make a run test less than requested, or never end. */
 function checkSimulationOptions(options: SimulationOptions): void {
   const { durationMs, nodeCount = 1, clientCount = 1, kinds = [] } = options;
   checkNumber("durationMs", durationMs, { min: 0 });
@@ -79,7 +89,6 @@ function checkSimulationOptions(options: SimulationOptions): void {
   );
 }
 
-/** One run. */
 class Simulation {
   readonly #options: SimulationOptions;
   readonly #hooks: SimulationHooks;
@@ -91,7 +100,7 @@ class Simulation {
   readonly #faults: SimulatedFaults;
   readonly #unfinished: () => string | null;
   #servedAtMs: number | null = null;
-  /** The node that was destroyed in the end. */
+  /** The node that was destroyed at the end of a run with a witness, or null. */
   #destroyed: SimulatedNode | null = null;
 
   constructor(options: SimulationOptions, hooks: SimulationHooks) {
@@ -112,7 +121,7 @@ class Simulation {
     const subject = hooks.subject?.((error) => this.#found(error)) ??
       (plan.parties === null ? undefined : keyValueParties({ ...plan.parties, clocksAgree }));
     const own = subject === undefined ? {} : { ...subject, mustAgree: true };
-    // Only the key-value store answers etcd's API.
+    // Only the key-value store serves the etcd API.
     const answersEtcd = hooks.subject === undefined && (plan.parties?.etcdWatcherCount ?? 0) > 0;
     const cluster = new SimulatedCluster({
       ...plan,
@@ -176,7 +185,10 @@ class Simulation {
     if (!(error instanceof SimulatedCrashError)) this.#cluster.defects.push(error);
   }
 
-  /** Lets time pass until something is found, or as said. */
+  /**
+   * Advances virtual time until `end.untilMs`, or until `end.until` returns true. Throws the first
+   * defect that is detected.
+   */
   async #pass(end: { readonly untilMs: number; readonly until: () => boolean }): Promise<void> {
     const { scheduler } = this.#world;
     const { defects } = this.#cluster;
@@ -190,7 +202,10 @@ class Simulation {
     }
   }
 
-  /** Clients go on while the subject does what is left. */
+  /**
+   * Keeps the clients running until the subject under test has completed its remaining work, such
+   * as a release rollout.
+   */
   async #finish(): Promise<void> {
     const untilMs = this.#world.scheduler.nowMs + FINISH_MS_MAX;
     await this.#pass({ untilMs, until: () => this.#unfinished() === null });
@@ -202,13 +217,14 @@ class Simulation {
   }
 
   /**
-   * One node is destroyed with its disk, and the others must go on with all that was acknowledged.
-   * In some runs that is just as servers come back that have missed a write.
+   * Destroys one node and its disk. The other nodes must stay available and keep every acknowledged
+   * write. In some runs, this happens just as servers that have missed a write are restarting.
    */
   async #destroyOne(): Promise<void> {
     const cluster = this.#cluster;
     const prng = this.#world.prng.fork("destruction");
-    // Those whose data have rotted may be gone at any time: the cluster bears no loss besides.
+    // A node with corrupt data can fail at any time, and the cluster cannot tolerate a second loss.
+    // If there is such a node, destroy it and take no other server offline.
     const rotten = cluster.nodes.filter(({ rot }) => rot !== null);
     const mayMiss = rotten.length === 0 && !cluster.mayBeOnlyCopy(cluster.servers[0]!);
     const missed = mayMiss && prng.chance(0.5) ? drawMissed(cluster, prng) : [];
@@ -230,7 +246,10 @@ class Simulation {
     this.#check();
   }
 
-  /** A write must be done soon after what has just happened; returns when it was. */
+  /**
+   * Checks that a write succeeds within the time limit, and returns the virtual time of that write.
+   * `what` describes the preceding event for the error message.
+   */
   async #serve(what: string): Promise<number> {
     const fromMs = this.#world.scheduler.nowMs;
     let servedAtMs: number | null = null;
@@ -249,7 +268,10 @@ class Simulation {
     );
   }
 
-  /** Every node must catch up, and who has lost everything must vote again. */
+  /**
+   * Waits for the cluster to settle. Every node must catch up, and a node that lost its data must
+   * become a voter again.
+   */
   async #rest(what: string, fromMs: number): Promise<void> {
     const atRest = () =>
       this.#clients.idle && this.#cluster.leader !== null && isCaughtUp(this.#nodesAtRest()) &&
@@ -263,7 +285,10 @@ class Simulation {
     );
   }
 
-  /** Where all nodes are there, all must have their votes, and a witness must store nothing. */
+  /**
+   * True if the witness stores no entries and every node is a voter. Also true if there is no
+   * witness, or if a node is permanently down.
+   */
   #isWitnessAtRest(): boolean {
     const { witness, nodes } = this.#cluster;
     if (witness === null || this.#destroyed !== null || nodes.some(isRefusing)) return true;
@@ -278,7 +303,10 @@ class Simulation {
     this.#cluster.checkers.checkAtRest(this.#cluster.logs(this.#nodesAtRest()));
   }
 
-  /** All servers but those that are destroyed, or whose data have rotted and are not mended. */
+  /**
+   * Returns the servers that must catch up. Excludes the destroyed server, and servers that are
+   * down with corrupt data and are not being repaired.
+   */
   #nodesAtRest(): SimulatedNode[] {
     return this.#cluster.servers.filter((node) =>
       node !== this.#destroyed && (node.lost || !isRefusing(node))

@@ -1,7 +1,9 @@
 /**
- * The plan of one seed: how large the cluster, how quick its timers, how much goes wrong and of
- * which kinds, and what the clients do. Each seed enables some kinds only (swarm testing, Groce et
- * al. 2012): where everything may happen, what one kind finds is often undone by another.
+ * Derives the plan of a run from its seed: the cluster size, the timeouts, the kinds and frequency
+ * of faults, and the client workload.
+ *
+ * Each seed enables only some kinds of faults and operations (swarm testing, Groce et al. 2012). If
+ * all kinds are enabled together, one kind often hides a bug that another kind would expose.
  *
  * @module
  */
@@ -9,7 +11,7 @@ import { type FaultKind, faultKinds, witnessFaultKinds } from "./faults/fault_ta
 import type { FaultPlan } from "./faults/simulated_faults.ts";
 import { Prng } from "./prng.ts";
 
-/** What clients may do besides put and get. */
+/** Optional client behaviors, in addition to put and get. */
 export const workloadFeatures = [
   "conditional_puts",
   "deletes",
@@ -26,67 +28,87 @@ export const workloadFeatures = [
 /** One of {@linkcode workloadFeatures}. */
 export type WorkloadFeature = (typeof workloadFeatures)[number];
 
-/** How clients work. */
+/** The workload of the clients that read and write keys. */
 export interface WorkloadPlan {
   readonly clientCount: number;
   readonly features: readonly WorkloadFeature[];
   readonly keyCount: number;
-  /** The longest pause between two operations of a client, in milliseconds. */
+  /** The maximum pause between two operations of a client, in milliseconds. */
   readonly pauseMs: number;
-  /** Whether some reads ask for a lease. */
+  /** True if some reads are lease reads. */
   readonly leaseReads: boolean;
-  /** How long a client waits for an answer. */
+  /** How long a client waits for a response, in milliseconds. */
   readonly timeoutMs: number;
 }
 
-/** Clients that work besides those, in some runs. */
+/** Additional clients that some runs have: watchers, transaction clients and lock holders. */
 export interface PartyPlan {
-  /** How many watch keys. */
+  /** The number of clients that watch keys. */
   readonly watcherCount: number;
-  /** How many do so as clients of etcd's API. */
+  /** The number of clients that watch keys through the etcd API. */
   readonly etcdWatcherCount: number;
-  /** How many change several keys at once, and read what was. */
+  /** The number of clients that run multi-key transactions and read earlier revisions. */
   readonly transactionCount: number;
-  /** How many take locks. */
+  /** The number of clients that acquire locks. */
   readonly holderCount: number;
-  /** How many changes they have the nodes keep; null for as many as those do by themselves. */
+  /**
+   * The history retention that the clients set, as a number of changes. Null means the nodes'
+   * default.
+   */
   readonly historyMax: number | null;
-  /** The quota that they set and lift again, in bytes; null where they never do. */
+  /**
+   * The quota that the clients set and later remove, in bytes. Null means that they never set a
+   * quota.
+   */
   readonly quotaBytes: number | null;
 }
 
-/** Everything that a seed decides before the run. */
+/** All parameters of a run that are derived from the seed before the run starts. */
 export interface SimulationPlan {
   readonly nodeCount: number;
-  /** The last node is a witness; left out where none is. */
+  /** True if the last node is a witness. Absent if the cluster has no witness. */
   readonly witness?: true;
-  /** Its room, where that is so small that it is used up. */
+  /**
+   * The witness's capacity for log entries. Set only in runs that make it small enough to fill up.
+   */
   readonly witnessStoreBytes?: number;
   readonly heartbeatMs: number;
   readonly electionTimeoutMs: number;
   readonly segmentBytes: number;
   readonly appendBytesMax: number;
-  /** With one byte only the last batch is in memory: what else is sent comes from the disk. */
+  /**
+   * The size of the in-memory cache of recent log entries. With 1 byte, only the last batch is
+   * cached, and older entries are read from disk for replication.
+   */
   readonly tailCacheBytesMax: number;
-  /** With few of them, entries often go on the second connection to a peer. */
+  /**
+   * The number of bytes in flight to a peer above which entries use a second connection. Small
+   * values exercise that connection often.
+   */
   readonly unreceivedBytesMax: number;
-  /** Nodes take a snapshot each time that they have applied so many entries. */
+  /** The number of applied entries between two snapshots. */
   readonly snapshotEvery: number;
   readonly trailingEntries: number;
-  /** Lease reads are on, and clients use them: then clocks drift within what those bear. */
+  /**
+   * True if lease reads are enabled and clients use them. Clock drift then stays within the bound
+   * that lease reads tolerate.
+   */
   readonly leaseReads: boolean;
-  /** How often a node starts as an older program: 0 in most runs. */
+  /** The probability that a node starts with an older binary. It is 0 in most runs. */
   readonly olderChance: number;
-  /** When somebody upgrades those that are left, in milliseconds; null where nobody does. */
+  /**
+   * The virtual time at which the remaining older binaries are upgraded, in milliseconds. Null
+   * means that a node is upgraded only when the cluster's format requires it.
+   */
   readonly upgradeAtMs: number | null;
   readonly intensity: Intensity;
   readonly faults: FaultPlan;
   readonly workload: WorkloadPlan;
-  /** Null in most runs. */
+  /** The additional clients, or null in most runs. */
   readonly parties: PartyPlan | null;
 }
 
-/** How much goes wrong. */
+/** A level that sets how often faults occur and how long they last. */
 export type Intensity = keyof typeof intensities;
 
 const intensities = {
@@ -98,23 +120,29 @@ const intensities = {
 
 const KIB = 1024;
 
-/** Heartbeat and election timeout, in milliseconds: a calm cluster does little but heartbeats. */
+/**
+ * Pairs of heartbeat interval and election timeout, in milliseconds. In a cluster with few faults,
+ * most simulated events are heartbeats.
+ */
 const TIMINGS = [[30, 200], [50, 300], [75, 500], [100, 600], [100, 1_000]] as const;
 
-/** Odd clusters are what people run; even ones have quorums of their own. */
+/**
+ * Most runs use an odd size, as production clusters do. Even sizes are included because their
+ * quorums behave differently.
+ */
 const NODE_COUNTS = [1, 2, 3, 3, 3, 3, 3, 4, 5, 5, 5, 6, 7];
 
 /**
- * Few clients with time to think, and now and then a crowd. Faults find things, in as many seeds as
- * can be run; operations are there to see what the faults did.
+ * Most runs have few clients with long pauses, which keeps runs cheap. Bugs are found by injecting
+ * faults in as many seeds as possible. Client operations only reveal the effects of those faults.
  */
 const CLIENT_COUNTS = [1, 1, 1, 2, 2, 2, 3, 5];
 const PAUSES_MS = [80, 150, 300, 400, 600];
 
-/** How many runs have clients that watch, and those that change several keys at once. */
+/** The fraction of runs that have additional clients (see `PartyPlan`). */
 const PARTIES_CHANCE = 0.3;
 
-/** What may be given in place of what the seed draws. */
+/** Values that replace the random choices of the seed. */
 export interface PlanOverrides {
   readonly witness?: boolean;
   readonly nodeCount?: number;
@@ -122,7 +150,10 @@ export interface PlanOverrides {
   readonly kinds?: readonly FaultKind[];
 }
 
-/** The plan of a seed. Each part has randomness of its own: an override changes nothing else. */
+/**
+ * Returns the plan for a seed. Each part uses its own forked generator, so an override does not
+ * change the other parts.
+ */
 export function drawPlan(seed: number | string, overrides: PlanOverrides = {}): SimulationPlan {
   const prng = new Prng(seed).fork("plan");
   const [heartbeatMs, electionTimeoutMs] = prng.fork("timing").pick(TIMINGS);
@@ -155,11 +186,14 @@ export function drawPlan(seed: number | string, overrides: PlanOverrides = {}): 
   return overrides.witness === true ? withWitness(plan, prng.fork("witness"), overrides) : plan;
 }
 
-/** The same with two or four servers and a witness, at which about a third of the faults aim. */
+/**
+ * Adapts a plan to a cluster of two or four servers and a witness. About a third of the faults
+ * target the witness.
+ */
 function withWitness(plan: SimulationPlan, prng: Prng, overrides: PlanOverrides): SimulationPlan {
   const { kinds } = plan.faults;
   const aimed = drawSubset(prng.fork("kinds"), witnessFaultKinds);
-  // A kind that is named several times happens so much more often.
+  // Fault kinds are picked uniformly from the list, so repeating a kind makes it more frequent.
   const often = Array.from(
     { length: Math.max(aimed.length, Math.round(kinds.length / 2)) },
     (_, at) => aimed[at % aimed.length]!,
@@ -170,7 +204,7 @@ function withWitness(plan: SimulationPlan, prng: Prng, overrides: PlanOverrides)
     witness: true,
     ...(witnessStoreBytes === null ? {} : { witnessStoreBytes }),
     nodeCount: overrides.nodeCount ?? prng.fork("nodes").pick([3, 3, 5]),
-    // It cannot join before.
+    // The witness cannot join until all older binaries are upgraded.
     upgradeAtMs: 2_000,
     faults: { ...plan.faults, kinds: overrides.kinds ?? [...kinds, ...often] },
   };
@@ -203,7 +237,10 @@ function drawParties(prng: Prng): PartyPlan | null {
   };
 }
 
-/** Some of the choices: a few, half, or most of them, but at least one. */
+/**
+ * Returns a random subset of `choices` with at least one element. The subset is small in some runs
+ * and large in others.
+ */
 function drawSubset<Choice>(prng: Prng, choices: readonly Choice[]): Choice[] {
   const chance = prng.pick([0.15, 0.3, 0.5, 0.8]);
   const chosen = choices.filter(() => prng.chance(chance));

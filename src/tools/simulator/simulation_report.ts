@@ -1,5 +1,5 @@
 /**
- * The options of a run of the simulator, and the report of what it did.
+ * The options, the report and the errors of a simulation run.
  *
  * @module
  */
@@ -12,133 +12,145 @@ import type { FaultKind } from "./faults/fault_table.ts";
 import type { FaultEvent } from "./faults/simulated_faults.ts";
 import type { SimulationPlan } from "./simulation_plan.ts";
 
-/** What a run is made of. What is left out is drawn from the seed. */
+/** Options for one simulation run. Omitted values are chosen by the seed. */
 export interface SimulationOptions {
-  /** Everything that happens follows from it. */
+  /** The seed, which determines everything that happens in the run. */
   readonly seed: number | string;
-  /** Virtual milliseconds with clients and faults. */
+  /** How long clients and faults are active, in virtual milliseconds. */
   readonly durationMs: number;
-  /** How many nodes form the cluster. */
+  /** The number of nodes in the cluster. */
   readonly nodeCount?: number;
   /**
-   * Whether the last node is a witness, beside two or four servers. In the end one of the nodes is
-   * destroyed with its disk, and writes must go on.
+   * If true, the last node is a witness, in addition to two or four servers. At the end of the run,
+   * one node and its disk are destroyed, and writes must still succeed.
    */
   readonly witness?: boolean;
-  /** How many clients write and read. */
+  /** The number of clients that write and read. */
   readonly clientCount?: number;
-  /** The kinds of faults that may happen. */
+  /** The kinds of faults to inject. */
   readonly kinds?: readonly FaultKind[];
-  /** The numbers of the faults that happen; all that the seed has unless given. */
+  /** Injects only the faults with these sequence numbers. Default: all faults of the seed. */
   readonly faults?: readonly number[];
 }
 
-/** What a run is done with. */
+/** Callbacks that customize or observe a simulation run. */
 export interface SimulationHooks {
   /**
-   * Makes what the run is about; the key-value store and its clients unless given.
+   * Creates the state machine and the clients under test. Default: the key-value store and its
+   * clients.
    *
    * @ignore
    */
   readonly subject?: ((found: (error: unknown) => void) => SimulationSubject) | undefined;
-  /** Runs all microtasks that wait, where the engine can: see the scheduler. */
+  /**
+   * Runs all pending microtasks at once, on JavaScript engines that support this. See
+   * `SimulatedScheduler`.
+   */
   readonly drain?: MicrotaskDrain | undefined;
   /**
-   * Takes the transitions of all nodes' cores, in the order in which they happen.
+   * Receives the state transitions of every node's Raft core, in the order in which they happen.
    *
    * @ignore
    */
   readonly tracer?: Tracer | undefined;
   /**
-   * Has the nodes keep black boxes of so many bytes, and takes the scene when the run has passed.
+   * Enables a flight recorder of `bytes` bytes on every node. After a successful run, `take` is
+   * called with the simulated cluster and world.
    *
    * @ignore
    */
   readonly blackBoxes?: { readonly bytes: number; readonly take: (scene: SubjectScene) => void };
-  /** Awaited now and then, so that the real world gets its turn; true ends the run. */
+  /** Awaited periodically, so that the real event loop can run. Resolve to true to stop the run. */
   readonly breathe?: () => Promise<boolean>;
 }
 
-/** What a run did. */
+/** The report of a successful simulation run. */
 export interface SimulationReport {
-  /** What the run followed from. */
+  /** The seed of the run. */
   readonly seed: string;
   /**
-   * What the seed decided before the run.
+   * The parameters that were derived from the seed before the run.
    *
    * @ignore
    */
   readonly plan: SimulationPlan;
-  /** The same for two runs in which the same happened. */
+  /** A hash of all events. Two runs with identical events have the same hash. */
   readonly traceHash: string;
-  /** How much virtual time passed, in milliseconds. */
+  /** The elapsed virtual time, in milliseconds. */
   readonly virtualMs: number;
-  /** How many events there were. */
+  /** The number of events that the scheduler ran. */
   readonly eventCount: number;
-  /** How many operations clients began. */
+  /** The number of operations that clients started. */
   readonly operationCount: number;
-  /** How many of them were answered. */
+  /** The number of operations that received a response. */
   readonly answeredCount: number;
-  /** The last entry of the log in the end. */
+  /** The index of the last log entry at the end of the run. */
   readonly lastIndex: number;
-  /** The term in the end: how many elections there were, and more that came to nothing. */
+  /**
+   * The term of the last log entry. It is roughly the number of elections, including failed ones.
+   */
   readonly lastTerm: number;
-  /** How many times a leader's snapshot replaced the log of a node. */
+  /** The number of times that a node installed a snapshot from the leader in place of its log. */
   readonly installations: number;
-  /** The faults that happened. */
+  /** The faults that were injected. */
   readonly faults: readonly FaultEvent[];
-  /** What happened, a line each. */
+  /** The notable events of the run, in order, with one line of text each. */
   readonly timeline: readonly TimelineEntry[];
-  /** How many election timeouts after the faults' end the first write was done. */
+  /** The time from the end of the faults to the first successful write, in election timeouts. */
   readonly electionTimeoutsToServe: number;
-  /** Nodes that stayed down as bits of their data had rotted. */
+  /** The number of nodes that stayed down because their data was corrupt. */
   readonly refusingNodes: number;
-  /** Keys whose history was too long to decide. */
+  /**
+   * The number of keys whose history was too long for the linearizability check to reach a result.
+   */
   readonly undecidedKeys: number;
 }
 
-/** What is known of a failure. */
+/** The details of a failed simulation run. */
 export interface SimulationFailureFields {
-  /** What the run was made of. */
+  /** The options of the run. */
   readonly options: SimulationOptions;
   /**
-   * What the seed decided before the run.
+   * The parameters that were derived from the seed before the run.
    *
    * @ignore
    */
   readonly plan: SimulationPlan;
-  /** The faults until then. */
+  /** The faults that were injected before the failure. */
   readonly faults: readonly FaultEvent[];
-  /** What happened, a line each. */
+  /** The notable events of the run, in order, with one line of text each. */
   readonly timeline: readonly TimelineEntry[];
-  /** When it was found, in virtual milliseconds. */
+  /** The virtual time at which the failure was detected, in milliseconds. */
   readonly atMs: number;
-  /** The last operations on the key concerned, or of all where no key is, a line each. */
+  /**
+   * The last operations on the affected key, one per line. If the failure is not about one key, the
+   * last operations on all keys.
+   */
   readonly operations: readonly string[];
-  /** What was broken: a {@linkcode PropertyViolation}, or an error. */
+  /** The cause of the failure: a {@linkcode PropertyViolation} or another error. */
   readonly cause: unknown;
 }
 
-/** A run that broke a property. */
+/** Thrown if a simulation run violates a property or hits an unexpected error. */
 export class SimulationFailure extends Error {
   /** The class name, stable under minification. */
   override readonly name = "SimulationFailure";
-  /** What is known of it. */
+  /** The details of the failure. */
   readonly fields: SimulationFailureFields;
 
-  /** Creates the failure of a seed around what was broken. */
+  /** Creates the error from the details of a failed run. */
   constructor(fields: SimulationFailureFields) {
     super(`Seed ${fields.options.seed} failed: ${describe(fields.cause)}`, { cause: fields.cause });
     this.fields = fields;
   }
 
-  /** What was broken, in words. */
+  /** The message of the violation or error that caused the failure. */
   get violation(): string {
     return describe(this.fields.cause);
   }
 }
 
-/** A run that was asked to end early: it says nothing. */
+/** Thrown if the `breathe` hook stops a run early. The run has neither passed nor failed. */
 export class SimulationStopped extends Error {
   override readonly name = "SimulationStopped";
 
@@ -152,10 +164,10 @@ function describe(cause: unknown): string {
   return cause instanceof Error ? cause.message : String(cause);
 }
 
-/** Earlier lines of a timeline are left out. */
+/** The maximum number of timeline lines to print. Earlier lines are omitted. */
 const TIMELINE_LINES_MAX = 80;
 
-/** The words behind the program's name that repeat a run exactly. */
+/** Returns the command line arguments that reproduce a run exactly. */
 export function replayArguments(options: SimulationOptions): string[] {
   const { seed, durationMs, nodeCount, clientCount, kinds, faults } = options;
   const words = ["--seed", String(seed), "--for", `${durationMs}ms`];
@@ -177,7 +189,7 @@ function nodesText({ nodeCount, witness, witnessStoreBytes: bytes }: SimulationP
   return `${counted(nodeCount - 1, "server")} and a witness${room}`;
 }
 
-/** What a seed decided, in a few lines. */
+/** Formats a plan as a few lines of text. */
 export function describePlan(plan: SimulationPlan): string[] {
   const { workload, faults, parties } = plan;
   return [
@@ -202,14 +214,14 @@ export function describePlan(plan: SimulationPlan): string[] {
   ];
 }
 
-/** How often each kind of fault happened, the most frequent first. */
+/** Returns the number of faults of each kind, most frequent first. */
 export function countKinds(faults: readonly FaultEvent[]): Record<string, number> {
   const counts: Record<string, number> = {};
   for (const { kind } of faults) counts[kind] = (counts[kind] ?? 0) + 1;
   return Object.fromEntries(Object.entries(counts).sort(([, one], [, other]) => other - one));
 }
 
-/** What happened in a run that failed, for people. */
+/** Formats a failed run as lines of text: the plan, the timeline and the last operations. */
 export function describeFailure(failure: SimulationFailure): string[] {
   const { plan, timeline, operations, atMs } = failure.fields;
   return [
@@ -222,7 +234,7 @@ export function describeFailure(failure: SimulationFailure): string[] {
   ];
 }
 
-/** The end of a timeline whose last line is what was broken, for people. */
+/** Formats the end of a timeline as lines of text. The last entry must be the violation. */
 export function describeTimeline(timeline: readonly TimelineEntry[]): string[] {
   const skipped = Math.max(0, timeline.length - 1 - TIMELINE_LINES_MAX);
   return [
@@ -237,7 +249,9 @@ export function describeTimeline(timeline: readonly TimelineEntry[]): string[] {
 const NONE = "none";
 const RANGE = /^(\d{1,6})(?:-(\d{1,6}))?$/;
 
-/** Writes numbers of faults, which ascend, as people do: `3,8-12`, or `none`. */
+/**
+ * Formats ascending fault numbers as ranges, such as `3,8-12`. Returns `none` for an empty list.
+ */
 export function formatFaultNumbers(numbers: readonly number[]): string {
   const parts: string[] = [];
   for (let start = 0; start < numbers.length;) {
@@ -249,7 +263,7 @@ export function formatFaultNumbers(numbers: readonly number[]): string {
   return parts.length === 0 ? NONE : parts.join(",");
 }
 
-/** Reads what {@linkcode formatFaultNumbers} writes; null where it is something else. */
+/** Parses the output of {@linkcode formatFaultNumbers}. Returns null if the text is invalid. */
 export function parseFaultNumbers(text: string): number[] | null {
   if (text === NONE) return [];
   const numbers: number[] = [];

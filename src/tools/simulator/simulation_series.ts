@@ -1,5 +1,5 @@
 /**
- * Many seeds one after the other, and what they add up to.
+ * Runs the seeds of a series, shrinks failing runs, and summarizes the results.
  *
  * @module
  */
@@ -16,7 +16,7 @@ import {
   SimulationStopped,
 } from "./simulation_report.ts";
 
-/** What became of one seed: plain data, which a file may keep. */
+/** The result of one seed, as plain data that can be stored in a file. */
 export interface SeedResult {
   readonly seed: number;
   readonly isOk: boolean;
@@ -25,44 +25,51 @@ export interface SeedResult {
   readonly operations: number;
   readonly faults: Readonly<Record<string, number>>;
   readonly traceHash: string | null;
-  /** The most election timeouts that a first write took after the faults. */
+  /**
+   * The time from the end of the faults to the first successful write, in election timeouts. Null
+   * if it was not measured.
+   */
   readonly electionTimeoutsToServe: number | null;
   readonly undecidedKeys: number;
-  /** What was violated, and the words that repeat the smallest failing run. */
+  /**
+   * The message of the violation, or null if the seed passed. `replay` then holds the command line
+   * arguments that reproduce the smallest failing run.
+   */
   readonly violation: string | null;
   readonly replay: readonly string[] | null;
 }
 
-/** The sum of results. */
+/** Totals over the results of many seeds. */
 export interface SeriesSummary {
   readonly seeds: number;
   readonly virtualHours: number;
   readonly events: number;
   readonly operations: number;
   readonly undecidedKeys: number;
-  /** Null where no write was to be done after the faults. */
+  /**
+   * The longest time to the first write after the faults, in election timeouts. Null if no run
+   * measured it.
+   */
   readonly electionTimeoutsToServeMax: number | null;
   readonly faults: Readonly<Record<string, number>>;
   readonly violations: readonly number[];
 }
 
-/** What {@linkcode runSeed} is given. */
 export interface SeedOptions {
   readonly options: SimulationOptions & { readonly seed: number };
   readonly hooks?: SimulationHooks;
-  /** At most so many runs to make a failure small. */
+  /** The maximum number of additional runs for shrinking a failure. */
   readonly shrinkRunsMax: number;
 }
 
-/** A seed that was run to its end. */
 export interface SeedOutcome {
   readonly result: SeedResult;
   readonly report: SimulationReport | null;
-  /** The smallest failure that was found, or null. */
+  /** The smallest failing run that shrinking found, or null if the seed passed. */
   readonly failure: SimulationFailure | null;
 }
 
-/** Runs one seed, and makes its failure small. Null where it was stopped. */
+/** Runs one seed, and shrinks the run if it fails. Returns null if the run was stopped early. */
 export async function runSeed(seed: SeedOptions): Promise<SeedOutcome | null> {
   const { options, hooks = {}, shrinkRunsMax } = seed;
   try {
@@ -71,7 +78,7 @@ export async function runSeed(seed: SeedOptions): Promise<SeedOutcome | null> {
   } catch (error) {
     if (error instanceof SimulationStopped) return null;
     if (!(error instanceof SimulationFailure)) throw error;
-    // A trace is of the run that was asked for, not of those that make its failure small.
+    // Trace only the requested run, not the additional runs for shrinking.
     const quiet = { ...hooks, tracer: undefined };
     const failure = await shrinkUnlessStopped(error, { hooks: quiet, runsMax: shrinkRunsMax });
     return { result: failureResult(options.seed, error, failure), report: null, failure };
@@ -111,7 +118,10 @@ function resultOf(seed: number, report: SimulationReport): SeedResult {
   };
 }
 
-/** The figures are those of the first failure, the way to repeat it is the smallest one's. */
+/**
+ * Builds the result of a failed seed. The statistics come from the original failure. The violation
+ * and the replay arguments come from the smallest failure.
+ */
 function failureResult(
   seed: number,
   found: SimulationFailure,
@@ -132,7 +142,6 @@ function failureResult(
   };
 }
 
-/** Adds results up. */
 export function summarize(results: Iterable<SeedResult>): SeriesSummary {
   const all = [...results];
   const sum = (field: "virtualMs" | "events" | "operations" | "undecidedKeys"): number =>
@@ -156,7 +165,7 @@ export function summarize(results: Iterable<SeedResult>): SeriesSummary {
   };
 }
 
-/** A summary in words. */
+/** Formats a summary as lines of text. */
 export function describeSummary(summary: SeriesSummary): string[] {
   const { seeds, virtualHours, events, operations, faults, violations } = summary;
   const toServe = summary.electionTimeoutsToServeMax;
@@ -178,32 +187,28 @@ export function describeSummary(summary: SeriesSummary): string[] {
   ];
 }
 
-/** What {@linkcode shrinkFailure} is given. */
 export interface ShrinkOptions {
-  /** Runs a simulation; rejects with a failure where it breaks a property. */
+  /** Runs a simulation. Rejects with a `SimulationFailure` if the run violates a property. */
   readonly run: (options: SimulationOptions) => Promise<unknown>;
-  /** At most so many runs. */
+  /** The maximum number of runs to try. */
   readonly runsMax: number;
-  /** Asked before each run; true gives up. */
+  /** Called before each run. Return true to stop shrinking. */
   readonly isOver?: () => boolean;
 }
 
-/** What was found. */
 export interface ShrinkResult {
-  /** The smallest failure. */
+  /** The smallest failing run that was found. */
   readonly failure: SimulationFailure;
-  /** How many runs it took. */
   readonly runCount: number;
 }
 
 /**
- * The smallest failing run that is found.
+ * Shrinks a failing run, and returns the smallest run that still fails. It tries fewer kinds of
+ * faults, fewer faults, fewer clients, and a duration that ends at the failure. Each attempt is a
+ * complete simulation run.
  *
- * Makes a failing run small: the same failure with fewer kinds of faults, fewer faults, fewer
- * clients, and no time after it. Each attempt is a whole run; the smallest that failed is kept.
- *
- * A run that leaves something out goes another way from there on, so a smaller one need not fail,
- * and one that fails may break another property: that is a failure as well.
+ * Removing something changes the rest of the run. A smaller run may therefore pass, or it may
+ * violate a different property. A different violation also counts as a failure.
  */
 export async function shrinkFailure(
   failure: SimulationFailure,
@@ -228,14 +233,17 @@ class Shrinker {
     this.#options = options;
   }
 
-  /** Ends the time of faults right after the failure, where it came before their end. */
+  /**
+   * Tries a duration that ends just after the failure, if the failure occurred while faults were
+   * still being injected.
+   */
   async endEarly(): Promise<void> {
     const { options, atMs } = this.best.fields;
     const durationMs = Math.ceil(atMs) + 1;
     if (durationMs < options.durationMs) await this.#try({ durationMs });
   }
 
-  /** Leaves out all faults of a kind at a time. */
+  /** Tries removing all faults of one kind, for each kind in turn. */
   async dropKinds(): Promise<void> {
     const kinds = new Set(this.best.fields.faults.map(({ kind }) => kind));
     for (const dropped of kinds) {
@@ -247,7 +255,10 @@ class Shrinker {
     }
   }
 
-  /** Leaves out ever smaller parts of the faults, the earliest first, down to single ones. */
+  /**
+   * Tries removing consecutive groups of faults, earliest first. The group size is halved down to a
+   * single fault.
+   */
   async dropFaults(): Promise<void> {
     const count = this.best.fields.faults.length;
     for (let size = Math.ceil(count / 2); size >= 1; size = size === 1 ? 0 : Math.ceil(size / 2)) {
@@ -260,7 +271,7 @@ class Shrinker {
     }
   }
 
-  /** Sends clients home, half of them and then one by one. */
+  /** Tries halving the number of clients. If that run passes, tries removing one client. */
   async dropClients(): Promise<void> {
     for (;;) {
       const { clientCount } = this.best.fields.plan.workload;
@@ -271,7 +282,10 @@ class Shrinker {
     }
   }
 
-  /** Runs a smaller run; true where it fails too and is the best from now on. */
+  /**
+   * Runs the simulation with `change` applied. If that run also fails, stores it as `best` and
+   * returns true.
+   */
   async #try(change: Partial<SimulationOptions>): Promise<boolean> {
     const { runsMax, run, isOver } = this.#options;
     if (this.runCount >= runsMax || isOver?.() === true) return false;

@@ -1,8 +1,9 @@
 /**
- * A fingerprint of a run: two runs with the same digest did the same things in the same order.
+ * A fingerprint of a run. Two runs with the same digest executed the same events in the same order.
  *
- * Model: two lanes of 32 bits, each a multiply-and-rotate mix with its own constants; together
- * about 64 bits. It is order-sensitive, and it is not cryptographic: nobody attacks a simulation.
+ * The hash has two 32-bit lanes, about 64 bits in total. Each lane is a multiply-and-rotate mix
+ * with its own constants. The hash is order-sensitive. It is not cryptographic, because a
+ * simulation has no attacker.
  *
  * @module
  */
@@ -17,7 +18,7 @@ export class TraceHash {
   #second = 0x85a308d3 | 0;
   #count = 0;
 
-  /** How many words were added: the first thing to compare when two runs differ. */
+  /** The number of 32-bit words added so far. Compare this first if two runs differ. */
   get count(): number {
     return this.#count;
   }
@@ -33,7 +34,7 @@ export class TraceHash {
     this.#count++;
   }
 
-  /** Adds any number, bit by bit. */
+  /** Adds all 64 bits of a number. The number must not be NaN. */
   addNumber(value: number): void {
     assert(!Number.isNaN(value), "a trace holds no NaN, whose bits differ between engines");
     doubleView[0] = value;
@@ -41,7 +42,7 @@ export class TraceHash {
     this.addWord(wordView[1] as number);
   }
 
-  /** Adds a text with its length. */
+  /** Adds a string and its length. */
   addText(text: string): void {
     this.addWord(text.length);
     for (let position = 0; position < text.length; position++) {
@@ -49,7 +50,7 @@ export class TraceHash {
     }
   }
 
-  /** Adds bytes with their length. */
+  /** Adds a byte array and its length. */
   addBytes(bytes: Uint8Array): void {
     this.addWord(bytes.length);
     for (let position = 0; position < bytes.length; position += 4) {
@@ -58,7 +59,7 @@ export class TraceHash {
     }
   }
 
-  /** The state so far as 16 hexadecimal digits; adding may go on. */
+  /** Returns the current hash as 16 hexadecimal digits. You can add more data afterwards. */
   digest(): string {
     let first = Math.imul(this.#first ^ (this.#first >>> 16), 0x85ebca6b);
     first = Math.imul(first ^ (first >>> 13) ^ this.#count, 0xc2b2ae35);

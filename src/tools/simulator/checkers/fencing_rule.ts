@@ -1,5 +1,5 @@
 /**
- * The fencing rule for writes under locks.
+ * Checks that only the holder of a lock can write under that lock's fencing token.
  *
  * @module
  */
@@ -12,16 +12,17 @@ const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
 /**
- * Throws where somebody wrote under a fencing token that was not the holder's, or another's.
+ * Throws if a write used a fencing token that did not belong to the lock holder at that time, or if
+ * two clients wrote with the same token.
  *
- * @param guarded The key that is written under the lock: it says `TOKEN WRITER`.
+ * @param guarded The key that the lock protects. Its values have the form `TOKEN WRITER`.
  */
 export function checkFencing(chronicle: KeyValueChronicle, lock: string, guarded: string): void {
   const places = prefixRange(encoder.encode(`${lock}/`));
   const writers = new Map<number, string>();
   for (const change of chronicle.changesOf(encoder.encode(guarded))) {
     const [token = "", writer = ""] = decoder.decode(change.value).split(" ");
-    // Whoever came first holds it.
+    // The holder is the client whose key in the lock's queue was created first.
     const tokens = chronicle.rangeAt(places, change.revision).map((entry) => entry.createRevision);
     const isHolder = Math.min(...tokens) === Number(token);
     const known = writers.get(Number(token)) ?? writer;

@@ -1,10 +1,13 @@
 /**
- * The rules of a cluster that looks after itself: there is one, an id belongs to one data
- * directory, a voter is replaced only while a quorum answers, and no files are put aside that have
- * a vote.
+ * Safety rules for a cluster that is managed by the autopilot:
  *
- * Model: it goes by the identities that nodes start with, by the configurations that they commit
- * and by the answers that they send, not by what the autopilot believes.
+ * - Only one cluster is created.
+ * - Each node id belongs to one data directory.
+ * - A voter is replaced only while a quorum is reachable.
+ * - A node does not quarantine its files while it is a voter.
+ *
+ * The checks do not rely on the autopilot's own state. They use the identities that nodes start
+ * with, the configurations that they commit and the responses that they send.
  *
  * @module
  */
@@ -14,17 +17,20 @@ import type { Identity } from "../../../core/wire/messages/storage_codec.ts";
 import { PropertyViolation } from "./raft_properties.ts";
 import type { ConfigurationAt } from "./raft_rules.ts";
 
-/** Watches one fleet. */
+/** Checks the autopilot safety rules for one simulated cluster. */
 export class FleetRules {
-  /** The latest configuration that is committed; null before the first. */
+  /** The latest committed configuration, or null before the first commit. */
   committed: ConfigurationAt | null = null;
   #clusterId: ClusterId | "" = "";
-  /** Who has had an id: one data directory, and what its repairs have made of it. */
+  /**
+   * The instances that have used each node id: the original data directory, and the instances that
+   * replaced it through repairs.
+   */
   readonly #holders = new Map<NodeId, Set<InstanceId>>();
-  /** When each node has last answered a leader. */
+  /** The time at which each node last responded to a leader. */
   readonly #answeredMs = new Map<NodeId, number>();
 
-  /** A node starts with this identity. */
+  /** Called when a node starts with the given identity. */
   onStart({ clusterId, nodeId, instanceId, replaces }: Identity): void {
     this.#clusterId ||= clusterId;
     if (clusterId !== "" && clusterId !== this.#clusterId) {
@@ -39,7 +45,7 @@ export class FleetRules {
     this.#hold(nodeId, instanceId);
   }
 
-  /** A node knows that this configuration is committed. */
+  /** Called when a node learns that a configuration is committed. */
   onCommitted(next: ConfigurationAt): void {
     if (next.index <= (this.committed?.index ?? 0)) return;
     this.committed = next;
@@ -48,7 +54,10 @@ export class FleetRules {
     }
   }
 
-  /** A data directory that was given `before`, and has not stored it, is given `id`. */
+  /**
+   * Called when a data directory is assigned `id` after it was assigned `before` but did not store
+   * that id.
+   */
   onGivenAgain(before: NodeId, id: NodeId): void {
     if (before === id || !this.isMember(before)) return;
     throw new PropertyViolation(
@@ -58,15 +67,16 @@ export class FleetRules {
     );
   }
 
-  /** A node answers a leader. */
+  /** Called when a node responds to a leader. */
   onAnswer(id: NodeId, nowMs: number): void {
     this.#answeredMs.set(id, nowMs);
   }
 
   /**
-   * A leader begins a change of the voters.
+   * Called when a leader starts to change the voters.
    *
-   * @param sinceMs Who has not answered since then is silent, and the leader can know it.
+   * @param sinceMs A node that has not responded since this time counts as unreachable. The leader
+   *   has had enough time to detect that.
    */
   onJoint(
     { voters, votersOld }: Configuration,
@@ -87,7 +97,7 @@ export class FleetRules {
     );
   }
 
-  /** A data directory begins to put its files aside. */
+  /** Called when a node starts to quarantine the files of its data directory. */
   onAside(instanceId: InstanceId): void {
     const { voters = [], votersOld = [] } = this.committed?.configuration ?? {};
     const voter = [...voters, ...votersOld].find((one) => one.instanceId === instanceId);
@@ -99,7 +109,7 @@ export class FleetRules {
     );
   }
 
-  /** Whether the committed configuration has this id. */
+  /** Returns true if the committed configuration has a member with this id. */
   isMember(id: NodeId): boolean {
     return this.committed !== null &&
       allMembers(this.committed.configuration).some((member) => member.id === id);

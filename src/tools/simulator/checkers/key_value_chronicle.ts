@@ -1,10 +1,10 @@
 /**
- * The key-value store as a model that forgets nothing: all changes that the log has made, and so
- * what each key held at each revision. What watches tell, what is read as of an older revision and
- * what transactions answer is compared with it.
+ * A reference model of the key-value store that retains every change, and so knows the value of
+ * each key at every revision. The simulator compares watch events, reads at older revisions and
+ * transaction results with this model.
  *
- * It shares no rule with the store itself, and is slow: it looks at every key where only some are
- * concerned.
+ * The model shares no logic with the real store. It is simple but slow: a range operation scans all
+ * keys.
  *
  * @module
  */
@@ -38,41 +38,50 @@ import { PropertyViolation } from "./raft_properties.ts";
 const NO_BYTES: Bytes = new Uint8Array(0);
 const INTEGER = /^(?:0|-?[1-9][0-9]{0,15})$/;
 
-/** What a key holds while it does not exist. */
+/** The field values of a key that does not exist. */
 const NOTHING = { value: NO_BYTES, createRevision: 0, version: 0, leaseId: 0 };
 
 interface Lease {
   readonly ttlMs: number;
   readonly deadlineMs: LogTimeMs;
-  /** The id by which clients of etcd's API know it, where they have chosen one; else 0. */
+  /** The lease id that a client of the etcd API chose, or 0 if no id was chosen. */
   readonly etcdId: bigint;
 }
 
 export class KeyValueChronicle {
-  /** In the order in which watches have to tell them. */
+  /** All changes, in the order in which watches must deliver them. */
   readonly changes: KvChange[] = [];
-  /** The last command or tick that was applied. */
+  /** The log index of the last applied command or tick. */
   lastIndex: Index = 0;
-  /** Changes from this revision on have a place in the history of nodes; null before any has. */
+  /**
+   * The first revision that the nodes record in their history. Null until a node has enabled its
+   * history.
+   */
   historyFrom: Index | null = null;
-  /** How a node came to look at an entry that was applied in part; null where none did. */
+  /**
+   * A violation message, set if a node read its state while an entry was only partly applied.
+   * Otherwise null.
+   */
   seenHalf: string | null = null;
   /** The changes of each key. */
   readonly #keys = new Map<string, KvChange[]>();
   readonly #leases = new Map<Index, Lease>();
-  /** Of the keys that live for a time of their own. */
+  /** The expiry times of the keys that have their own TTL instead of a lease. */
   readonly #deadlines = new Map<string, LogTimeMs>();
   readonly #answers = new Map<Index, KvResult>();
   #nowMs: LogTimeMs = 0;
   #changesMax = HISTORY_CHANGES_DEFAULT;
 
-  /** The revision of the last change that nodes knew of at an entry. */
+  /** Returns the revision that the store reports after applying the entry at `index`. */
   lastRevisionAt(index: Index): Index {
     const last = this.changes.findLast(({ revision }) => revision <= index);
     return Math.max(last?.revision ?? 0, (this.historyFrom ?? 1) - 1);
   }
 
-  /** Throws where a node need not have forgotten what it was asked for. */
+  /**
+   * Checks a "compacted" response to a read at `revision`. Throws if the node should still have
+   * retained that revision.
+   */
   checkForgotten(revision: Index, { keptFrom }: Pick<KvCompacted, "keptFrom">): void {
     const forgotten = this.changes.findLast((change) => change.revision < keptFrom);
     const kept = this.changes.filter((change) => change.revision >= (forgotten?.revision ?? 0));
@@ -85,12 +94,15 @@ export class KeyValueChronicle {
     );
   }
 
-  /** What a transaction had to be answered. */
+  /** Returns the expected result of the transaction at this log index. */
   answerAt(index: Index): KvResult | undefined {
     return this.#answers.get(index);
   }
 
-  /** Applies a command, null for a tick; whichever node comes to an entry first tells of it. */
+  /**
+   * Applies a command, or a tick if `bytes` is null. Every node calls this for every entry, so only
+   * the first call for each index has an effect.
+   */
   apply(bytes: Uint8Array | null, { index, logTimeMs }: ApplyContext): void {
     if (index <= this.lastIndex) return;
     this.lastIndex = index;
@@ -99,17 +111,17 @@ export class KeyValueChronicle {
     if (bytes !== null) this.#carryOut(decodeKvCommand(bytes.slice()));
   }
 
-  /** What became of a key. */
+  /** Returns all changes of a key, oldest first. */
   changesOf(key: Uint8Array): readonly KvChange[] {
     return this.#keys.get(toByteString(key)) ?? [];
   }
 
-  /** What a key held as of a revision, or null. */
+  /** Returns the key's entry at a revision, or null if the key did not exist then. */
   entryAt(key: Uint8Array, revision: Index): KvEntry | null {
     return entryAmong(this.changesOf(key), revision);
   }
 
-  /** What some keys held as of a revision, ascending. */
+  /** Returns the entries of a key range at a revision, sorted by key. */
   rangeAt(keys: KvKeys, revision: Index): KvEntry[] {
     const entries: KvEntry[] = [];
     for (const changes of this.#keys.values()) {
@@ -124,7 +136,10 @@ export class KeyValueChronicle {
     return this.entryAt(key, Infinity);
   }
 
-  /** Leases go by the order of their ids, then keys by that of their deadlines. */
+  /**
+   * Expires the leases in order of their ids, and then the keys with a TTL in order of their
+   * deadlines.
+   */
   #expire(): void {
     for (const [id, { deadlineMs }] of this.#leases) {
       if (deadlineMs <= this.#nowMs) this.#endLease(id, "expire");
@@ -164,7 +179,8 @@ export class KeyValueChronicle {
         if (this.#isImpossible(command, ways)) return;
         const result = this.#transact(command, ways);
         const revision = this.lastRevisionAt(this.lastIndex);
-        // On the wire all its steps have the revision of the whole.
+        // Encode and decode the result, because the wire format gives every operation the revision
+        // of the whole transaction.
         const answer = decodeKvResult(encodeKvResult({ ...result, revision }));
         this.#answers.set(this.lastIndex, answer);
         return;
@@ -173,14 +189,15 @@ export class KeyValueChronicle {
         this.#changesMax = command.changesMax;
         return;
       case "setQuota":
-        // It changes what enters the log, and nothing that is in it.
+        // A quota only rejects commands before they enter the log. It does not affect how entries
+        // are applied.
         return;
       default:
         throw new TypeError(`No client sends a ${command.type}`);
     }
   }
 
-  /** A number names one lease at most. */
+  /** Grants a lease, unless its id or its etcd id already identifies another lease. */
   #grant({ ttlMs, etcdId, remainingSeconds }: Omit<KvLeaseGrantAs, "type">): void {
     const numbers = [BigInt(this.lastIndex), etcdId];
     const isTaken = [...this.#leases].some(([id, lease]) =>
@@ -207,7 +224,7 @@ export class KeyValueChronicle {
     const text = before === null ? "0" : toByteString(before.value);
     const sum = Number(text) + amount;
     if (!INTEGER.test(text) || !Number.isSafeInteger(sum)) return;
-    // It goes on to belong to its lease, or to live as long as it was to.
+    // An increment preserves the key's lease or expiry time.
     const deadlineMs = this.#deadlines.get(toByteString(key));
     const leaseId = before?.leaseId ?? 0;
     const lifetime = leaseId > 0 ? { type: "lease", leaseId } as const : undefined;
@@ -239,7 +256,10 @@ export class KeyValueChronicle {
     this.#add({ op, ...NOTHING, key: previous.key, revision: this.lastIndex, previous });
   }
 
-  /** A key changes once at a revision: where the same entry had it expire, this is in its place. */
+  /**
+   * Records a change. A key has at most one change per revision, so if the same log entry has
+   * already expired the key, this change replaces the expiry.
+   */
   #add(change: KvChange): void {
     const name = toByteString(change.key);
     const changes = this.#keys.get(name) ?? [];
@@ -255,7 +275,10 @@ export class KeyValueChronicle {
     this.changes[this.changes.lastIndexOf(last)] = whole;
   }
 
-  /** Which way each transaction goes, by the state before the outermost. */
+  /**
+   * Evaluates the conditions of a transaction and of its nested transactions, all against the state
+   * before the outermost transaction. True selects the `then` branch.
+   */
   #choose(transaction: KvTransaction): Map<KvTransaction, boolean> {
     const isTrue = transaction.compares.every((compare) => this.#isTrue(compare));
     const chosen = new Map([[transaction, isTrue]]);
@@ -266,7 +289,10 @@ export class KeyValueChronicle {
     return chosen;
   }
 
-  /** Whether a step is to keep what a key holds that is not there: then nothing is done. */
+  /**
+   * Returns true if a selected branch has a put with `keepValue` for a key that does not exist. The
+   * whole transaction then has no effect.
+   */
   #isImpossible(transaction: KvTransaction, ways: Map<KvTransaction, boolean>): boolean {
     const steps = ways.get(transaction)! ? transaction.then : transaction.else;
     return steps.some((step) => {
@@ -329,14 +355,17 @@ const encoder = new TextEncoder();
 const ALL: KvKeys = { key: NO_BYTES, end: new Uint8Array(1) };
 const NOTHING_THERE: KvEntry = { key: NO_BYTES, revision: 0, ...NOTHING };
 
-/** Whether a key is in a range. */
+/** Returns true if the range contains the key. */
 export function holds({ key: first, end }: KvKeys, key: Uint8Array): boolean {
   if (end.length === 0) return isSameBytes(key, first);
   const isOpen = end.length === 1 && end[0] === 0;
   return !comesBefore(key, first) && (isOpen || comesBefore(key, end));
 }
 
-/** What the changes of one key have left as of a revision. */
+/**
+ * Returns a key's entry at a revision, given all changes of that key. Returns null if the key did
+ * not exist then.
+ */
 function entryAmong(changes: readonly KvChange[], revision: Index): KvEntry | null {
   const change = changes.findLast((one) => one.revision <= revision);
   return change?.op === "put" ? entryOf(change) : null;

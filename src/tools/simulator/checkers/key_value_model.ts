@@ -1,69 +1,77 @@
 /**
- * One key of the key-value state machine, as the linearizability checker sees it.
+ * The sequential model of one key of the key-value store, for the linearizability checker.
  *
- * Every write gives the key a new revision, larger than any before it. A write whose outcome is
- * unknown gives it one that nobody was told: it is only known to be larger, until somebody sees it.
- * An absent key has the revision 0 for a condition.
+ * Every write gives the key a revision larger than all earlier revisions. After a write with an
+ * unknown outcome, the model knows only a lower bound for the revision, until a later response
+ * shows the exact value. In a condition, an absent key has revision 0.
  *
  * @module
  */
 import { assert, unreachable } from "../../../base/assert.ts";
 import type { SequentialModel } from "./linearizability.ts";
 
-/** What must hold for a write to be done. */
+/** The condition of a conditional write. The write is applied only if the condition holds. */
 export type KeyValueCondition =
   | { readonly kind: "revision"; readonly revision: number }
   | { readonly kind: "value"; readonly value: string }
   | { readonly kind: "absent" }
   | { readonly kind: "present" };
 
-/** What a client asks of one key. */
+/** A client's request for one key. */
 export type KeyValueInput =
   | { readonly kind: "get" }
   | { readonly kind: "put"; readonly value: string; readonly condition?: KeyValueCondition }
   | { readonly kind: "delete"; readonly condition?: KeyValueCondition }
-  /** Adds to a decimal number; an absent key counts as 0. */
+  /** Adds `by` to a decimal integer value. An absent key counts as 0. */
   | { readonly kind: "increment"; readonly by: number };
 
-/** A key as an answer shows it; null stands for an absent one. */
+/** The value and revision of a key as shown in a response, or null if the key is absent. */
 export type KeyValueSeen = { readonly value: string; readonly revision: number } | null;
 
-/** What a client is told. What may be left out is not checked then. */
+/** The response that a client received. Optional fields are checked only if they are present. */
 export type KeyValueOutput =
-  /** To a get. */
+  /** The response to a get of an existing key. */
   | { readonly kind: "found"; readonly value: string; readonly revision?: number }
-  /** To a get, and to a delete of what was not there. */
+  /** The response to a get or a delete of a key that does not exist. */
   | { readonly kind: "absent" }
-  /** To a put: whether the key was absent, and what it was. */
+  /**
+   * The response to a put. `created` is true if the key was absent. `previous` is the key's state
+   * before the put.
+   */
   | {
     readonly kind: "written";
     readonly revision?: number;
     readonly created?: boolean;
     readonly previous?: KeyValueSeen;
   }
-  /** To a delete of what was there. */
+  /** The response to a delete of an existing key. */
   | { readonly kind: "deleted"; readonly revision?: number }
-  /** To an increment. */
+  /** The response to an increment. */
   | { readonly kind: "incremented"; readonly value: number; readonly revision?: number }
-  /** The condition did not hold, or the value is not a number: nothing was changed. */
+  /**
+   * The write changed nothing, because its condition did not hold or the value to increment is not
+   * a number.
+   */
   | { readonly kind: "refused"; readonly current?: KeyValueSeen };
 
-/** What is known of a key. */
+/** The model's state for one key. */
 export interface KeyValueState {
-  /** Null where the key is absent. */
+  /** The value, or null if the key is absent. */
   readonly value: string | null;
-  /** The revision of the value, or null where nobody was told. */
+  /**
+   * The revision of the value. Null if the key is absent or no response has shown the revision yet.
+   */
   readonly revision: number | null;
-  /** The largest revision that anybody was told; later and unknown ones exceed it. */
+  /** The largest revision that any response has shown. Future and unknown revisions are larger. */
   readonly revisionFloor: number;
 }
 
-/** An integer as increment writes it: no sign but a minus, no leading zeros. */
+/** An integer in the format that increment writes: an optional minus sign and no leading zeros. */
 const DECIMAL_INTEGER = /^(?:0|-?[1-9][0-9]{0,15})$/;
 
 type Call = { input: KeyValueInput; output: KeyValueOutput | null };
 
-/** The model of one key. */
+/** The sequential model of one key of the key-value store. Pass it to `checkLinearizability`. */
 export const keyValueModel: SequentialModel<KeyValueState, KeyValueInput, KeyValueOutput> = {
   initial: { value: null, revision: null, revisionFloor: 0 },
   step,
@@ -108,7 +116,10 @@ function step(state: KeyValueState, call: Call): KeyValueState | null {
   }
 }
 
-/** The state after a refusal that showed `current`, or null where it would not be refused. */
+/**
+ * Returns the state after a refused write whose response showed `current`. Returns null if the
+ * write could not have been refused in this state.
+ */
 function refuse(
   state: KeyValueState,
   refusal: { input: KeyValueInput; current: KeyValueSeen | undefined },
@@ -123,28 +134,31 @@ function refuse(
   return refused ? seen : null;
 }
 
-/** The state where the key is as somebody was shown, or null where it cannot be. */
+/**
+ * Refines the state with the value and revision that a response showed. Returns null if they
+ * contradict the state.
+ */
 function withSeen(state: KeyValueState, seen: KeyValueSeen | undefined): KeyValueState | null {
   if (seen === undefined) return state;
   if (seen === null) return state.value === null ? state : null;
   return seen.value === state.value ? withRevision(state, seen.revision) : null;
 }
 
-/** The state after a get with this answer. */
+/** Returns the state after a get with this response, or null if the response is impossible. */
 function observe(state: KeyValueState, output: KeyValueOutput): KeyValueState | null {
   if (output.kind === "absent") return state.value === null ? state : null;
   if (output.kind !== "found" || output.value !== state.value) return null;
   return output.revision === undefined ? state : withRevision(state, output.revision);
 }
 
-/** The state where the present revision is this one, or null where it cannot be. */
+/** Refines the state with the key's exact revision. Returns null if that revision is impossible. */
 function withRevision(state: KeyValueState, revision: number): KeyValueState | null {
   if (state.revision !== null) return state.revision === revision ? state : null;
   if (revision <= state.revisionFloor) return null;
   return { value: state.value, revision, revisionFloor: revision };
 }
 
-/** Whether a condition holds; null where it depends on a revision that nobody knows. */
+/** Evaluates a condition. Returns null if the result depends on an unknown revision. */
 function conditionHolds(
   state: KeyValueState,
   condition: KeyValueCondition | undefined,
@@ -166,12 +180,15 @@ function conditionHolds(
   }
 }
 
-/** The state in which the condition holds, or null where it cannot. */
+/**
+ * Refines the state by assuming that the write's condition holds. Returns null if the condition
+ * cannot hold.
+ */
 function pin(state: KeyValueState, input: KeyValueInput): KeyValueState | null {
   const condition = input.kind === "put" || input.kind === "delete" ? input.condition : undefined;
   const holds = conditionHolds(state, condition);
   if (holds === false) return null;
-  // It depends on a revision that nobody knows: then that is the one that was asked for.
+  // If the key's revision is unknown, assume that it equals the revision in the condition.
   return holds === null && condition?.kind === "revision"
     ? withRevision(state, condition.revision)
     : state;
@@ -188,7 +205,10 @@ function written(
   return { value, revision: value === null ? null : revision, revisionFloor: revision };
 }
 
-/** The sum, or null where the value is not a number. */
+/**
+ * Returns the incremented value, or null if the value is not an integer or the sum is not a safe
+ * integer.
+ */
 function incremented(state: KeyValueState, by: number): number | null {
   const number = state.value === null ? 0 : Number(state.value);
   const isNumber = state.value === null || DECIMAL_INTEGER.test(state.value);

@@ -1,13 +1,17 @@
 /**
- * Linearizability (Herlihy and Wing 1990): each operation appears to take effect at one moment
- * between its call and its return. It is what a client of this system is promised, §8 of the paper:
- * "each operation appears to execute instantaneously, exactly once, at some point between its
- * invocation and its response".
+ * A checker for linearizability (Herlihy and Wing 1990), the guarantee that clients receive. §8 of
+ * the Raft paper states it: "each operation appears to execute instantaneously, exactly once, at
+ * some point between its invocation and its response".
  *
- * A history is linearizable if its operations on each key are, so keys are checked one by one. A
- * history whose beginning is not linearizable is not either, so short beginnings are checked
- * before long ones: a violation is found before the search becomes long, and the beginning that is
- * shown is the shortest. The search is bounded in steps, not in time: the same answer everywhere.
+ * Keys are checked separately, because a history is linearizable if the operations on each key are
+ * linearizable.
+ *
+ * If a prefix of a history is not linearizable, the whole history is not linearizable. Short
+ * prefixes are therefore checked first. This finds a violation before the search becomes expensive,
+ * and the report shows the shortest failing prefix.
+ *
+ * The search is limited by a number of steps instead of a timeout, so the result is the same on
+ * every host.
  *
  * @module
  */
@@ -16,34 +20,42 @@ import { counted } from "../../../base/counted.ts";
 import { Prng } from "../prng.ts";
 import { PropertyViolation } from "./raft_properties.ts";
 
-/** A search for one key gives up after so many steps: about a second. */
+/** The default limit on search steps for one key. This many steps take about a second. */
 const STEPS_MAX_DEFAULT = 2_000_000;
 
 const RETURNS_FIRST = 16;
 
-/** What {@linkcode checkLinearizability} is given. */
+/** Options for {@linkcode checkLinearizability}. */
 export interface LinearizabilityOptions<State, Input, Output> {
-  /** What the system should do. */
+  /** The specification of correct behavior for one key. */
   readonly model: SequentialModel<State, Input, Output>;
-  /** What the clients asked and were answered. */
+  /** The requests and responses to check, usually from `History.operations`. */
   readonly operations: readonly Operation<Input, Output>[];
-  /** The search for one key gives up after so many steps. */
+  /**
+   * The maximum number of steps in one search. A key that reaches the limit is reported as
+   * undecided. Default: 2,000,000.
+   */
   readonly stepsMax?: number;
 }
 
-/** What a check that found no violation did. */
+/** Statistics of a linearizability check that found no violation. */
 export interface LinearizabilityReport {
-  /** How many keys there were. */
+  /** The number of distinct keys in the history. */
   readonly keyCount: number;
-  /** How many operations there were. */
+  /** The number of operations in the history. */
   readonly operationCount: number;
-  /** Keys whose search gave up: nothing is known of them. */
+  /**
+   * The keys whose search reached the step limit. Their histories may or may not be linearizable.
+   */
   readonly undecidedKeys: readonly string[];
-  /** How many steps the searches took together. */
+  /** The total number of search steps for all keys. */
   readonly steps: number;
 }
 
-/** Throws a {@linkcode PropertyViolation} with a counterexample where there is one. */
+/**
+ * Checks that a history of operations is linearizable. Throws a {@linkcode PropertyViolation} with
+ * a counterexample if it is not.
+ */
 export function checkLinearizability<State, Input, Output>(
   options: LinearizabilityOptions<State, Input, Output>,
 ): LinearizabilityReport {
@@ -67,12 +79,12 @@ export function checkLinearizability<State, Input, Output>(
   return { keyCount: keys.size, operationCount: operations.length, undecidedKeys, steps };
 }
 
-/** The check of one key. */
+/** Checks the operations on one key for linearizability. */
 class KeyCheck<State, Input, Output> {
   readonly #model: SequentialModel<State, Input, Output>;
   readonly #operations: readonly Operation<Input, Output>[];
   readonly #stepsMax: number;
-  /** The places of the returns in the order of the history. */
+  /** The `returnOrder` of each completed operation, in ascending order. */
   readonly #returns: readonly number[];
   steps = 0;
 
@@ -86,7 +98,10 @@ class KeyCheck<State, Input, Output> {
       .sort((one, other) => one - other);
   }
 
-  /** The text of a counterexample, or null where there is none. */
+  /**
+   * Returns a description of a counterexample, null if the history is linearizable, or "undecided"
+   * if the search reached its step limit.
+   */
   findViolation(): string | "undecided" | null {
     let good = 0;
     for (let count = RETURNS_FIRST;; count *= 2) {
@@ -106,7 +121,10 @@ class KeyCheck<State, Input, Output> {
     return result;
   }
 
-  /** What had happened by the return of that number: later returns are not known then. */
+  /**
+   * Returns the prefix of the history that ends with return number `returnCount`. Operations that
+   * return later have an unknown outcome in the prefix.
+   */
   #beginning(returnCount: number): Operation<Input, Output>[] {
     const end = returnCount === 0 ? -1 : this.#returns[returnCount - 1] as number;
     const operations: Operation<Input, Output>[] = [];
@@ -116,13 +134,17 @@ class KeyCheck<State, Input, Output> {
       const seen = returned
         ? operation
         : { ...operation, output: null, returnOrder: Infinity, returnMs: Infinity };
-      // A read without an answer says nothing.
+      // Omit reads without a response, because they do not constrain the order.
       if (returned || !this.#model.isReadOnly(seen)) operations.push(seen);
     }
     return operations;
   }
 
-  /** The shortest beginning that is not linearizable, without the reads that it does not need. */
+  /**
+   * Describes the shortest prefix that is not linearizable, omitting reads that are not needed to
+   * show the violation. The prefix with `good` returns is linearizable, and the prefix with `bad`
+   * returns is not.
+   */
   #describe(good: number, bad: number): string {
     let low = good;
     let high = bad;
@@ -132,7 +154,7 @@ class KeyCheck<State, Input, Output> {
       else low = middle;
     }
     let operations = this.#beginning(high);
-    // Leaving out is for the reader: it may cost as much again as the search, and no more.
+    // Removing reads only makes the report easier to read, so stop after another `stepsMax` steps.
     const enough = this.steps + this.#stepsMax;
     for (const candidate of [...operations]) {
       if (!this.#model.isReadOnly(candidate) || this.steps > enough) continue;
@@ -150,78 +172,87 @@ class KeyCheck<State, Input, Output> {
   }
 }
 
-/** What one key does when its operations come one after the other. */
+/** Specifies how one key behaves when its operations run one at a time. */
 export interface SequentialModel<State, Input, Output> {
   /** The state before the first operation. */
   readonly initial: State;
   /**
-   * The state after an operation, or null where its output cannot be. An output of null stands for
-   * an unknown one: the operation took effect here, and null then says that it has none here.
+   * Returns the state after the operation, or null if the operation cannot produce this output in
+   * this state.
+   *
+   * An `output` of null means that the outcome is unknown. In that case, return the state after the
+   * operation takes effect, or null if it would have no effect in this state.
    */
   step(state: State, operation: { input: Input; output: Output | null }): State | null;
-  /** Equal for states that nothing can tell apart. */
+  /**
+   * Returns a string that identifies the state. States that no operation can distinguish should
+   * have the same fingerprint.
+   */
   fingerprint(state: State): string;
-  /** Whether an operation with this output changes nothing, whatever the state before it is. */
+  /** Returns true if an operation with this input and output never changes the state. */
   isReadOnly(operation: { input: Input; output: Output | null }): boolean;
-  /** One line for people. */
+  /** Formats an operation as one line, for violation messages. */
   describe(operation: { input: Input; output: Output | null }): string;
-  /** A state for people. */
+  /** Formats a state for violation messages. */
   describeState(state: State): string;
 }
 
-/** One operation of one client on one key. */
+/** One operation by one client on one key. */
 export interface Operation<Input, Output> {
-  /** Names the client in messages. */
+  /** The name of the client, for violation messages. */
   readonly client: string;
-  /** What it was about: each key is checked by itself. */
+  /** The key that the operation accesses. Each key is checked separately. */
   readonly key: string;
-  /** What was asked. */
+  /** The request. */
   readonly input: Input;
-  /** The answer, or null where the outcome is unknown. */
+  /** The response, or null if the outcome is unknown. */
   readonly output: Output | null;
-  /** The place of the call among all calls and returns. */
+  /** The position of the call in the sequence of all calls and returns. */
   readonly callOrder: number;
-  /** The place of the return; Infinity where the outcome is unknown. */
+  /**
+   * The position of the return in the sequence of all calls and returns. Infinity if the outcome is
+   * unknown.
+   */
   readonly returnOrder: number;
-  /** For messages. */
+  /** The time of the call, in milliseconds. Used only in violation messages. */
   readonly callMs: number;
-  /** For messages. */
+  /** The time of the return, in milliseconds. Used only in violation messages. */
   readonly returnMs: number;
 }
 
-/** An operation that was called and has not returned. */
+/** An operation that was called and has not returned yet. */
 export interface PendingOperation<Output> {
-  /** It returned with this answer. */
+  /** Records that the operation returned with this response. */
   returned(output: Output): void;
-  /** It certainly had no effect. */
+  /** Records that the operation definitely had no effect. This removes it from the history. */
   notApplied(): void;
 }
 
 /**
- * Records operations as they happen. An operation that is never settled has an unknown outcome.
+ * Records the requests and responses of clients in the order in which they happen, for a
+ * linearizability check. Each operation has one of three outcomes:
  *
- * What clients asked and what they were told, in the order in which it happened.
- *
- * Model: an operation takes effect at one moment between its call and its return. A client that
- * was told "not applied" changed nothing: the operation is left out. One that got no answer does
- * not know: the operation took effect at any moment after its call, or never will.
+ * - It returned a response. It took effect at one moment between its call and its return.
+ * - It was reported as not applied. It changed nothing, and is removed from the history.
+ * - Neither was recorded, so the outcome is unknown. It may take effect at any time after its call,
+ *   or never.
  */
 export class History<Input, Output> {
   readonly #nowMs: () => number;
   readonly #operations = new Map<number, Operation<Input, Output>>();
   #order = 0;
 
-  /** Creates an empty history; `nowMs` is asked at every call and return. */
+  /** Creates an empty history. `nowMs` supplies the timestamp of each call and return. */
   constructor(nowMs: () => number) {
     this.#nowMs = nowMs;
   }
 
-  /** All operations so far, by their calls. */
+  /** All operations recorded so far, in call order. */
   get operations(): readonly Operation<Input, Output>[] {
     return [...this.#operations.values()];
   }
 
-  /** A client calls. */
+  /** Records the start of an operation. Use the returned object to record its outcome. */
   call(call: { client: string; key: string; input: Input }): PendingOperation<Output> {
     const callOrder = this.#order++;
     const callMs = this.#nowMs();
@@ -255,26 +286,29 @@ export class History<Input, Output> {
   }
 }
 
-/** What a search found. */
+/** The result of a search for a valid sequential order of operations. */
 export interface SearchResult<State> {
-  /** Null where the search gave up. */
+  /** Null if the search reached its step limit. */
   readonly linearizable: boolean | null;
   readonly steps: number;
-  /** The longest order that was found, as places in `operations`. */
+  /** The longest valid order that was found, as indexes into `operations`. */
   readonly longest: readonly number[];
-  /** The state at the end of it. */
+  /** The model's state after the operations in `longest`. */
   readonly longestState: State;
 }
 
 const HEAD = 0;
 const NONE = -1;
 
-/** The calls and returns that are left, in the order of time, as a list with links both ways. */
+/**
+ * A doubly linked list of the calls and returns that the search has not ordered yet, in
+ * chronological order.
+ */
 class EventList {
   readonly #next: Int32Array;
   readonly #previous: Int32Array;
 
-  /** `events` holds `callOf` and `returnOf` numbers in the order of time. */
+  /** `events` contains values from `callOf` and `returnOf`, in chronological order. */
   constructor(events: readonly number[], operationCount: number) {
     this.#next = new Int32Array(2 * operationCount + 1).fill(NONE);
     this.#previous = new Int32Array(2 * operationCount + 1).fill(NONE);
@@ -297,7 +331,7 @@ class EventList {
     if (next !== NONE) this.#previous[next] = previous;
   }
 
-  /** Undoes the removal of `event`, which must be the last that is not undone. */
+  /** Undoes the removal of `event`. Removals must be undone in reverse order. */
   restore(event: number): void {
     const previous = this.#previous[event] as number;
     const next = this.#next[event] as number;
@@ -311,14 +345,17 @@ const returnOf = (operation: number): number => 2 * operation + 2;
 const operationOf = (event: number): number => (event - 1) >> 1;
 const isReturn = (event: number): boolean => event === NONE || event % 2 === 0;
 
-/** Remembers sets of operations with the states that they lead to. */
+/**
+ * Caches the combinations of operation set and resulting state that the search has visited, so that
+ * it does not explore them again.
+ */
 class TriedSets {
   readonly #codes: Uint32Array;
   readonly #bits: Uint32Array;
-  /** The bits of the operations with a known outcome. */
+  /** A bit mask of the operations with a known outcome. */
   readonly #known: Uint32Array;
   readonly #tried = new Map<string, Uint32Array[]>();
-  /** Over the known operations in the set. */
+  /** The hash of the operations in the current set that have a known outcome. */
   #hash = 0;
 
   constructor(isKnown: readonly boolean[]) {
@@ -331,7 +368,10 @@ class TriedSets {
     });
   }
 
-  /** Adds an operation to the present set; false, and nothing is done, if that was tried. */
+  /**
+   * Adds an operation to the current set. Returns false and leaves the set unchanged if an
+   * equivalent set with the same state fingerprint was already visited.
+   */
   add(operation: number, fingerprint: string): boolean {
     this.#toggle(operation);
     const key = `${this.#hash} ${fingerprint}`;
@@ -345,7 +385,7 @@ class TriedSets {
     return true;
   }
 
-  /** Takes an operation out of the present set. */
+  /** Removes an operation from the current set. */
   takeBack(operation: number): void {
     this.#toggle(operation);
   }
@@ -356,7 +396,11 @@ class TriedSets {
     this.#hash = (this.#hash ^ (this.#codes[operation] as number)) >>> 0;
   }
 
-  /** Whether `bits` has the same known operations as the present set and no other unknown ones. */
+  /**
+   * Returns true if the visited set `bits` makes the current set redundant. Both must contain the
+   * same operations with a known outcome, and every other operation in `bits` must also be in the
+   * current set.
+   */
   #isAsGood(bits: Uint32Array): boolean {
     for (let word = 0; word < bits.length; word++) {
       const different = (bits[word] as number) ^ (this.#bits[word] as number);
@@ -368,7 +412,7 @@ class TriedSets {
   }
 }
 
-/** The calls of known operations in the order of time, with their returns between. */
+/** Returns the calls and returns of the operations with a known outcome, in chronological order. */
 function sortedEvents<Input, Output>(operations: readonly Operation<Input, Output>[]): number[] {
   const events: { order: number; event: number }[] = [];
   operations.forEach((operation, place) => {
@@ -377,22 +421,25 @@ function sortedEvents<Input, Output>(operations: readonly Operation<Input, Outpu
     events.push({ order: operation.callOrder, event: callOf(place) });
     events.push({ order: operation.returnOrder, event: returnOf(place) });
   });
-  // At the same moment a call comes first: the two operations then overlap.
+  // On a tie, sort a call before a return, so that the two operations count as concurrent.
   events.sort((one, other) =>
     one.order - other.order || Number(isReturn(one.event)) - Number(isReturn(other.event))
   );
   return events.map(({ event }) => event);
 }
 
-/** One operation that was taken, and how to take it back. */
+/** An operation that the search has added to the order, with the data needed to backtrack. */
 interface Frame<State> {
   readonly operation: number;
-  /** The state before it. */
+  /** The model's state before the operation. */
   readonly state: State;
-  /** Where the search for unknown operations stood, and how far it may go. */
+  /** The saved value of `Search.#unknownAt`. Backtracking restores it together with `orderMax`. */
   readonly unknownAt: number;
   readonly orderMax: number;
-  /** Whether nothing else need be tried in its place. */
+  /**
+   * True if the search need not try other operations at this position, because this operation does
+   * not change the state.
+   */
   readonly isForced: boolean;
 }
 
@@ -403,21 +450,30 @@ class Search<State, Input, Output> {
   readonly #isKnown: readonly boolean[];
   readonly #list: EventList;
   readonly #tried: TriedSets;
-  /** The operations with an unknown outcome, by their calls. */
+  /** The operations with an unknown outcome, in call order. */
   readonly #unknown: readonly number[];
   readonly #isTaken: boolean[];
   readonly #stack: Frame<State>[] = [];
   #state: State;
-  /** How many known operations are left. */
+  /** The number of operations with a known outcome that are not in the order yet. */
   #left: number;
-  /** The last call in the list that was tried at this point; known ones are tried first. */
+  /**
+   * The last call in `#list` that was tried at the current position. Operations with a known
+   * outcome are tried first.
+   */
   #at = HEAD;
-  /** The next unknown operation to try; -1 while known ones are tried. */
+  /**
+   * The index in `#unknown` of the next operation to try, or -1 while operations with a known
+   * outcome are being tried.
+   */
   #unknownAt = -1;
-  /** Only calls up to here may be taken: the first return that is left. */
+  /**
+   * The `returnOrder` of the earliest remaining return. An operation that was called after that
+   * return cannot be next.
+   */
   #orderMax = 0;
   #longest: number[] = [];
-  /** How many operations at its start the longest order shares with the present one. */
+  /** The length of the common prefix of `#longest` and the current order. */
   #common = 0;
   #longestState: State;
 
@@ -468,7 +524,10 @@ class Search<State, Input, Output> {
     return this.#operations[operation] as Operation<Input, Output>;
   }
 
-  /** The next operation that may come now and was not tried here, or null. */
+  /**
+   * Returns the next untried operation that may come at the current position, or null if there is
+   * none.
+   */
   #nextCandidate(): number | null {
     if (this.#unknownAt < 0) {
       const event = this.#list.next(this.#at);
@@ -489,7 +548,10 @@ class Search<State, Input, Output> {
     return null;
   }
 
-  /** Whether the operation before is unknown and makes no difference to this one. */
+  /**
+   * Returns true if the previous operation has an unknown outcome and omitting it leads to the same
+   * state after this operation. The search can skip such an order.
+   */
   #isUnnoticed(operation: number, next: State): boolean {
     const last = this.#stack[this.#stack.length - 1];
     if (last === undefined || this.#isKnown[last.operation] === true) return false;
@@ -518,7 +580,8 @@ class Search<State, Input, Output> {
     this.#at = HEAD;
     this.#unknownAt = -1;
     if (this.#stack.length <= this.#longest.length) return;
-    // Only what differs is replaced: a copy for each operation would make the search quadratic.
+    // Replace only the suffix that differs. Copying the whole order for each operation would make
+    // the search quadratic.
     this.#longest.length = this.#common;
     for (let at = this.#common; at < this.#stack.length; at++) {
       this.#longest.push((this.#stack[at] as Frame<State>).operation);
@@ -527,7 +590,10 @@ class Search<State, Input, Output> {
     this.#longestState = next;
   }
 
-  /** Takes the last operation back that could be another, and those after; false if none could. */
+  /**
+   * Undoes operations up to and including the last one that has alternatives to try. Returns false
+   * if no operation has alternatives.
+   */
   #takeBack(): boolean {
     for (;;) {
       const frame = this.#stack.pop();
@@ -554,10 +620,13 @@ class Search<State, Input, Output> {
   }
 }
 
-/** More operations than this are not printed, but for those at the end. */
+/** The maximum number of operations printed in a counterexample. Only the last ones are printed. */
 const LINES_MAX = 24;
 
-/** The operations of a violation, the best order that was found, and what does not fit it. */
+/**
+ * Formats a violation: its operations, the longest valid order that was found, and the operations
+ * that do not fit into that order.
+ */
 function describeCounterexample<State, Input, Output>(
   { model, operations }: LinearizabilityOptions<State, Input, Output>,
   result: SearchResult<State>,

@@ -1,7 +1,9 @@
 /**
- * The rule for the log time of a witness's base. A witness that leads goes on from that time, so
- * with an earlier one than that of the entry, time would fall along the log. It seldom leads with
- * nothing behind its base: so the base itself is checked, and not only what comes of it.
+ * Checks the log time of a witness's base, which is a snapshot that has a log position but no data.
+ *
+ * A witness that becomes leader continues from the log time of its base. If that time were earlier
+ * than the time of the base's last entry, log time would go backwards. A witness rarely becomes
+ * leader without entries after its base, so every base is checked directly.
  *
  * @module
  */
@@ -10,19 +12,22 @@ import type { EntryHeader } from "../../../core/storage/log/log.ts";
 import type { LogTimeMs } from "../../../base/types.ts";
 import { PropertyViolation } from "./raft_properties.ts";
 
-/** Remembers the log time of every entry that was written. */
+/**
+ * Checks that the base of a witness has a log time no earlier than the entry at which the base
+ * ends.
+ */
 export class LogTimeRule {
-  /** By index and term. */
+  /** The log time of every entry written, keyed by index and term. */
   readonly #timesMs = new Map<string, LogTimeMs>();
 
-  /** A node wrote an entry to its log. */
+  /** Records the log time of an entry that a node appended. */
   onAppended(
     { index, term, timestampMs }: Pick<EntryHeader, "index" | "term" | "timestampMs">,
   ): void {
     this.#timesMs.set(`${index}/${term}`, timestampMs);
   }
 
-  /** A witness's log begins behind this base. */
+  /** Checks the base after which a witness's log starts. */
   onBase(base: Pick<SnapshotMeta, "lastIncludedIndex" | "lastIncludedTerm" | "logTimeMs">): void {
     const { lastIncludedIndex: index, lastIncludedTerm: term, logTimeMs } = base;
     const entryMs = this.#timesMs.get(`${index}/${term}`) ?? 0;

@@ -1,130 +1,135 @@
 /**
- * The properties of Figure 3 of the paper, and the durability of what clients were told: what the
- * nodes of a cluster must never do together.
+ * Checkers for the safety properties in Figure 3 of the Raft paper, and for the durability of
+ * acknowledged writes.
  *
- * Model: the harness reads each node's own state right after it changed and reports it here, one
- * plain record a fact. A checker never asks a node for anything, so it cannot disturb it, and a
- * history can be replayed to it from a file.
+ * The test harness reads a node's state right after each change, and reports the change to the
+ * checkers as a plain record. Checkers never call into a node. They therefore cannot affect its
+ * behavior, and they can also check a history that is replayed from a file.
  *
  * @module
  */
 import { assert } from "../../../base/assert.ts";
 import type { Index, NodeId, Term } from "../../../base/types.ts";
 
-/** Thrown by a checker: a run broke a property. */
+/** Thrown by a checker if a run violates a property. */
 export class PropertyViolation extends Error {
-  /** The class name, stable under minification. */
+  /** The class name, which stays the same after minification. */
   override readonly name = "PropertyViolation";
-  /** The property, as the paper or this project names it. */
+  /** The name of the violated property, such as "Election Safety". */
   readonly property: string;
 
-  /** Creates the error; `message` holds what was seen, both sides of it. */
+  /** Creates the error. `message` describes the observations that conflict. */
   constructor(property: string, message: string) {
     super(`${property}: ${message}`);
     this.property = property;
   }
 }
 
-/** One entry of one log. */
+/** An entry in a node's log. */
 export interface ObservedEntry {
-  /** Where in the log it stands. */
+  /** The position of the entry in the log. */
   readonly index: Index;
-  /** The term of the leader that appended it. */
+  /** The term of the leader that created the entry. */
   readonly term: Term;
-  /** A hash of kind and payload: equal for equal entries. */
+  /** A hash of the entry's kind and payload. Equal entries have equal hashes. */
   readonly payloadHash: string;
 }
 
-/** A whole log at one moment. */
+/** The complete log of a node at one point in time. */
 export interface ObservedLog {
-  /** What the snapshot below the log stands for; 0 and 0 where there is none. */
+  /** The last index covered by the snapshot that precedes the log, or 0 if there is no snapshot. */
   readonly lastIncludedIndex: Index;
-  /** The term of the entry at `lastIncludedIndex`. */
+  /** The term of the entry at `lastIncludedIndex`, or 0 if there is no snapshot. */
   readonly lastIncludedTerm: Term;
-  /** The entries from `lastIncludedIndex` + 1 on, without a gap. */
+  /** The consecutive entries starting at `lastIncludedIndex + 1`. */
   readonly entries: readonly ObservedEntry[];
 }
 
-/** A node won an election. */
+/** Reports that a node won an election. */
 export interface LeaderObservation {
-  /** The node. */
+  /** The id of the new leader. */
   readonly nodeId: NodeId;
-  /** The term that it leads. */
+  /** The term in which the node was elected. */
   readonly term: Term;
-  /** Its log when it won. */
+  /** The node's log at the time of its election. */
   readonly log: ObservedLog;
 }
 
-/** A node wrote an entry to its log. */
+/** Reports that a node appended an entry to its log. */
 export interface AppendObservation extends ObservedEntry {
-  /** The node. */
+  /** The id of the node that appended the entry. */
   readonly nodeId: NodeId;
-  /** The term of the entry before; 0 where there is none. */
+  /** The term of the preceding entry, or 0 if there is none. */
   readonly previousTerm: Term;
 }
 
-/** A node learned that an entry is committed. */
+/** Reports that a node learned that an entry is committed. */
 export interface CommitObservation extends ObservedEntry {
-  /** The node. */
+  /** The id of the node that learned of the commit. */
   readonly nodeId: NodeId;
-  /** The current term of the node then. */
+  /** The node's current term when it learned of the commit. */
   readonly commitTerm: Term;
 }
 
-/** A node applied an entry to its state machine. */
+/** Reports that a node applied an entry to its state machine. */
 export interface ApplyObservation extends ObservedEntry {
-  /** The node. */
+  /** The id of the node that applied the entry. */
   readonly nodeId: NodeId;
 }
 
-/** A node started, or took over a snapshot: its state machine stands at `lastApplied`. */
+/**
+ * Reports that a node started or installed a snapshot, which sets its state machine to the state at
+ * `lastApplied`.
+ */
 export interface RestoreObservation {
-  /** The node. */
+  /** The id of the node whose state was restored. */
   readonly nodeId: NodeId;
-  /** The last entry that the state holds. */
+  /** The index of the last entry included in the restored state. */
   readonly lastApplied: Index;
 }
 
-/** A client was told that its command took effect. */
+/** Reports that a client received an acknowledgement that its command was applied. */
 export interface AcknowledgeObservation {
-  /** Where in the log the command stands. */
+  /** The log index of the command. */
   readonly index: Index;
-  /** That of its entry: see {@linkcode ObservedEntry}. */
+  /** The hash of the command's log entry. See {@linkcode ObservedEntry}. */
   readonly payloadHash: string;
-  /** Names the command in messages. */
+  /** The name of the command, for violation messages. */
   readonly label: string;
 }
 
-/** Takes everything that the harness sees. Every method throws what it finds wrong. */
+/**
+ * Receives the events that a test harness observes. Each method throws if the event violates a
+ * property.
+ */
 export interface Observations {
-  /** A node won an election. */
+  /** Call this when a node wins an election. */
   onLeader(observation: LeaderObservation): void;
-  /** A node wrote an entry to its log. */
+  /** Call this when a node appends an entry to its log. */
   onAppended(observation: AppendObservation): void;
-  /** A node learned that an entry is committed. */
+  /** Call this when a node learns that an entry is committed. */
   onCommitted(observation: CommitObservation): void;
-  /** A node applied an entry. */
+  /** Call this when a node applies an entry. */
   onApplied(observation: ApplyObservation): void;
-  /** A state machine was set to a state of before. */
+  /** Call this when a node starts or installs a snapshot. */
   onRestored(observation: RestoreObservation): void;
-  /** A client was told that its command took effect. */
+  /** Call this when a client receives an acknowledgement that its command was applied. */
   onAcknowledged(observation: AcknowledgeObservation): void;
 }
 
 /**
- * Remembers who led each term.
- *
- * Election Safety (Figure 3 of the paper): "at most one leader can be elected in a given term."
+ * Checks Election Safety (Figure 3 of the Raft paper): "at most one leader can be elected in a
+ * given term."
  */
 export class ElectionSafety {
   readonly #leaders = new Map<Term, NodeId>();
 
-  /** How many terms had a leader. */
+  /** The number of terms in which a leader was elected. */
   get termCount(): number {
     return this.#leaders.size;
   }
 
-  /** A node won an election. */
+  /** Records an election. Throws if another node was elected in the same term. */
   onLeader(observation: Pick<LeaderObservation, "nodeId" | "term">): void {
     const { nodeId, term } = observation;
     assert(term > 0, () => `term ${term} is positive`);
@@ -143,21 +148,26 @@ export class ElectionSafety {
 const LOG_MATCHING = "Log Matching";
 
 /**
- * Remembers every entry that was ever written, by index and term.
+ * Checks Log Matching (Figure 3 of the Raft paper): "if two logs contain an entry with the same
+ * index and term, then the logs are identical in all entries up through the given index."
  *
- * Log Matching (Figure 3 of the paper): "if two logs contain an entry with the same index and term,
- * then the logs are identical in all entries up through the given index."
+ * The check runs on every append. All entries with the same index and term must have the same
+ * payload, and their preceding entries must have the same term. By induction, all earlier entries
+ * are then equal too.
  *
- * It is checked entry by entry: wherever an entry of a given index and term is written, it must
- * have the same payload, and the entry before it the same term, as wherever else. By induction over
- * the index all entries before are equal then. `checkLogs` compares whole logs as well, and sees
- * what was changed without being reported.
+ * `checkLogs` also compares complete logs, which detects changes that were not reported.
  */
 export class LogMatching {
-  /** By index, one of each term: most often there is only one. */
+  /**
+   * The first observation of each entry, by index. An index has one observation per term, and
+   * usually only one in total.
+   */
   readonly #entries = new Map<Index, AppendObservation[]>();
 
-  /** A node wrote an entry to its log. */
+  /**
+   * Records an appended entry. Throws if it conflicts with an entry of the same index and term, or
+   * follows an entry of a higher term.
+   */
   onAppended(observation: AppendObservation): void {
     const { index, term, nodeId } = observation;
     assert(index > 0 && term > 0, () => `entry ${index} of term ${term} is an entry`);
@@ -185,7 +195,10 @@ export class LogMatching {
     }
   }
 
-  /** What was seen first of the same index and term: this very observation where it is new. */
+  /**
+   * Returns the first observation with the same index and term. If there is none, stores and
+   * returns `observation`.
+   */
   #firstOf(observation: AppendObservation): AppendObservation {
     const terms = this.#entries.get(observation.index) ?? [];
     for (const known of terms) if (known.term === observation.term) return known;
@@ -194,7 +207,7 @@ export class LogMatching {
     return observation;
   }
 
-  /** Compares whole logs with one another. */
+  /** Compares every pair of logs. Throws if a pair violates Log Matching. */
   checkLogs(logs: ReadonlyMap<NodeId, ObservedLog>): void {
     const list = [...logs];
     for (const [nodeId, log] of list) assertContiguous(nodeId, log);
@@ -210,7 +223,8 @@ function checkPair(
 ): void {
   const first = Math.max(log.lastIncludedIndex, other.lastIncludedIndex) + 1;
   let matched = false;
-  // From the end: below the last entry with equal terms everything must be equal.
+  // Scan backwards. After the first index at which the terms match, all earlier entries must be
+  // equal.
   for (let index = Math.min(lastIndexOf(log), lastIndexOf(other)); index >= first; index--) {
     const one = entryAt(log, index);
     const two = entryAt(other, index);
@@ -244,13 +258,13 @@ function describe(entry: ObservedEntry): string {
   return `entry ${entry.index} of term ${entry.term} (${entry.payloadHash})`;
 }
 
-/** Where a run of entries of one term starts. */
+/** The start of a sequence of entries with the same term. */
 interface TermRun {
   readonly term: Term;
   readonly firstIndex: Index;
 }
 
-/** A leader's log when it was elected, without payloads. */
+/** A leader's log at the time of its election, without payloads. */
 interface ElectedLog {
   readonly nodeId: NodeId;
   readonly term: Term;
@@ -259,28 +273,32 @@ interface ElectedLog {
   readonly runs: readonly TermRun[];
 }
 
-/** An entry that is committed, and the lowest term in which somebody knew. */
+/**
+ * The term of a committed entry. `commitTerm` is the lowest term in which any node knew that the
+ * entry was committed.
+ */
 interface Committed {
   readonly term: Term;
   commitTerm: Term;
 }
 
 /**
- * Remembers what is committed and what the leaders' logs held.
+ * Checks Leader Completeness (Figure 3 of the Raft paper): "if a log entry is committed in a given
+ * term, then that entry will be present in the logs of the leaders for all higher-numbered terms."
  *
- * Leader Completeness (Figure 3 of the paper): "if a log entry is committed in a given term, then
- * that entry will be present in the logs of the leaders for all higher-numbered terms."
- *
- * Nodes learn late that an entry is committed, often after the next leader was elected. So both
- * directions are checked: a new leader against the entries that are known to be committed, and a
- * commit that is heard of against the leaders that were elected before.
+ * A commit may be reported only after the next leader was elected. The check therefore runs in both
+ * directions: each new leader is checked against the known commits, and each new commit is checked
+ * against the leaders elected earlier.
  */
 export class LeaderCompleteness {
   readonly #committed = new Map<Index, Committed>();
   #committedMax: Index = 0;
   readonly #leaders: ElectedLog[] = [];
 
-  /** A node won an election. */
+  /**
+   * Records an election. Throws if the new leader's log lacks an entry that was committed in an
+   * earlier term.
+   */
   onLeader(observation: LeaderObservation): void {
     const leader = elected(observation);
     this.#leaders.push(leader);
@@ -291,7 +309,10 @@ export class LeaderCompleteness {
     }
   }
 
-  /** A node learned that an entry is committed. */
+  /**
+   * Records a commit. Throws if a leader of a later term lacked the entry, or if a different entry
+   * was committed at the same index.
+   */
   onCommitted(observation: CommitObservation): void {
     const { index, term, commitTerm } = observation;
     assert(commitTerm >= term, () => `commitTerm ${commitTerm} is not below the entry's ${term}`);
@@ -328,7 +349,8 @@ function lastIndexOf(log: ObservedLog): Index {
 }
 
 function check(leader: ElectedLog, index: Index, entry: Committed): void {
-  // A snapshot holds committed entries only; what it holds is State Machine Safety's concern.
+  // Skip entries covered by the leader's snapshot. A snapshot contains only committed entries, and
+  // State Machine Safety covers its content.
   if (entry.commitTerm >= leader.term || index <= leader.lastIncludedIndex) return;
   let held: Term | null = null;
   if (index <= leader.lastIndex) {
@@ -346,27 +368,30 @@ function check(leader: ElectedLog, index: Index, entry: Committed): void {
 const STATE_MACHINE_SAFETY = "State Machine Safety";
 
 /**
- * Remembers what was applied at each index, and how far each node is.
+ * Checks State Machine Safety (Figure 3 of the Raft paper): "if a server has applied a log entry at
+ * a given index to its state machine, no other server will ever apply a different log entry for the
+ * same index."
  *
- * State Machine Safety (Figure 3 of the paper): "if a server has applied a log entry at a given
- * index to its state machine, no other server will ever apply a different log entry for the same
- * index." And each server applies every index once, in order: §5.3, "in log order".
+ * Also checks that each server applies every index once and "in log order" (§5.3).
  */
 export class StateMachineSafety {
   readonly #applied = new Map<Index, ApplyObservation>();
   readonly #lastApplied = new Map<NodeId, Index>();
 
-  /** What the first node to get there applied at `index`, or null. */
+  /**
+   * Returns the first observation of an entry applied at `index`, or null if no node has applied
+   * that index.
+   */
   appliedAt(index: Index): ApplyObservation | null {
     return this.#applied.get(index) ?? null;
   }
 
-  /** How far a node is; 0 for one that was never heard of. */
+  /** Returns the last index that a node applied, or 0 if nothing was reported for the node. */
   lastApplied(nodeId: NodeId): Index {
     return this.#lastApplied.get(nodeId) ?? 0;
   }
 
-  /** A node started or took over a snapshot. */
+  /** Resets a node's last applied index after the node starts or installs a snapshot. */
   onRestored(observation: RestoreObservation): void {
     const { nodeId, lastApplied } = observation;
     assert(nodeId > 0, () => `nodeId ${nodeId} is positive`);
@@ -374,7 +399,10 @@ export class StateMachineSafety {
     this.#lastApplied.set(nodeId, lastApplied);
   }
 
-  /** A node applied an entry. */
+  /**
+   * Records an applied entry. Throws if it is out of order, or if a different entry was applied at
+   * the same index.
+   */
   onApplied(observation: ApplyObservation): void {
     const { nodeId, index, term, payloadHash } = observation;
     const expected = this.lastApplied(nodeId) + 1;
@@ -400,11 +428,10 @@ export class StateMachineSafety {
 const DURABILITY = "Acknowledged-write durability";
 
 /**
- * Remembers what clients were told.
+ * Checks that an acknowledged write is never lost. Regardless of crashes, every node must apply the
+ * command at the index that the client received in the acknowledgement.
  *
- * Acknowledged-write durability: what a client was told to be done is never lost. The command is
- * at the index that was told, in what the nodes apply, whatever crashed since. (That the log of
- * every later leader holds it is Leader Completeness.)
+ * `LeaderCompleteness` checks separately that the log of every later leader contains the entry.
  */
 export class AcknowledgedDurability {
   readonly #acknowledged = new Map<Index, AcknowledgeObservation>();
@@ -412,12 +439,15 @@ export class AcknowledgedDurability {
   readonly #payloads = new Map<Index, string>();
   readonly #lastApplied = new Map<NodeId, Index>();
 
-  /** How many commands were acknowledged. */
+  /** The number of acknowledged commands. */
   get acknowledgedCount(): number {
     return this.#acknowledged.size;
   }
 
-  /** A client was told that its command took effect. */
+  /**
+   * Records an acknowledgement to a client. Throws unless a node has applied that command at the
+   * acknowledged index.
+   */
   onAcknowledged(observation: AcknowledgeObservation): void {
     const { index, label } = observation;
     assert(index > 0, () => `index ${index} is positive`);
@@ -433,7 +463,7 @@ export class AcknowledgedDurability {
     this.#compare(observation, applied);
   }
 
-  /** A node applied an entry. */
+  /** Records an applied entry. Throws if a different command was acknowledged at its index. */
   onApplied(observation: ApplyObservation): void {
     const { nodeId, index, payloadHash } = observation;
     this.#lastApplied.set(nodeId, index);
@@ -442,12 +472,15 @@ export class AcknowledgedDurability {
     if (acknowledged !== undefined) this.#compare(acknowledged, payloadHash);
   }
 
-  /** A node started or took over a snapshot. */
+  /** Resets a node's last applied index after the node starts or installs a snapshot. */
   onRestored(observation: RestoreObservation): void {
     this.#lastApplied.set(observation.nodeId, observation.lastApplied);
   }
 
-  /** At the end, faults over and the cluster at rest: all of these nodes have everything. */
+  /**
+   * Throws unless all given nodes have applied every acknowledged command. Call this at the end of
+   * a run, after the faults have ended and the cluster has settled.
+   */
   checkCaughtUp(nodeIds: readonly NodeId[]): void {
     for (const nodeId of nodeIds) {
       const lastApplied = this.#lastApplied.get(nodeId) ?? 0;

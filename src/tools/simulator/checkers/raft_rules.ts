@@ -1,6 +1,7 @@
 /**
- * The rules that each node must keep, so that the properties of Figure 3 hold: a cluster that
- * breaks one may do well for long, until the wrong node crashes next.
+ * Checkers for the protocol rules that the safety properties in Figure 3 of the Raft paper depend
+ * on. The rules are checked directly, because a cluster that breaks one can appear correct for a
+ * long time, until a particular node crashes.
  *
  * @module
  */
@@ -17,32 +18,32 @@ import type {
 } from "../../../base/types.ts";
 import { type ObservedEntry, type ObservedLog, PropertyViolation } from "./raft_properties.ts";
 
-/** Where a log ends. */
+/** The index and term of the last entry of a log. */
 export interface LogEnd {
   readonly index: Index;
   readonly term: Term;
 }
 
 /**
- * Compares the logs of candidates and voters.
+ * Checks that a node votes only for a candidate whose log is at least as up-to-date as its own.
  *
- * §5.4.1 of the paper: "the voter denies its vote if its own log is more up-to-date than that of
- * the candidate. Raft determines which of two logs is more up-to-date by comparing the index and
+ * §5.4.1 of the Raft paper: "the voter denies its vote if its own log is more up-to-date than that
+ * of the candidate. Raft determines which of two logs is more up-to-date by comparing the index and
  * term of the last entries in the logs."
  *
- * A vote that breaks the rule does harm only if it decides an election and what the winner lacks
- * was committed.
+ * A wrong vote has visible effects only if it decides an election and the winner lacks a committed
+ * entry.
  */
 export class VoteRule {
-  /** Where the logs of candidates ended, by term and candidate. */
+  /** The last log entry of each candidate, keyed by term and candidate id. */
   readonly #candidates = new Map<string, LogEnd>();
 
-  /** A node stands for election. */
+  /** Records the log of a node that starts an election. */
   onCandidate(nodeId: NodeId, term: Term, log: ObservedLog): void {
     this.#candidates.set(`${term}/${nodeId}`, endOf(log));
   }
 
-  /** A node votes for a candidate, its log being as it was when it decided. */
+  /** Checks a granted vote. `log` is the voter's log at the time of its decision. */
   onVote(voterId: NodeId, candidateId: NodeId, term: Term, log: ObservedLog): void {
     const candidate = this.#candidates.get(`${term}/${candidateId}`);
     if (candidate === undefined) return;
@@ -66,26 +67,31 @@ function endOf({ lastIncludedIndex, lastIncludedTerm, entries }: ObservedLog): L
 const PERSISTENCE = "Persistence";
 
 /**
- * What one node has said, through all its lives.
+ * Checks that a node still has its term, its vote and its acknowledged entries after a restart, if
+ * it has sent messages that depend on them.
  *
- * Figure 2 of the paper, "Persistent state on all servers": "Updated on stable storage before
- * responding to RPCs". What a node has said binds it after a crash as well: a term, a vote in it,
- * and the entries that it acknowledged.
+ * Figure 2 of the Raft paper requires that the "Persistent state on all servers" is "Updated on
+ * stable storage before responding to RPCs".
  */
 export class Persistence {
   readonly #nodeId: NodeId;
   #term: Term = 0;
-  /** Whom it voted for in that term; 0 where it told nobody of a vote. */
+  /**
+   * The candidate that the node voted for in `#term`, or 0 if the node has sent no vote in that
+   * term.
+   */
   #votedFor: NodeId = 0;
-  /** The last entry that it acknowledged and has not removed since. */
+  /** The last entry that the node acknowledged and has not truncated since. */
   #acknowledged: { readonly index: Index; readonly term: Term } = { index: 0, term: 0 };
 
-  /** Creates the check of a node that has said nothing. */
   constructor(nodeId: NodeId) {
     this.#nodeId = nodeId;
   }
 
-  /** A message goes out, to a node, while the log is as given. */
+  /**
+   * Records the term, vote or acknowledgement in an outgoing message. `log` is the sender's current
+   * log.
+   */
   onSaid(message: Message, log: ObservedLog, to: NodeId): void {
     const isQuestion = (message.type === "requestVoteRequest" ||
       message.type === "requestVoteResponse") && message.preVote;
@@ -105,17 +111,17 @@ export class Persistence {
     }
   }
 
-  /** A snapshot of the leader's replaced the log, as far as it went. */
+  /** Forgets the acknowledged entry, because a snapshot from the leader replaced the log. */
   onInstalled(): void {
     this.#acknowledged = { index: 0, term: 0 };
   }
 
-  /** The end of the log was removed, as a leader wanted it. */
+  /** Forgets the acknowledged entry if a leader made the node truncate it. */
   onTruncated(lastIndexKept: Index): void {
     if (this.#acknowledged.index > lastIndexKept) this.#acknowledged = { index: 0, term: 0 };
   }
 
-  /** The node starts again: this is what it finds. */
+  /** Checks the hard state and the log that the node loaded after a restart. */
   onRestored(found: HardState, log: ObservedLog): void {
     const { currentTerm, votedFor } = found;
     const forgot = currentTerm < this.#term ||
@@ -159,13 +165,19 @@ export class Persistence {
   }
 }
 
-/** More rounds than are on their way at a time; older ones need not be known. */
+/**
+ * The number of heartbeat rounds to remember. It exceeds the number of rounds that can be in
+ * flight, so older rounds are not needed.
+ */
 const ROUNDS_MAX = 4_096;
 
-/** A message that a node sends. */
+/** An outgoing message, with its sender and send time. */
 export interface SaidMessage {
   readonly nodeId: NodeId;
-  /** The data directory of the node: a promise is not that of the next one under its id. */
+  /**
+   * The instance id of the sender's data directory. A lease promise does not bind a later directory
+   * with the same node id.
+   */
   readonly instanceId: InstanceId;
   readonly message: Message;
   readonly to: NodeId;
@@ -173,20 +185,26 @@ export interface SaidMessage {
 }
 
 /**
- * What the nodes of a cluster have promised.
+ * Checks that nodes keep the promise on which lease reads depend (Raft dissertation §6.4.1).
  *
- * Lease reads rest on a promise (dissertation §6.4.1): who answers a leader elects nobody for a
- * while, itself included, unless the leader asks for it. Neither a crash nor another candidate's
- * higher term ends a promise.
+ * A node that acknowledges a leader promises not to vote for any candidate, including itself, for a
+ * certain time. The only exception is a leadership transfer. The promise still applies after a
+ * crash, and after a request from a candidate with a higher term.
  */
 export class PromiseRule {
-  /** When a leader first sent a round, by term and number: its lease counts from then. */
+  /**
+   * The time at which a leader first sent each heartbeat round, keyed by term and sequence number.
+   * The lease is measured from that time.
+   */
   readonly #rounds = new Map<string, number>();
   readonly #promisedUntilMs = new Map<InstanceId, number>();
-  /** Elections that a leader asked for, by term and candidate. */
+  /** The elections that were started by a leadership transfer, keyed by term and candidate id. */
   readonly #transfers = new Set<string>();
 
-  /** A message goes out. */
+  /**
+   * Records the heartbeat round or promise in an outgoing message. Throws if the message is a vote
+   * that breaks a promise.
+   */
   onSaid(said: SaidMessage): void {
     const { message, nodeId, to, nowMs } = said;
     switch (message.type) {
@@ -219,7 +237,7 @@ export class PromiseRule {
   ): void {
     const sentMs = this.#rounds.get(`${message.term}/${message.readSequence}`);
     if (sentMs === undefined) return;
-    // As long as a leader counts on it, and less what clocks may differ by.
+    // Enforce the promise for as long as a leader relies on it, minus an allowance for clock drift.
     const lastsMs = message.promiseMs * (1 - 2 * LEASE_DRIFT_SHARE) - LEASE_DRIFT_MS;
     const before = this.#promisedUntilMs.get(instanceId) ?? -Infinity;
     this.#promisedUntilMs.set(instanceId, Math.max(before, sentMs + lastsMs));
@@ -236,41 +254,44 @@ export class PromiseRule {
   }
 }
 
-/** The log of a leader, as it is now. */
+/** A live view of a leader's log. */
 export interface LeaderLog {
   readonly lastIndex: Index;
-  /** The term of an entry, or null where it is not known. */
+  /** Returns the term of the entry at `index`, or null if unknown. */
   termAt(index: Index): Term | null;
 }
 
-/** A follower tells a leader how far their logs are equal. */
+/** A follower's acknowledgement that its log matches the leader's log up to `index`. */
 export interface Acknowledgement {
   readonly nodeId: NodeId;
   readonly leaderId: NodeId;
   /** The term of the leader. */
   readonly term: Term;
   readonly index: Index;
-  /** The term of the follower's entry at `index`, or null where it is not known. */
+  /** The term of the follower's entry at `index`, or null if unknown. */
   readonly entryTerm: Term | null;
 }
 
 /**
- * Compares logs.
+ * Checks that an entry that a follower acknowledges exists in the leader's log with the same term.
  *
- * §5.3 of the paper: matchIndex is the "index of highest log entry known to be replicated". What a
- * follower acknowledges is in its leader's log, and equal: it must not speak of a tail of its own
- * that the leader has never seen, nor of a log that is only as long as the leader's.
+ * The Raft paper (§5.3) defines matchIndex as the "index of highest log entry known to be
+ * replicated". A follower must therefore not acknowledge extra entries that the leader does not
+ * have, or entries that differ from the leader's.
  */
 export class AcknowledgementRule {
   readonly #leaders = new Map<NodeId, { readonly term: Term; readonly log: LeaderLog }>();
 
-  /** A node leads, and its log grows from here on; with term 0, it does not. */
+  /**
+   * Records that a node is the leader of `term`, with a live view of its log. A `term` of 0 means
+   * that the node is not a leader.
+   */
   onRole(nodeId: NodeId, term: Term, log: LeaderLog): void {
     if (term === 0) this.#leaders.delete(nodeId);
     else this.#leaders.set(nodeId, { term, log });
   }
 
-  /** A follower answers. */
+  /** Checks a follower's acknowledgement against the leader's log. */
   onAcknowledged({ nodeId, leaderId, term, index, entryTerm }: Acknowledgement): void {
     const leader = this.#leaders.get(leaderId);
     if (leader?.term !== term) return;
@@ -285,32 +306,36 @@ export class AcknowledgementRule {
   }
 }
 
-/** The last entry of each term. */
+/** The last log index of each term. */
 type Ends = Map<Term, Index>;
 
 /**
- * What one data directory holds.
+ * Tracks which entries in one data directory would survive a power loss. An entry is durable if it
+ * was in the log at the start of an fsync that has completed, if it was loaded at startup, or if a
+ * snapshot covers it.
  *
- * Which entries one data directory holds so that no loss of power takes them: what was in the log
- * when a sync began that has completed, what was found at a start, and what a snapshot covers. It
- * goes by the log alone; what the core says of it is what is checked against this.
- *
- * Model: the last index of each term is enough, for entries of one term stand side by side.
+ * The tracking uses only log operations, so that the claims of the Raft core can be checked against
+ * it. Storing the last index of each term is enough, because the entries of a term are consecutive.
  */
 export class DurableCopy {
-  /** Of a witness: the entry behind which its log begins. It holds nothing up to there. */
+  /**
+   * For a witness, the entry after which its log starts. The witness has no data up to and
+   * including that entry. Null for other nodes.
+   */
   base: LogEnd | null = null;
-  /** Rot may have hidden the loss of entries that it held. */
+  /**
+   * True if injected disk corruption may have removed durable entries without the node noticing.
+   */
   mayHaveLost = false;
   #ends: Ends = new Map();
-  /** What syncs that have not completed cover, in their order. */
+  /** The entries covered by each fsync in progress, oldest first. */
   #pending: Ends[] = [];
-  /** A snapshot covers everything up to here. */
+  /** The last index that a snapshot covers. */
   #coveredIndex: Index = 0;
-  /** The last entry that is in `#ends` or `#pending`. */
+  /** The last index recorded in `#ends` or `#pending`. */
   #notedIndex: Index = 0;
 
-  /** The node starts, and finds these entries after what a snapshot covers. */
+  /** Resets the state to the entries and the snapshot index that the node loaded at startup. */
   found(baseIndex: Index, coveredIndex: Index, entries: readonly ObservedEntry[]): void {
     this.#pending = [];
     this.#notedIndex = baseIndex;
@@ -319,19 +344,19 @@ export class DurableCopy {
     this.#note(this.#ends, entries);
   }
 
-  /** A sync begins while the log ends with these entries. */
+  /** Records the start of an fsync. `entries` is the current log after `baseIndex`. */
   syncBegins(baseIndex: Index, entries: readonly ObservedEntry[]): void {
     const ends: Ends = new Map();
     this.#note(ends, entries.slice(Math.max(0, this.#notedIndex - baseIndex)));
     this.#pending.push(ends);
   }
 
-  /** The first sync of those that have not completed is done. */
+  /** Marks the entries of the oldest pending fsync as durable. */
   syncCompletes(): void {
     for (const [term, index] of this.#pending.shift() ?? []) this.#ends.set(term, index);
   }
 
-  /** The end of the log was removed: what was to be durable there is no more. */
+  /** Discards the durable and pending entries after `lastIndexKept`. */
   truncated(lastIndexKept: Index): void {
     this.#notedIndex = Math.min(this.#notedIndex, lastIndexKept);
     for (const ends of [this.#ends, ...this.#pending]) {
@@ -339,7 +364,7 @@ export class DurableCopy {
     }
   }
 
-  /** A snapshot replaced the log. */
+  /** Records that a snapshot replaced the log. */
   installed(lastIncludedIndex: Index): void {
     this.#coveredIndex = lastIncludedIndex;
     this.#notedIndex = lastIncludedIndex;
@@ -347,7 +372,10 @@ export class DurableCopy {
     for (const ends of this.#pending) ends.clear();
   }
 
-  /** Whether the entry of a term at an index, which a leader of that term has, is held. */
+  /**
+   * Returns true if the entry is durable in this directory. The entry must be in the log of the
+   * leader of `term`.
+   */
   holds(index: Index, term: Term): boolean {
     if (index <= this.#coveredIndex) return this.base === null;
     return index <= (this.#ends.get(term) ?? 0);
@@ -362,31 +390,30 @@ export class DurableCopy {
 }
 
 /**
- * What one node says to be committed.
+ * Checks that a leader advances its commit index only to entries of its own term. The commit index
+ * that it knew at its election is exempt.
  *
- * §5.4.2 of the paper: "Raft never commits log entries from previous terms by counting replicas.
- * Only log entries from the leader's current term are committed by counting replicas". What a
- * leader says to be committed, beyond what it knew when it was elected, ends with an entry of its
- * own term.
+ * §5.4.2 of the Raft paper: "Raft never commits log entries from previous terms by counting
+ * replicas. Only log entries from the leader's current term are committed by counting replicas".
  *
- * Breaking the rule does harm in rare orders of events only (Figure 8), so it is checked itself.
+ * The rule is checked directly, because a violation loses data only in rare sequences of events
+ * (Figure 8).
  */
 export class CommitRule {
   readonly #nodeId: NodeId;
   #term: Term = 0;
   #commitIndex: Index = 0;
 
-  /** Creates the check of a node that has not led. */
   constructor(nodeId: NodeId) {
     this.#nodeId = nodeId;
   }
 
-  /** A message goes out while the log is as given. */
+  /** Checks the commit index in an outgoing message. `log` is the sender's current log. */
   onSaid(message: Message, log: ObservedLog): void {
     if (message.type !== "appendEntriesRequest") return;
     const { term, leaderCommit } = message;
     if (term !== this.#term) {
-      // The first message of a leader tells what it had learned as a follower.
+      // A new leader's first message carries the commit index that it learned as a follower.
       this.#term = term;
       this.#commitIndex = leaderCommit;
     }
@@ -403,14 +430,14 @@ export class CommitRule {
 }
 
 /**
- * Throws where two configurations, one after the other in a log, could decide apart.
+ * Throws if two consecutive configurations in a log could have disjoint quorums.
  *
- * §6 of the paper: a change of the members is safe where "there is no point during the transition
- * where it is possible for two leaders to be elected for the same term". So each quorum of a
- * configuration must share a voter with each quorum of the one before it in the log.
+ * §6 of the Raft paper says that a membership change is safe if "there is no point during the
+ * transition where it is possible for two leaders to be elected for the same term". Every quorum of
+ * a configuration must therefore share a voter with every quorum of the previous configuration.
  *
- * Model: a voter is a data directory, by the instance that the configuration names, and not an id:
- * another directory under the same id knows nothing of the votes and entries of the first.
+ * Voters are compared by node id and instance id. A new data directory with the same node id is a
+ * different voter, because it has none of the old directory's votes or entries.
  */
 export function checkChange(before: ConfigurationAt, after: ConfigurationAt): void {
   const nobody = after.configuration.voters.find(({ instanceId }) => instanceId === "");
@@ -434,7 +461,7 @@ export function checkChange(before: ConfigurationAt, after: ConfigurationAt): vo
   );
 }
 
-/** Whether every majority of one has a voter in every majority of the other. */
+/** Returns true if every majority of `one` overlaps every majority of `other`. */
 function share(one: ReadonlySet<string>, other: ReadonlySet<string>): boolean {
   const all = new Set([...one, ...other]);
   return majority(one.size) + majority(other.size) > all.size;
@@ -444,7 +471,9 @@ function majority(count: number): number {
   return Math.floor(count / 2) + 1;
 }
 
-/** A joint configuration decides by majorities of both halves. */
+/**
+ * Returns the voter sets that each need a majority: two for a joint configuration, otherwise one.
+ */
 function halves({ voters, votersOld }: Configuration): ReadonlySet<string>[] {
   return [voters, votersOld].filter(({ length }) => length > 0).map(directoriesOf);
 }
@@ -458,21 +487,23 @@ function describe({ configuration: { voters, votersOld } }: ConfigurationAt): st
   return lists.map((list) => list.map(({ id }) => id).join(", ")).join(" and ");
 }
 
-/** A configuration of a log, and its place. */
+/** A configuration and its log index. */
 export interface ConfigurationAt {
   readonly index: Index;
   readonly configuration: Configuration;
 }
 
-/** The configurations of a leader's log. */
+/** The configurations in a leader's log. */
 export interface LeaderConfigurations {
-  /** All that the log holds, ascending; the last is in effect. */
+  /** All configurations in the log, in index order. The last one is in effect. */
   readonly all: readonly ConfigurationAt[];
-  /** The one that was in effect before what happens in this event. */
+  /** The configuration that was in effect before the current simulator event. */
   readonly before: ConfigurationAt | null;
 }
 
-/** A leader calls everything committed up to an entry of its own term. */
+/**
+ * Reports that a leader has committed all entries up to `index`, which is an entry of its own term.
+ */
 export interface LeaderCommit {
   readonly nodeId: NodeId;
   readonly index: Index;
@@ -483,33 +514,41 @@ export interface LeaderCommit {
 const QUORUM_RULE = "Quorum rule";
 
 /**
- * Counts for one cluster.
+ * Checks that every election and every commit in a cluster has a quorum:
  *
- * What needs a majority has one. A leader was voted for by a quorum of the configuration in its
- * log, and an entry that a leader calls committed is durable in the logs of a quorum (§5.2, §5.3).
- * While a configuration is joint, that is a majority of the old voters and of the new ones (§6).
+ * - A leader must have votes from a quorum of the configuration in its log (§5.2).
+ * - An entry that a leader commits must be durable on a quorum (§5.3).
+ * - In a joint configuration, a quorum is a majority of the old voters and a majority of the new
+ *   voters (§6).
  *
- * A cluster that breaks this may do well for long: harm comes only if the wrong nodes crash next.
+ * The rules are checked directly, because a violation has visible effects only if particular nodes
+ * crash afterwards.
  *
- * Model: votes and entries count for the data directory that gave or holds them, by the instance
- * that a configuration names. It counts majorities itself, not as the code under test does.
+ * Votes and entries are attributed to data directories, by the instance ids in the configuration.
+ * The checker counts majorities independently of the code under test.
  */
 export class QuorumRule {
   readonly #copies = new Map<InstanceId, DurableCopy>();
-  /** The instance that now holds each id, for configurations that name none. */
+  /**
+   * The current instance of each node id. Used for members that have no instance id in their
+   * configuration.
+   */
   readonly #instances = new Map<NodeId, InstanceId>();
-  /** Who voted, by term and candidate. */
+  /** The instances that granted a vote, keyed by term and candidate id. */
   readonly #votes = new Map<string, Set<InstanceId>>();
   #committedIndex: Index = 0;
-  /** The last committed entry, and the configuration that is committed with it. */
+  /** The last committed entry, and the latest configuration at or before it. */
   #committed: (LogEnd & { readonly configuration: Configuration }) | null = null;
 
-  /** Everything up to here was committed by a leader. */
+  /** The highest index that any leader has committed. */
   get committedIndex(): Index {
     return this.#committedIndex;
   }
 
-  /** The copy in a data directory, of the node that runs on it now. */
+  /**
+   * Returns the `DurableCopy` of a data directory, and records that `nodeId` now runs on that
+   * directory.
+   */
   copyOf(nodeId: NodeId, instanceId: InstanceId): DurableCopy {
     this.#instances.set(nodeId, instanceId);
     let copy = this.#copies.get(instanceId);
@@ -517,13 +556,13 @@ export class QuorumRule {
     return copy;
   }
 
-  /** A node says that it votes for a candidate. */
+  /** Records a vote for a candidate. */
   onVote(voter: InstanceId, vote: { readonly term: Term; readonly candidateId: NodeId }): void {
     const name = `${vote.term}/${vote.candidateId}`;
     this.#votes.set(name, (this.#votes.get(name) ?? new Set<InstanceId>()).add(voter));
   }
 
-  /** A node leads, by the configuration in its log. */
+  /** Throws unless the new leader has votes from a quorum of the given configuration. */
   onLeader(nodeId: NodeId, term: Term, { configuration }: ConfigurationAt): void {
     const voters = this.#votes.get(`${term}/${nodeId}`) ?? new Set();
     const lacking = lackingHalf(configuration, (member) => voters.has(this.#instanceOf(member)));
@@ -534,15 +573,17 @@ export class QuorumRule {
     );
   }
 
-  /** A leader calls an entry of its own term committed. */
+  /** Throws unless the entry that a leader commits is durable on a quorum. */
   onCommit(commit: LeaderCommit): void {
     const { index, configurations: { all, before } } = commit;
     if (index <= this.#committedIndex || before === null) return;
-    // A configuration that is committed was in effect, or a later one was, when that was counted.
+    // Check each newly committed configuration entry. It must be durable on a quorum of the
+    // configuration that was in effect before this event.
     for (const { index: at } of all) {
       if (at > this.#committedIndex && at <= index) this.#check({ ...commit, index: at }, [before]);
     }
-    // Others may have been counted before or after the leader began a change in the same event.
+    // The leader may have committed before or after it started a membership change in the same
+    // event. Accept a quorum of any of these configurations.
     const later = all.filter((one) => one.index > before.index);
     this.#check(commit, [before, ...later]);
     this.#committedIndex = index;
@@ -552,8 +593,9 @@ export class QuorumRule {
   }
 
   /**
-   * Every quorum can put the committed log together: one of its servers has all of it, or has it up
-   * to the base of the witness, which has the rest.
+   * In a cluster with a witness, checks that every quorum can reconstruct the committed log. Either
+   * a server in the quorum has the whole log, or a server has the log up to the witness's base and
+   * the witness has the rest.
    */
   checkNothingLost(): void {
     if (this.#committed?.configuration.witness === undefined) return;
@@ -576,7 +618,7 @@ export class QuorumRule {
     }
   }
 
-  /** A follower calls everything up to here committed: it can only have that from a leader. */
+  /** Throws if a follower's commit index is higher than any index that a leader has committed. */
   onFollowerCommit(nodeId: NodeId, index: Index): void {
     if (index <= this.#committedIndex) return;
     throw new PropertyViolation(
@@ -606,7 +648,10 @@ export class QuorumRule {
   }
 }
 
-/** The voters of whom no majority fulfils `test`, or null where each half has one. */
+/**
+ * Returns the ids of a voter set in which no majority passes `test`, formatted for a message.
+ * Returns null if every voter set has such a majority.
+ */
 function lackingHalf(
   { voters, votersOld }: Configuration,
   test: (member: Member) => boolean,

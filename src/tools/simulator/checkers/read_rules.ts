@@ -1,29 +1,29 @@
 /**
- * The rules for what reads may show.
+ * Checkers for the consistency of linearizable reads and stale reads.
  *
  * @module
  */
 import type { Index, NodeId } from "../../../base/types.ts";
 import { PropertyViolation } from "./raft_properties.ts";
 
-/** A read was answered. */
+/** Reports that a linearizable read completed. */
 export interface ReadObservation {
-  /** What was committed when it was asked for. */
+  /** The highest index that any leader had committed when the read started. */
   readonly committedIndex: Index;
-  /** What was applied when it was answered. */
+  /** The last applied index of the state that the read returned. */
   readonly index: Index;
-  /** The node that answered. */
+  /** The node that served the read. */
   readonly servedBy: NodeId;
-  /** Names the read in messages. */
+  /** The name of the read, for violation messages. */
   readonly label: string;
 }
 
 /**
- * Throws where a read came too late to see what it had to.
+ * Throws if a linearizable read returned a state that is too old. The state must include every
+ * entry that any leader had committed when the read started (Raft dissertation §6.4).
  *
- * A linearizable read sees everything that was committed when it was asked for, by whichever leader
- * (dissertation §6.4). That is more than linearizability shows: it holds for every key at once, and
- * also where nobody has written anything since but the no-op of a new leader.
+ * This is stricter than the linearizability check. It covers all keys at once, and it detects an
+ * old state even if the only missing entry is the no-op of a new leader.
  */
 export function checkRead({ committedIndex, index, servedBy, label }: ReadObservation): void {
   if (index >= committedIndex) return;
@@ -34,41 +34,42 @@ export function checkRead({ committedIndex, index, servedBy, label }: ReadObserv
   );
 }
 
-/** A stale read was answered. */
+/** Reports that a stale read completed. */
 export interface StaleReadObservation {
-  /** When it was asked for, which is before the age was taken. */
+  /** The time at which the client sent the read. The node measured the age after this time. */
   readonly askedAtMs: number;
-  /** The age that was told, by a clock that counts no less than `rate` in a millisecond. */
+  /**
+   * The age of the state, as reported by the node. The node's clock advances by at least `rate`
+   * milliseconds per simulated millisecond.
+   */
   readonly ageMs: number;
   readonly rate: number;
-  /** What was applied when it was answered. */
+  /** The last applied index of the state that the read returned. */
   readonly index: Index;
   readonly servedBy: NodeId;
 }
 
-/** What clocks lose to rounding, in milliseconds. */
+/** The tolerance for clock rounding errors, in milliseconds. */
 const ROUNDING_MS = 0.001;
 
 /**
- * Remembers when what was committed, and checks ages by it.
- *
- * A stale read tells how old the state is that it shows. By then at the latest everything was in it
- * that any leader called committed before: for every key at once, and whether or not somebody was
- * told of it.
+ * Checks the age that a stale read reports. If the age is N ms, the returned state must include
+ * every entry that any leader committed more than N ms earlier. This applies to all keys, and also
+ * to entries that were never acknowledged to a client.
  */
 export class StaleAge {
   readonly #commits: { readonly atMs: number; readonly index: Index }[] = [];
-  /** How many ages were checked. */
+  /** The number of stale reads checked. */
   checkedCount = 0;
 
-  /** A leader calls everything up to `index` committed, which is more than any did before. */
+  /** Records the time at which a leader first committed `index`. */
   onCommitted(index: Index, nowMs: number): void {
     const last = this.#commits.at(-1);
     if (last !== undefined && last.index >= index) return;
     this.#commits.push({ atMs: nowMs, index });
   }
 
-  /** A stale read was answered. */
+  /** Throws if the read returned a state older than its reported age. */
   onStaleRead({ askedAtMs, ageMs, rate, index, servedBy }: StaleReadObservation): void {
     this.checkedCount += 1;
     const completeAtMs = askedAtMs - ageMs / rate - ROUNDING_MS;
@@ -82,24 +83,25 @@ export class StaleAge {
   }
 }
 
-/** A key as some answer showed it. */
+/** The revision and value of a key, as shown in a response. */
 export interface SeenRevision {
   readonly key: string;
-  /** 0 where the key was absent, which says nothing. */
+  /** 0 if the key was absent. Such responses are not checked. */
   readonly revision: number;
   readonly value: string | null;
 }
 
 /**
- * Remembers the value of every revision that was shown.
- *
- * Every revision of a key has one value, whoever is shown it and when: what a stale read may be
- * checked by, which is of any time.
+ * Checks that all responses show the same value for the same revision of a key. This check also
+ * applies to stale reads, which may return a state from any time.
  */
 export class RevisionAgreement {
   readonly #seen = new Map<string, string | null>();
 
-  /** An answer showed a key. */
+  /**
+   * Records a key from a response. Throws if an earlier response showed a different value for the
+   * same revision.
+   */
   onSeen({ key, revision, value }: SeenRevision): void {
     if (revision === 0) return;
     const name = `${key}@${revision}`;

@@ -1,9 +1,9 @@
 /**
- * The check behind the documented retry rule: after `applied: "no"`, a caller may send a new
- * command. So if a retry reports "no", no attempt of that command may ever be applied.
+ * Checks the documented retry rule: after an error with `applied: "no"`, a caller may safely send a
+ * new command. So if a retry reports "no", no attempt of that command may ever be applied.
  *
- * The linearizability check rarely detects this fault, because the first attempt is usually applied
- * after clients have stopped reading its key.
+ * The linearizability check rarely detects a violation of this rule, because the first attempt is
+ * usually applied after clients have stopped reading its key.
  *
  * @module
  */
@@ -13,7 +13,7 @@ import { type ApplyObservation, PropertyViolation } from "./raft_properties.ts";
 export interface RejectedRetry {
   /** The hash of the log entry that any attempt of the command produces. */
   readonly payloadHash: string;
-  /** Names the command in a violation. */
+  /** The name of the command, for violation messages. */
   readonly label: string;
 }
 

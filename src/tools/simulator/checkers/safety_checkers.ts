@@ -1,5 +1,5 @@
 /**
- * The safety checkers that look at states, behind one interface.
+ * Combines the safety checkers that observe node state behind one interface.
  *
  * @module
  */
@@ -24,101 +24,110 @@ import { AcknowledgementRule, PromiseRule, QuorumRule, VoteRule } from "./raft_r
 import { checkRead, type ReadObservation, StaleAge } from "./read_rules.ts";
 import { RetryRule } from "./retry_rule.ts";
 
-/** Passes each observation to every checker that it concerns. */
+/**
+ * Runs all Raft safety checkers together, by forwarding each observation to the checkers that need
+ * it.
+ */
 export class SafetyCheckers implements Observations {
-  /** At most one leader a term. */
+  /** Checks that each term has at most one leader. */
   readonly electionSafety: ElectionSafety = new ElectionSafety();
-  /** Logs that agree at an entry agree up to it. */
+  /**
+   * Checks that two logs with an entry of the same index and term are identical up to that entry.
+   */
   readonly logMatching: LogMatching = new LogMatching();
-  /** Later leaders have what was committed. */
+  /** Checks that a committed entry is in the log of every later leader. */
   readonly leaderCompleteness: LeaderCompleteness = new LeaderCompleteness();
-  /** Nobody applies anything else at an index. */
+  /** Checks that all nodes apply the same entry at each index. */
   readonly stateMachineSafety: StateMachineSafety = new StateMachineSafety();
-  /** What was acknowledged stays. */
+  /** Checks that no acknowledged write is lost. */
   readonly acknowledgedDurability: AcknowledgedDurability = new AcknowledgedDurability();
   /**
-   * Leaders are elected, and entries committed, by quorums.
+   * Checks that every election and every commit has a quorum.
    *
    * @ignore
    */
   readonly quorumRule: QuorumRule = new QuorumRule();
   /**
-   * Votes go to logs that are up to date.
+   * Checks that nodes vote only for candidates with an up-to-date log.
    *
    * @ignore
    */
   readonly voteRule: VoteRule = new VoteRule();
   /**
-   * What is acknowledged is the leader's.
+   * Checks that followers acknowledge only entries that match the leader's log.
    *
    * @ignore
    */
   readonly acknowledgementRule: AcknowledgementRule = new AcknowledgementRule();
   /**
-   * Nobody is elected against a promise.
+   * Checks that no node votes during a leader lease that it has promised to respect.
    *
    * @ignore
    */
   readonly promiseRule: PromiseRule = new PromiseRule();
   /**
-   * A stale read is no older than it says.
+   * Checks that the state returned by a stale read is no older than its reported age.
    *
    * @ignore
    */
   readonly staleAge: StaleAge = new StaleAge();
   /**
-   * The base of a witness is no earlier than its entry.
+   * Checks that the log time of a witness's base snapshot is no earlier than that of the entry at
+   * which it ends.
    *
    * @ignore
    */
   readonly logTimeRule: LogTimeRule = new LogTimeRule();
   /**
-   * A command whose retry was reported as not applied is never applied.
+   * Checks that a command is never applied if its retry was reported as not applied.
    *
    * @ignore
    */
   readonly retryRule: RetryRule = new RetryRule();
 
-  /** A node won an election. */
+  /** Call this when a node wins an election. */
   onLeader(observation: LeaderObservation): void {
     this.electionSafety.onLeader(observation);
     this.leaderCompleteness.onLeader(observation);
   }
 
-  /** A node wrote an entry to its log. */
+  /** Call this when a node appends an entry to its log. */
   onAppended(observation: AppendObservation): void {
     this.logMatching.onAppended(observation);
   }
 
-  /** A node learned that an entry is committed. */
+  /** Call this when a node learns that an entry is committed. */
   onCommitted(observation: CommitObservation): void {
     this.leaderCompleteness.onCommitted(observation);
   }
 
-  /** A node applied an entry. */
+  /** Call this when a node applies an entry. */
   onApplied(observation: ApplyObservation): void {
     this.stateMachineSafety.onApplied(observation);
     this.acknowledgedDurability.onApplied(observation);
     this.retryRule.onApplied(observation);
   }
 
-  /** A state machine was set to a state of before. */
+  /** Call this when a node starts or installs a snapshot. */
   onRestored(observation: RestoreObservation): void {
     this.stateMachineSafety.onRestored(observation);
     this.acknowledgedDurability.onRestored(observation);
   }
 
-  /** A client was told that its command took effect. */
+  /** Call this when a client receives an acknowledgement that its command was applied. */
   onAcknowledged(observation: AcknowledgeObservation): void {
     this.acknowledgedDurability.onAcknowledged(observation);
   }
 
-  /** A linearizable read was answered. */
+  /** Call this when a linearizable read completes. */
   onRead(observation: ReadObservation): void {
     checkRead(observation);
   }
 
-  /** At the end, faults over and the cluster at rest: the logs agree and nothing is missing. */
+  /**
+   * Checks that the logs match and that every node has applied all acknowledged commands. Call this
+   * at the end of a run, after the faults have ended and the cluster has settled.
+   */
   checkAtRest(logs: ReadonlyMap<NodeId, ObservedLog>): void {
     this.logMatching.checkLogs(logs);
     this.acknowledgedDurability.checkCaughtUp([...logs.keys()]);

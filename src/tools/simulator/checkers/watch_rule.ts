@@ -1,5 +1,5 @@
 /**
- * The rule for what a watch may tell.
+ * Checks the events of a watch against the reference model of the key-value store.
  *
  * @module
  */
@@ -11,29 +11,34 @@ import { describeBytes } from "../describe_bytes.ts";
 import { holds, type KeyValueChronicle } from "./key_value_chronicle.ts";
 import { PropertyViolation } from "./raft_properties.ts";
 
-/** What was watched, and from where on. */
+/** The keys and options of the watch to check. */
 export interface WatchedRange {
-  /** Names the watch in messages. */
+  /** The name of the watch, for violation messages. */
   readonly name: string;
   readonly keys: KvKeys;
-  /** The first revision whose changes it has to tell. */
+  /** The first revision whose changes the watch must deliver. */
   readonly from: Index;
-  /** Whether it begins with what there was before that revision. */
+  /** True if the watch first delivers the keys that existed before revision `from`. */
   readonly initial: boolean;
   readonly withPrevious: boolean;
 }
 
-/** Every change of some keys is told once, in order, and as it was. */
+/**
+ * Checks that a watch delivers every change of its keys exactly once, in order and with the correct
+ * content.
+ */
 export class WatchRule {
   readonly #chronicle: KeyValueChronicle;
   readonly #range: WatchedRange;
-  /** What it begins with, and how much of that was told. */
+  /**
+   * The existing keys that the watch must deliver first. `#initialTold` counts those already
+   * delivered.
+   */
   readonly #initial: readonly KvEntry[];
   #initialTold = 0;
-  /** The place of the next change among all of them. */
+  /** The index in `KeyValueChronicle.changes` of the next change to consider. */
   #place: number;
 
-  /** A watch has begun. */
   constructor(chronicle: KeyValueChronicle, range: WatchedRange) {
     const { keys, from, initial } = range;
     this.#chronicle = chronicle;
@@ -43,7 +48,7 @@ export class WatchRule {
     this.#place = place < 0 ? chronicle.changes.length : place;
   }
 
-  /** What it has yet to tell; null where it has told everything. */
+  /** The next change that the watch must deliver, or null if the watch is caught up. */
   get next(): KvChange | null {
     const entry = this.#initial[this.#initialTold];
     if (entry !== undefined) return { op: "put", ...entry, previous: null };
@@ -56,7 +61,7 @@ export class WatchRule {
     return change === undefined ? null : withPrevious ? change : { ...change, previous: null };
   }
 
-  /** It told a change. */
+  /** Checks that a delivered change is the expected one, and advances to the next change. */
   told(change: KvChange): void {
     const { next } = this;
     if (next === null || !isSameMessage(next, change)) this.#fail(change, next);
@@ -74,7 +79,10 @@ export class WatchRule {
   }
 }
 
-/** Whether two changes, or other messages of the store, say the same; undefined is left out. */
+/**
+ * Compares two changes, or other messages of the key-value store, for deep equality. An undefined
+ * field equals a missing field.
+ */
 export function isSameMessage(one: unknown, other: unknown): boolean {
   if (typeof one !== "object" || typeof other !== "object" || one === null || other === null) {
     return one === other;
@@ -85,7 +93,10 @@ export function isSameMessage(one: unknown, other: unknown): boolean {
     Object.keys(others).every((name) => name in ones || others[name] === undefined);
 }
 
-/** Such a message for people: two differ only where they say something else. */
+/**
+ * Formats a message of the key-value store as JSON for violation messages. Fields are sorted, so
+ * that equal messages have the same text.
+ */
 export function textOf(message: object): string {
   return JSON.stringify(message, (_, value) => {
     if (value instanceof Uint8Array) return toByteString(value);
@@ -94,7 +105,7 @@ export function textOf(message: object): string {
   });
 }
 
-/** A change, for people. */
+/** Formats a change as one line, for violation messages. */
 export function describeChange({ op, key, value, revision, version }: KvChange): string {
   const what = op === "put" ? ` to ${describeBytes(value)}, version ${version}` : "";
   return `${revision}: ${op} ${describeBytes(key)}${what}`;

@@ -1,6 +1,8 @@
 /**
- * A client of etcd's API, as small as one can be: a connection that carries one call, over HTTP/2.
- * Like a program that is busy it may stop to read, and then nothing more is sent than it allowed.
+ * A minimal gRPC client for the etcd API, with one call per HTTP/2 connection.
+ *
+ * It can simulate a busy application that stops reading. The node may then send only as much data
+ * as the flow control window still allows.
  *
  * @module
  */
@@ -25,16 +27,19 @@ import type { MessageType, Sendable } from "../../../core/wire/protobuf/message_
 const STREAM = 1;
 const NO_BYTES = new Uint8Array(0);
 
-/** What is called, and who hears the answers. */
+/** The gRPC method to call, and the callbacks for its responses. */
 export interface EtcdCallOptions<Request, Response> {
-  /** Such as `etcdserverpb.Watch/Watch`. */
+  /** The service and method, such as `etcdserverpb.Watch/Watch`. */
   readonly path: string;
   readonly request: MessageType<Request>;
   readonly response: MessageType<Response>;
-  /** What may be sent to it before it has read; what HTTP/2 allows by itself unless given. */
+  /** The initial flow control window of the stream, in bytes. Default: the HTTP/2 default. */
   readonly windowBytes?: number;
   readonly answered: (response: Response) => void;
-  /** Called once, and nothing follows: with a status of gRPC, or null where the line is cut. */
+  /**
+   * Called once when the call ends, with the gRPC status code, or with null if the stream or
+   * connection was aborted. No callback is called afterwards.
+   */
   readonly ended: (status: number | null) => void;
 }
 
@@ -48,7 +53,9 @@ export class EtcdCall<Request, Response> implements ByteStreamHandler {
   #isReading = true;
   #isOver = false;
 
-  /** Calls on a connection that carries nothing else. */
+  /**
+   * Starts the call on `stream`, which must be a new connection that is not used for anything else.
+   */
   constructor(stream: ByteStream, options: EtcdCallOptions<Request, Response>) {
     this.#stream = stream;
     this.#options = options;
@@ -64,14 +71,14 @@ export class EtcdCall<Request, Response> implements ByteStreamHandler {
       "content-type": "application/grpc",
       te: "trailers",
     };
-    // Each field is written out, with lengths below 127.
+    // Encode each header as an HPACK literal. Names and values must be shorter than 127 bytes.
     const block = Object.entries(headers).map(([name, value]) =>
       `\0${String.fromCharCode(name.length)}${name}${String.fromCharCode(value.length)}${value}`
     );
     this.#send(FrameType.headers, STREAM, fromByteString(block.join("")), Flag.endHeaders);
   }
 
-  /** Sends a message, which fits into a frame. */
+  /** Sends a request message, which must fit into one frame. */
   send(request: Sendable<Request>, { isLast = false }: { readonly isLast?: boolean } = {}): void {
     const message = encodeMessage(this.#options.request, request);
     const bytes = new Uint8Array(MESSAGE_HEADER_BYTES + message.length);
@@ -80,19 +87,22 @@ export class EtcdCall<Request, Response> implements ByteStreamHandler {
     this.#send(FrameType.data, STREAM, bytes, isLast ? Flag.endStream : 0);
   }
 
-  /** Whether more may be sent to it than it has allowed already. */
+  /**
+   * Pauses or resumes reading. While reading is paused, the client sends no flow control window
+   * updates.
+   */
   set isReading(isReading: boolean) {
     this.#isReading = isReading;
     if (isReading) this.#allowMore();
   }
 
-  /** Cuts the connection; `ended` is called. */
+  /** Aborts the connection and calls `ended`. */
   cut(): void {
     this.#stream.destroy();
     this.#end(null);
   }
 
-  /** Takes what the node sends. */
+  /** Parses the HTTP/2 frames received from the node. */
   data(chunk: Uint8Array): void {
     this.#frames.push(chunk);
     for (let frame = this.#frames.next(); frame !== null; frame = this.#frames.next()) {
@@ -113,7 +123,6 @@ export class EtcdCall<Request, Response> implements ByteStreamHandler {
     }
   }
 
-  /** The connection has ended. */
   closed(): void {
     this.#end(null);
   }
@@ -153,7 +162,7 @@ export class EtcdCall<Request, Response> implements ByteStreamHandler {
   }
 }
 
-/** The setting SETTINGS_INITIAL_WINDOW_SIZE. */
+/** Encodes the HTTP/2 setting SETTINGS_INITIAL_WINDOW_SIZE. */
 function window(bytes: number): Uint8Array {
   const setting = new Uint8Array(6);
   setting[1] = 4;

@@ -1,6 +1,7 @@
 /**
- * The parties of a run in which clients also watch keys, change several at once and read what was:
- * nodes have the same store as otherwise, and a model hears what is applied to it.
+ * A workload that adds watches, transactions, reads at older revisions and locks to the basic
+ * key-value clients. The nodes run the normal key-value store, extended to forward each applied
+ * entry to a reference model.
  *
  * @module
  */
@@ -27,10 +28,10 @@ import type { PartyPlan } from "../simulation_plan.ts";
 import type { PartyOptions, SimulationSubject, Workload, WorkloadOptions } from "./workload.ts";
 
 const CHANGES_SHOWN = 30;
-/** What they find, and the other clients do not. */
+/** Matches the violations that only the additional clients of this workload can detect. */
 const OF_PARTIES = /^(?:Watch|Transaction|Older revisions|Lock|Fencing):/;
 
-/** What a run is about in which there are such clients. */
+/** Returns the state machine and the clients for a simulation with this workload. */
 export function keyValueParties(
   plan: PartyPlan & Pick<PartyOptions, "clocksAgree">,
 ): SimulationSubject {
@@ -41,9 +42,12 @@ export function keyValueParties(
   };
 }
 
-/** The store of a node, which tells what it applies. */
+/** A key-value store that forwards every entry it applies to the reference model. */
 class ToldStore extends KeyValueStore {
-  /** Whatever looks at two keys is applied in parts. */
+  /**
+   * Do one step at a time, so that every command that accesses two or more keys is applied in
+   * several parts.
+   */
   override stepsAtOnce = 1;
   override dropsState = true;
   readonly #chronicle: KeyValueChronicle;
@@ -92,7 +96,10 @@ class ToldStore extends KeyValueStore {
     this.#isWithin = false;
   }
 
-  /** What is told of a state that is between two may be what never was. */
+  /**
+   * Records a violation if the state is read while an entry is partly applied. Such a read could
+   * return a state that never existed at any log index.
+   */
   #asked(what: string): void {
     if (!this.#isWithin) return;
     this.#chronicle.seenHalf ??= `${what} was requested while entry ${this.#toldTo} was applied`;
@@ -109,11 +116,14 @@ class ToldStore extends KeyValueStore {
   }
 }
 
-/** The clients of all kinds. */
+/** Combines the basic clients, watchers, transaction clients and lock holders into one workload. */
 class Parties implements Workload {
   readonly #chronicle: KeyValueChronicle;
   readonly #watchers: readonly (SimulatedWatcher | SimulatedEtcdWatcher)[];
-  /** Those who write, and stop. */
+  /**
+   * The basic key-value clients. Like `#others`, they stop at the end of a run, while the watchers
+   * keep running.
+   */
   readonly #clients: SimulatedClients;
   readonly #others: readonly (SimulatedTransactions | SimulatedHolder)[];
 
@@ -162,7 +172,7 @@ class Parties implements Workload {
     for (const party of [this.#clients, ...this.#others]) party.stopping = stopping;
   }
 
-  /** Who writes has stopped, and who watches knows everything. */
+  /** True if all writing clients have stopped and all watchers have received every change. */
   get idle(): boolean {
     return [this.#clients, ...this.#others, ...this.#watchers].every(({ idle }) => idle);
   }

@@ -1,11 +1,13 @@
 /**
- * Clients that work against a simulated cluster, each on a machine of its own, and write down what
- * they asked and what they were told.
+ * The basic key-value clients of a simulated cluster. Each client runs on its own simulated host,
+ * and records its requests and responses in a shared history.
  *
- * A client sees the three outcomes of a command and nothing else. After an unknown outcome it may
- * retry with the same id. It records the outcome of the last attempt as that of the command.
+ * A client sees only the outcome of a command: applied, not applied or unknown. After an unknown
+ * outcome, it may retry with the same command id. The history records the outcome of the last
+ * attempt.
  *
- * Key names change with time, so that the history of each stays short enough to be checked.
+ * Key names change over time, so that the history of each key stays short enough for the
+ * linearizability check.
  *
  * @module
  */
@@ -47,7 +49,7 @@ import {
   type WorkloadOptions,
 } from "./workload.ts";
 
-/** The names of keys change so often, in milliseconds. */
+/** The interval at which clients switch to new key names, in milliseconds. */
 const ROTATION_MS = 3_000;
 const HOT_CHANCE = 0.6;
 const TRANSFER_CHANCE = 0.2;
@@ -58,26 +60,26 @@ const OPERATIONS_SHOWN = 20;
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
-/** One client, and what it knows of keys. */
+/** A client, with the last value and revision that it saw for each key. */
 interface KeyValueWorker extends Worker {
   readonly lastSeen: Map<string, LastSeen>;
 }
 
-/** One operation of a client. */
+/** A client operation in progress. */
 interface Call {
   readonly key: string;
   readonly input: KeyValueInput;
   readonly pending: PendingOperation<KeyValueOutput>;
 }
 
-/** A few clients and their common history. */
+/** Runs the basic key-value clients and records their shared history. */
 export class SimulatedClients implements Workload {
   readonly history: History<KeyValueInput, KeyValueOutput>;
-  /** Operations that were called, stale reads included. */
+  /** The number of operations started, including stale reads. */
   calledCount = 0;
-  /** Operations that were answered, applied or read. */
+  /** The number of operations that received a result. */
   answeredCount = 0;
-  /** Set to have every client stop after what it is doing. */
+  /** Set to true to make every client stop after its current operation. */
   stopping = false;
   readonly #options: WorkloadOptions;
   readonly #features: ReadonlySet<WorkloadFeature>;
@@ -86,7 +88,7 @@ export class SimulatedClients implements Workload {
   #working = 0;
   #probeCount = 0;
 
-  /** Creates clients and sets them to work. */
+  /** Creates the clients and starts them. */
   constructor(options: WorkloadOptions) {
     const { world } = options;
     this.#options = options;
@@ -100,17 +102,17 @@ export class SimulatedClients implements Workload {
     }
   }
 
-  /** Whether every client has stopped. */
+  /** True if every client has stopped. */
   get idle(): boolean {
     return this.#working === 0;
   }
 
-  /** Writes until one write is done, and calls `served` then: for the check of liveness. */
+  /** Checks liveness: retries a write until it succeeds, and then calls `served`. */
   probe(served: () => void): void {
     this.#probeCount += 1;
     const worker = this.#hire(`client-probe${this.#probeCount > 1 ? `-${this.#probeCount}` : ""}`);
     const write = async (): Promise<void> => {
-      // A store that is full takes this as well.
+      // Use a delete, because the store accepts it even if the quota is exceeded.
       const input: KeyValueInput = { kind: "delete" };
       while (!await this.#write(worker, this.#call(worker, "probe", input)));
       served();
@@ -119,7 +121,10 @@ export class SimulatedClients implements Workload {
     write().catch(this.#options.found);
   }
 
-  /** Reads every key that was used once more, and is not idle until then: a lost write shows. */
+  /**
+   * Reads every key in the history once more, so that the linearizability check detects lost
+   * writes. `idle` is false until the reads finish.
+   */
   readAll(): void {
     const worker = this.#hire("client-reader");
     const keys = new Set(this.history.operations.map(({ key }) => key));
@@ -134,13 +139,18 @@ export class SimulatedClients implements Workload {
     read().catch(this.#options.found);
   }
 
-  /** Whether what was seen is linearizable. */
+  /**
+   * Throws if the history is not linearizable. Returns the number of keys for which the check
+   * reached its step limit.
+   */
   check(): number {
     const { operations } = this.history;
     return checkLinearizability({ model: keyValueModel, operations }).undecidedKeys.length;
   }
 
-  /** The last operations on the key that a violation names, or on any. */
+  /**
+   * Formats the last operations on the key named in `violation`, or on all keys if it names none.
+   */
   lastOperations(violation: string): string[] {
     const key = /key-\d+-\d+/.exec(violation)?.[0];
     const { operations } = this.history;
@@ -203,11 +213,11 @@ export class SimulatedClients implements Workload {
     return { key, input, pending: this.history.call({ client: worker.name, key, input }) };
   }
 
-  /** True where the query was answered. */
+  /** Performs a linearizable read. Returns true if it succeeded. */
   async #read(worker: KeyValueWorker, { key, pending, input }: Call): Promise<boolean> {
     const { prng, client } = worker;
     const query = encodeKvQuery({ type: "get", key: encoder.encode(key) });
-    // Followers serve linearizable reads too.
+    // Pick any node, because followers also serve linearizable reads.
     const endpoint = prng.pick(this.#options.endpoints);
     const isPinned = this.#features.has("follower_reads") && prng.chance(0.7);
     try {
@@ -228,7 +238,10 @@ export class SimulatedClients implements Workload {
     }
   }
 
-  /** A stale read may be of any time, but no older than it says, and what it shows was there. */
+  /**
+   * Performs a stale read. The result may be from any time, but it must be no older than its
+   * reported age, and must agree with other responses for the same revision.
+   */
   async #readStale(worker: KeyValueWorker, key: string): Promise<void> {
     const { prng, client } = worker;
     this.calledCount += 1;
@@ -251,7 +264,7 @@ export class SimulatedClients implements Workload {
     }
   }
 
-  /** True where the command was answered. */
+  /** Performs a write. Returns true if the client received its result. */
   async #write(worker: KeyValueWorker, call: Call): Promise<boolean> {
     const command = encodeKvCommand(commandOf(call.key, call.input));
     const retries = this.#features.has("retries") ? worker.prng.range(0, RETRIES_MAX) : 0;
@@ -259,7 +272,8 @@ export class SimulatedClients implements Workload {
     const label = `${call.input.kind} ${call.key}`;
     const outcome = await proposeUntilKnown(worker, command, { retries, label, observations });
     if (outcome === "notApplied") call.pending.notApplied();
-    // An unknown outcome stays open in the history: it may take effect at any time, or never.
+    // An operation with an unknown outcome stays pending in the history, because it may take effect
+    // at any later time, or never.
     if (typeof outcome === "string") return false;
     this.#answered(worker, call, outputOf(decodeKvResult(outcome.result)));
     return true;
@@ -280,17 +294,17 @@ const LARGE_BYTES_MIN = 8_000;
 const LARGE_BYTES_MAX = 60_000;
 const LARGE_CHANCE = 0.02;
 
-/** What a client knows of a key from its last answer. */
+/** The revision and value of a key in the last response that a client received for it. */
 export interface LastSeen {
   readonly revision: number;
   readonly value: string | null;
 }
 
 /**
- * Draws an operation, among those that are enabled.
+ * Picks a random operation from the enabled features.
  *
- * A large value is written in a history as its name, `B7:40000`; its bytes follow from the name,
- * and are checked when they come back.
+ * The history stores a large value as a short name, such as `B7:40000`. The bytes are derived from
+ * the name, and are verified when a read returns them.
  */
 function drawInput(
   prng: Prng,
@@ -325,7 +339,7 @@ function drawCondition(prng: Prng, lastSeen: LastSeen | undefined): KeyValueCond
   return { kind, revision: lastSeen?.revision ?? 0 };
 }
 
-/** The command of a write. */
+/** Converts a write in the model's format to a command for the key-value store. */
 function commandOf(key: string, input: KeyValueInput): KvCommand {
   const bytes = encoder.encode(key);
   switch (input.kind) {
@@ -359,7 +373,7 @@ function conditionOf(condition: KeyValueCondition | undefined): KvCondition {
   }
 }
 
-/** An answer as a history has it. */
+/** Converts a result from the key-value store to the model's format. */
 function outputOf(result: KvResult): KeyValueOutput {
   switch (result.type) {
     case "put":
@@ -380,7 +394,10 @@ function outputOf(result: KvResult): KeyValueOutput {
   }
 }
 
-/** What an answer says of the key: its value and revision after the operation. */
+/**
+ * Returns the key's value and revision after the operation, or undefined if the response does not
+ * show them.
+ */
 function seenIn(input: KeyValueInput, output: KeyValueOutput): LastSeen | undefined {
   if (output.kind === "absent") return { revision: 0, value: null };
   if (output.kind === "refused" || output.revision === undefined) return undefined;

@@ -1,7 +1,10 @@
 /**
- * Clients of etcd's API that watch the keys of a simulated cluster. Each has several watches on one
- * stream. Where that ends it goes on at another node, behind what it was told, as those clients do
- * which know nothing but the revisions in what they get.
+ * Simulated clients that watch keys through the etcd API. Each client has several watches on one
+ * gRPC stream.
+ *
+ * After the stream ends, the client reconnects to a random node and resumes each watch after the
+ * last revision that it received. Like a simple etcd client, it relies only on the revisions in the
+ * responses.
  *
  * @module
  */
@@ -19,7 +22,7 @@ import { EtcdCall } from "./etcd_call.ts";
 import { hire, type PartyOptions, pause, type Worker } from "./workload.ts";
 
 const encoder = new TextEncoder();
-/** What each watches: all, a prefix that many write below, a key. */
+/** The ranges that each client watches: all keys, a frequently written prefix, and a single key. */
 const RANGES: readonly KvKeys[] = [
   prefixRange(encoder.encode("")),
   prefixRange(encoder.encode("key-")),
@@ -27,39 +30,37 @@ const RANGES: readonly KvKeys[] = [
 ];
 const CONNECT_TIMEOUT_MS = 1_000;
 const RETRY_PAUSE_MS_MAX = 500;
-/** How long a stream lasts at most before its client cuts it. */
+/** The maximum time before a client aborts its stream, in milliseconds. */
 const LASTS_MS_MAX = 8_000;
 const SLOW_PAUSE_MS_MAX = 800;
-/** What a slow client lets a node send before it has read. */
+/** The HTTP/2 flow control window of a slow client. */
 const SLOW_WINDOW_BYTES = 500;
 
-/** A watch, which outlives the streams. */
+/** The state of a watch, which is preserved across reconnections. */
 interface Watched {
   readonly keys: KvKeys;
   readonly prevKv: boolean;
-  /** Null until it has begun. */
+  /** The checker for the watch's events. Null until a node has confirmed the watch. */
   rule: WatchRule | null;
-  /** The revision from which it goes on; 0 where it begins with what comes after now. */
+  /** The revision from which the watch resumes, or 0 to watch only future changes. */
   next: Index;
 }
 
-/** One such client. */
 export class SimulatedEtcdWatcher {
-  /** How many streams it began, and how many changes it was told. */
+  /** The number of streams opened. `answeredCount` is the number of events received. */
   calledCount = 0;
   answeredCount = 0;
   readonly #options: PartyOptions;
   readonly #worker: Worker;
   readonly #watched: readonly Watched[];
   readonly #isSlow: boolean;
-  /** The stream of now. */
+  /** The current stream. */
   #call: EtcdCall<WatchRequest, WatchResponse> | null = null;
-  /** Its watches by their ids. */
+  /** The watches on the current stream, by watch id. */
   #byId = new Map<bigint, Watched>();
-  /** The largest revision that was told on it. */
+  /** The highest revision received on the current stream. */
   #heardRevision: Index = 0;
 
-  /** Creates the client and sets it to work. */
   constructor(name: string, options: PartyOptions) {
     this.#options = options;
     this.#worker = hire(name, options);
@@ -69,13 +70,16 @@ export class SimulatedEtcdWatcher {
     this.#work().catch(options.found);
   }
 
-  /** Whether it knows everything that it is to know: nothing before all nodes keep a history. */
+  /**
+   * True if every watch has received all its changes. Also true while the cluster has not enabled
+   * its history, because no events are expected then.
+   */
   get idle(): boolean {
     if (this.#options.chronicle.historyFrom === null) return true;
     return this.#watched.every(({ rule }) => rule !== null && rule.next === null);
   }
 
-  /** What it was not told; empty where nothing is missing. */
+  /** A description of what the client is still waiting for, or an empty string if it is idle. */
   get unfinished(): string {
     if (this.idle) return "";
     const missing = this.#watched.map(({ rule }) => rule?.next ?? null);
@@ -98,7 +102,7 @@ export class SimulatedEtcdWatcher {
     }
   }
 
-  /** Watches until the stream ends, whoever ends it. */
+  /** Runs the watches on a new stream until either side ends the stream. */
   async #watchOn(stream: ByteStream): Promise<void> {
     const { prng, runtime: { clock } } = this.#worker;
     this.calledCount += 1;
@@ -151,8 +155,9 @@ export class SimulatedEtcdWatcher {
     this.#byId.set(watchId, watched);
     const { keys, prevKv: withPrevious, next } = watched;
     const from = revision + 1;
-    // Without a leader it may begin behind what its node knows. The first entry changes nothing,
-    // and stands for the time before all changes.
+    // Check against the cluster's last index, because a watch on a node without a leader may start
+    // later than that node's own state. Revision 1 is always allowed: the first entry changes no
+    // key, and represents the time before all changes.
     const last = Math.max(chronicle.lastIndex, 1) + 1;
     if (from > last) this.#fail(`began at ${from}, but should have begun at ${last} or earlier`);
     if (next === 0) watched.next = from;
@@ -162,7 +167,10 @@ export class SimulatedEtcdWatcher {
     this.#createNext();
   }
 
-  /** Everything up to this revision was told to all watches of the stream. */
+  /**
+   * Handles a progress notification for the whole stream. Every watch must have received all
+   * changes up to `revision`.
+   */
   #toldProgress(revision: Index): void {
     this.#checkProgress(revision);
     for (const watched of this.#byId.values()) {
@@ -189,7 +197,10 @@ export class SimulatedEtcdWatcher {
     );
   }
 
-  /** The history has passed it: it begins anew, on another stream. */
+  /**
+   * Handles a watch that the node canceled. The only valid reason is that its next revision was
+   * compacted. The client then starts a new watch on a new stream.
+   */
   #cancelled(watchId: bigint, { compactRevision, cancelReason }: WatchResponse): void {
     const watched = this.#byId.get(watchId)!;
     if (compactRevision <= watched.next) {
@@ -200,7 +211,7 @@ export class SimulatedEtcdWatcher {
     this.#call!.cut();
   }
 
-  /** Asks how far it is, or is busy for a while. */
+  /** Randomly sends a progress request. A slow client may also pause reading for a while. */
   #doSomething(): void {
     const { prng, runtime: { clock } } = this.#worker;
     const call = this.#call!;
@@ -215,7 +226,10 @@ export class SimulatedEtcdWatcher {
   }
 }
 
-/** A change as the chronicle has it: clients of etcd cannot tell why a key went. */
+/**
+ * Converts an etcd event to the reference model's format. The etcd API does not distinguish an
+ * expiry from a delete, so the expected change decides between them.
+ */
 function changeOf({ type, kv, prevKv }: Event, wanted: KvChange | null): KvChange {
   const gone = wanted?.op === "expire" ? "expire" : "delete";
   const previous = prevKv === undefined ? null : entryOf(prevKv);

@@ -1,7 +1,9 @@
 /**
- * Clients that take locks in turn, write under their fencing tokens, and let the locks go or lose
- * them: now and then one is cut off for longer than its lock lives, and what it has sent arrives
- * late.
+ * Simulated clients that compete for locks, write under their fencing tokens, and then release or
+ * lose the locks.
+ *
+ * Sometimes a holder is partitioned for longer than the TTL of its lock, so that its writes arrive
+ * after the lock has expired.
  *
  * @module
  */
@@ -11,9 +13,12 @@ import { PropertyViolation } from "../checkers/raft_properties.ts";
 import { isExpected } from "../expected_error.ts";
 import { hire, type PartyOptions, pause, type Worker } from "./workload.ts";
 
-/** Below them are the places of those who want the lock. */
+/** The lock names. The clients that hold or wait for a lock each have a key under `NAME/`. */
 export const LOCKS = ["lock/1", "lock/2"] as const;
-/** What is written under a lock has its name behind this, and says the token and who wrote. */
+/**
+ * The prefix of the key that a lock protects, followed by the lock's name. The value contains the
+ * fencing token and the writer's name.
+ */
 export const GUARDED = "guarded/";
 
 const TTLS_MS = [600, 1_500, 3_000] as const;
@@ -22,21 +27,25 @@ const WRITES_MAX = 8;
 const WORK_MS_MAX = 300;
 const CUT_CHANCE = 0.2;
 
-/** One client. */
 export class SimulatedHolder {
-  /** How many locks it wanted, and how often it wrote under one. */
+  /**
+   * The number of attempts to acquire a lock. `answeredCount` is the number of successful writes
+   * under a lock.
+   */
   calledCount = 0;
   answeredCount = 0;
   idle = false;
-  /** Set to have it stop after what it is doing. */
+  /** Set to true to make the client stop after its current operation. */
   stopping = false;
   readonly #options: PartyOptions;
   readonly #worker: Worker;
   readonly #store: KeyValueClient;
-  /** Who takes itself for the holder of which lock; common to all. */
+  /**
+   * The lock handle of the client that believes it holds each lock, by lock name. Shared by all
+   * clients.
+   */
   readonly #holders: Map<string, HeldLock>;
 
-  /** Creates the client and sets it to work. */
   constructor(name: string, options: PartyOptions, holders: Map<string, HeldLock>) {
     this.#options = options;
     this.#holders = holders;
@@ -86,7 +95,7 @@ export class SimulatedHolder {
     this.#holders.set(lock.name, lock);
     if (prng.chance(CUT_CHANCE)) this.#cutOff(2 * lock.lease.ttlMs);
     for (let left = prng.range(1, WRITES_MAX); left > 0 && !this.stopping; left -= 1) {
-      // Some go on for a while: what they write must come to nothing.
+      // Sometimes keep writing after the lock is lost, to check that fencing rejects those writes.
       if (lock.lost.aborted && prng.chance(0.5)) break;
       await this.#write(lock);
       await pause(this.#worker, WORK_MS_MAX);

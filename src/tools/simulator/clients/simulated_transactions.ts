@@ -1,5 +1,6 @@
 /**
- * Clients that read and change several keys at once, and read them as they were before.
+ * Simulated clients that run multi-key transactions and read key ranges at older revisions. The
+ * results are compared with the reference model.
  *
  * @module
  */
@@ -31,27 +32,28 @@ const READ_CHANCE = 0.5;
 const RETRIES_MAX = 2;
 const QUOTA_CHANCE = 0.1;
 const LEASE_CHANCE = 0.1;
-/** How far in the past keys are read. */
+/** The maximum number of revisions by which a read goes back. */
 const PAST_MAX = 80;
-/** Transactions within transactions, at most so deep. */
+/** The maximum nesting depth of transactions. */
 const DEPTH_MAX = 2;
-/** Two such values do not fit into one watch message, so the node splits their revision. */
+/**
+ * The size of a large value. Two such values do not fit into one watch message, so the node must
+ * split the events of one revision across messages.
+ */
 const LARGE_BYTES = 40_000;
 const LARGE_CHANCE = 0.15;
 
 const encoder = new TextEncoder();
 
-/** One client. */
 export class SimulatedTransactions {
   calledCount = 0;
   answeredCount = 0;
-  /** Set to have it stop after what it is doing. */
+  /** Set to true to make the client stop after its current operation. */
   stopping = false;
   idle = false;
   readonly #options: PartyOptions;
   readonly #worker: Worker;
 
-  /** Creates the client and sets it to work. */
   constructor(name: string, options: PartyOptions) {
     this.#options = options;
     this.#worker = hire(name, options);
@@ -64,7 +66,8 @@ export class SimulatedTransactions {
     let isBounded = historyMax === null;
     while (!this.stopping) {
       if (quotaBytes !== null && worker.prng.chance(QUOTA_CHANCE)) {
-        // One that is full refuses everybody: so the quota goes away again.
+        // Randomly set or remove the quota. A permanent quota would block the writes of all clients
+        // after the store is full.
         await this.#propose({ type: "setQuota", quotaBytes: worker.prng.pick([0, quotaBytes]) });
       }
       if (worker.prng.chance(LEASE_CHANCE)) await this.#grantLease();
@@ -92,7 +95,10 @@ export class SimulatedTransactions {
     );
   }
 
-  /** By a number that may name another lease, or is the index of one that others want next. */
+  /**
+   * Requests a lease with an etcd id close to the current log index. The id may then collide with
+   * an existing lease, or with the id of a lease that is granted soon afterwards.
+   */
   async #grantLease(): Promise<void> {
     const { prng } = this.#worker;
     const etcdId = BigInt(this.#options.chronicle.lastIndex + prng.range(-20, 20)) || -1n;
@@ -141,7 +147,7 @@ export class SimulatedTransactions {
   ): void {
     const { keys, revision, index, servedBy } = asked;
     const { historyFrom } = this.#options.chronicle;
-    // A cluster of an older format has no history.
+    // A cluster with an older data format has no history, so it rejects the read as invalid.
     if (result.type === "invalid" && (historyFrom === null || index < historyFrom)) return;
     if (result.type === "compacted") {
       return this.#options.chronicle.checkForgotten(revision, result);
@@ -160,11 +166,15 @@ export class SimulatedTransactions {
   }
 }
 
-/** One that writes each of these keys at most once, whichever way it goes. */
+/**
+ * Generates a random transaction that writes each of `keys` at most once, whichever branches are
+ * taken.
+ */
 function drawTransaction(prng: Prng, keys: string[], depth: number): KvTransaction {
   const draw = (): KvOperation[] => {
     const left = keys.filter(() => prng.chance(0.7));
-    // The same value in several keys: whoever sees some of it must see all.
+    // Write the same value to several keys, so that a partly applied transaction is visible to
+    // readers.
     const value = prng.chance(LARGE_CHANCE)
       ? new Uint8Array(LARGE_BYTES).fill(prng.range(0, 255))
       : encoder.encode(String(prng.range(1, 999_999)));

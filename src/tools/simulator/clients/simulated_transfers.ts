@@ -1,8 +1,10 @@
 /**
- * Transfers between accounts, which always hold the same sum together: they show that transactions
- * are done whole or not at all, and compare with a state that there was.
+ * A bank workload: clients transfer amounts between accounts whose total must stay constant. This
+ * checks that transactions are atomic, and that their conditions are evaluated against a consistent
+ * state.
  *
- * What all accounts held at a revision is remembered, and read again later, as of then.
+ * The balances seen at each revision are saved, and are compared with later reads at the same
+ * revision.
  *
  * @module
  */
@@ -32,18 +34,20 @@ const decoder = new TextDecoder();
 
 const ALL: KvRange = { ...PLAIN_RANGE, keys: prefixRange(encoder.encode("account-")) };
 
-/** The transfers of all clients of a run. */
+/** Runs and checks the transfers of all clients in a simulation. */
 export class SimulatedTransfers {
   readonly #observations: WorkloadOptions["observations"];
-  /** What all accounts held, by the revision of the last change of any key. */
+  /** The balances of all accounts as text, by store revision. */
   readonly #contents = new Map<Index, string>();
 
-  /** Begins without accounts. */
   constructor({ observations }: Pick<WorkloadOptions, "observations">) {
     this.#observations = observations;
   }
 
-  /** Has a client look at the accounts, and move something. */
+  /**
+   * Reads the accounts, sometimes at an older revision. After a read of the current state,
+   * transfers a random amount, or creates the accounts if they do not exist.
+   */
   async transfer(worker: Worker): Promise<void> {
     const { prng } = worker;
     const past = prng.chance(0.3) ? prng.pick([0, ...this.#contents.keys()]) : 0;
@@ -61,7 +65,10 @@ export class SimulatedTransfers {
     if (last?.type === "range") this.#see(last, 0);
   }
 
-  /** Checks what an answer shows of the accounts; null where it shows nothing. */
+  /**
+   * Checks the balances in a response and returns the accounts, or null if the result is not a
+   * range. `past` is the requested revision, or 0 for the current state.
+   */
   #see(result: KvResult, past: Index): readonly KvEntry[] | null {
     if (result.type === "futureRevision") {
       throw new PropertyViolation(
@@ -69,7 +76,8 @@ export class SimulatedTransfers {
         `revision ${past} was read earlier but is now missing`,
       );
     }
-    // The cluster may still have to learn of transactions, or have forgotten what was.
+    // Other results are acceptable: the cluster's format may not support transactions yet, or the
+    // revision may be compacted.
     if (result.type !== "range") return null;
     const { entries } = result;
     const revision = past === 0 ? result.revision : past;
@@ -94,7 +102,7 @@ export class SimulatedTransfers {
   }
 }
 
-/** The parts of a transaction. */
+/** The conditions and branches of a transaction. */
 interface Steps {
   readonly compares: readonly KvCompare[];
   readonly then: readonly KvOperation[];
@@ -108,7 +116,10 @@ function opening(): Steps {
   return { compares: [compare], then: [...puts, ALL], else: [ALL] };
 }
 
-/** Moves something from one account to another, unless somebody else has written one of them. */
+/**
+ * Builds a transaction that moves an amount between two accounts, unless one of them has changed
+ * since it was read.
+ */
 function moving({ prng }: Worker, accounts: readonly KvEntry[]): Steps {
   const from = prng.pick(accounts);
   const to = prng.pick(accounts.filter((account) => account !== from));
@@ -120,7 +131,8 @@ function moving({ prng }: Worker, accounts: readonly KvEntry[]): Steps {
     put(from.key, amountOf(from.value) - amount),
     put(to.key, amountOf(to.value) + amount),
   ];
-  // It compares with what was before the first put.
+  // The nested condition must still hold, because it is evaluated against the state before the
+  // first put.
   const inner = { type: "transaction", compares: compares.slice(0, 1), then: [second], else: [] };
   const isImpossible = prng.chance(0.1);
   const missing = {

@@ -1,6 +1,7 @@
 /**
- * Clients that watch the keys of a simulated cluster, as programs do: some begin with what there
- * is, some with what is past, some go on where they ended before, and some are slow.
+ * Simulated clients that watch keys through `KeyValueClient`, as applications do. A watch starts at
+ * the current revision, with the existing keys, at an older revision, or where the client's
+ * previous watch ended. Some clients consume events slowly.
  *
  * @module
  */
@@ -16,25 +17,30 @@ import type { Prng } from "../prng.ts";
 import type { KvChange } from "../../../core/wire/messages/kv_messages.ts";
 import { hire, type PartyOptions, pause, type Worker } from "./workload.ts";
 
-/** What is watched: all, a prefix that many write below, one that few do, a key. */
+/**
+ * The prefixes to watch. They include all keys, and both frequently and rarely written prefixes.
+ */
 const PREFIXES = ["", "", "key-", "t/", "t/1", "lock/"] as const;
 const KEY = "t/2";
 const CHANGES_MAX = 60;
 const SLOW_PAUSE_MS_MAX = 800;
 const RETRY_PAUSE_MS_MAX = 1_000;
 const LASTS_MS_MAX = 10_000;
-/** How far in the past a watch begins. */
+/** The maximum number of revisions in the past at which a watch starts. */
 const PAST_MAX = 80;
 
 const encoder = new TextEncoder();
 
-/** Where a watch begins. */
+/**
+ * The starting point of a watch. `initial` first delivers the existing keys, and `onward` resumes
+ * after the previous watch.
+ */
 type Beginning = "now" | "initial" | "past" | "onward";
 const BEGINNINGS: readonly Beginning[] = ["now", "initial", "past", "onward", "onward"];
 
-/** One client: it watches until the run ends, one watch after the other. */
+/** A client that runs one watch after another until the simulation ends. */
 export class SimulatedWatcher {
-  /** How many watches it began, and how many changes it was told. */
+  /** The number of watches started. `answeredCount` is the number of changes received. */
   calledCount = 0;
   answeredCount = 0;
   readonly #options: PartyOptions;
@@ -42,10 +48,12 @@ export class SimulatedWatcher {
   readonly #store: KeyValueClient;
   readonly #isSlow: boolean;
   #rule: WatchRule | null = null;
-  /** Up to where it was told everything, if it ever was: of which keys, and the revision. */
+  /**
+   * The resume point from the previous watch: its prefix (null for the single key), and the
+   * revision up to which it delivered all changes. Null if there is nothing to resume.
+   */
   #last: { readonly prefix: string | null; readonly revision: Index } | null = null;
 
-  /** Creates the client and sets it to work. */
   constructor(name: string, options: PartyOptions) {
     this.#options = options;
     this.#worker = hire(name, options);
@@ -54,13 +62,16 @@ export class SimulatedWatcher {
     this.#work().catch(options.found);
   }
 
-  /** Whether it knows everything that it is to know: nothing before all nodes keep a history. */
+  /**
+   * True if the watch has received all its changes. Also true while the cluster has not enabled its
+   * history, because no events are expected then.
+   */
   get idle(): boolean {
     if (this.#options.chronicle.historyFrom === null) return true;
     return this.#rule !== null && this.#rule.next === null;
   }
 
-  /** What it was not told; empty where nothing is missing. */
+  /** A description of what the client is still waiting for, or an empty string if it is idle. */
   get unfinished(): string {
     if (this.idle) return "";
     const next = this.#rule?.next;
@@ -101,7 +112,10 @@ export class SimulatedWatcher {
     return Math.max(historyFrom, lastIndex - prng.range(0, PAST_MAX));
   }
 
-  /** Hears some changes, and closes the watch in the middle of what it tells. */
+  /**
+   * Receives and checks a random number of changes. Then closes the watch, even if more changes are
+   * pending.
+   */
   async #follow(
     watch: KeyValueWatch,
     prefix: string | null,
@@ -115,7 +129,7 @@ export class SimulatedWatcher {
       ? keyRange(encoder.encode(KEY))
       : prefixRange(encoder.encode(prefix));
     await watch.ready();
-    // Where little changes somebody has enough after a while.
+    // Close the watch after a random time, so that a watch on rarely written keys also ends.
     runtime.clock.setTimer(() => watch.close(), prng.range(1, LASTS_MS_MAX));
     const present = initial ? await takePresent(watch) : [];
     if (present === null) return;
@@ -134,7 +148,10 @@ export class SimulatedWatcher {
     this.#last = { prefix, revision: watch.revision };
   }
 
-  /** One that begins now tells nothing that was known to be written, and all that follows. */
+  /**
+   * Checks the start revision of a watch without a `from` option. It must be after every change
+   * committed before the watch was requested, and must not skip any future change.
+   */
   #checkBeginning(from: Index, committedIndex: Index): void {
     const { changes, lastIndex } = this.#options.chronicle;
     const early = changes.findLast(({ revision }) => revision <= committedIndex);
@@ -147,7 +164,10 @@ export class SimulatedWatcher {
   }
 }
 
-/** What there is when a watch begins; null where it was closed before that was told. */
+/**
+ * Collects the existing keys that a watch with `initial` delivers first. Returns null if the watch
+ * is closed before all of them arrive.
+ */
 async function takePresent(watch: KeyValueWatch): Promise<KvChange[] | null> {
   const present: KvChange[] = [];
   while (watch.revision === 0) {

@@ -1,7 +1,8 @@
 /**
- * The common part of the clients of a simulated cluster, whatever they ask it: each is on a machine
- * of its own, sees the three outcomes of a command and nothing else, and may ask again with the
- * same id where it was told nothing.
+ * Types and helpers shared by all clients of a simulated cluster.
+ *
+ * Each client runs on its own simulated host. It sees only the outcome of a command: applied, not
+ * applied or unknown. After an unknown outcome, it may retry with the same command id.
  *
  * @module
  */
@@ -20,68 +21,81 @@ import type { Prng } from "../prng.ts";
 import type { PartyPlan, WorkloadPlan } from "../simulation_plan.ts";
 import type { SimulatedRuntime, SimulatedWorld } from "../world/simulated_runtime.ts";
 
-/** How the clients of a run work, and where. */
+/** The settings of a workload, and the simulated cluster that it runs against. */
 export interface WorkloadOptions extends WorkloadPlan {
   readonly world: SimulatedWorld;
   readonly endpoints: readonly Address[];
   readonly observations: SafetyCheckers;
-  /** Takes what a client found wrong. */
+  /** Called with any violation or unexpected error that a client encounters. */
   readonly found: (error: unknown) => void;
 }
 
-/** The same of those that are there in some runs, and what they compare with. */
+/**
+ * Options for the watch, transaction and lock clients, including the reference model against which
+ * they check results.
+ */
 export interface PartyOptions extends WorkloadOptions, PartyPlan {
   readonly chronicle: KeyValueChronicle;
-  /** Whether clocks run so evenly that no lock ends before its holder knows. */
+  /**
+   * True if clock drift is small enough that a holder always detects the loss of its lock before
+   * the lock expires.
+   */
   readonly clocksAgree: boolean;
 }
 
-/** The clients of a run. */
+/** The clients of a simulation. */
 export interface Workload {
-  /** Operations that were called, and those that were answered. */
+  /** The number of operations started. `answeredCount` is the number that received a result. */
   readonly calledCount: number;
   readonly answeredCount: number;
-  /** Set to have every client stop after what it is doing. */
+  /** Set to true to make every client stop after its current operation. */
   stopping: boolean;
-  /** Whether every client has stopped. */
+  /** True if every client has stopped. */
   readonly idle: boolean;
-  /** What those who have not still wait for, where they can say so. */
+  /**
+   * A description of what the clients that are not idle are waiting for, if the workload provides
+   * one.
+   */
   readonly unfinished?: string;
-  /** Writes until one write is done, and calls `served` then: for the check of liveness. */
+  /** Checks liveness: retries a write until it succeeds, and then calls `served`. */
   probe(served: () => void): void;
   /**
-   * Checks what the clients saw, at the end of a run. Returns for how many keys it gave up.
+   * Checks the responses that the clients received, at the end of a simulation. Returns the number
+   * of keys for which the check reached its step limit.
    *
-   * @throws {PropertyViolation} If something was seen that may not be.
+   * @throws {PropertyViolation} If the responses violate a property.
    */
   check(): number;
-  /** The last operations that a violation is about, a line each. */
+  /** Returns the most recent operations related to a violation message, one per line. */
   lastOperations(violation: string): string[];
 }
 
-/** Where a run takes place. */
+/** The parts of a simulation that a `SimulationSubject` can access. */
 export interface SubjectScene {
   readonly world: SimulatedWorld;
   readonly cluster: SimulatedCluster;
   readonly timeline: Timeline;
-  /** Whether the time of faults is over. */
+  /** Returns true after fault injection has ended. */
   readonly isCalm: () => boolean;
 }
 
-/** What a run is about. */
+/** The state machine that a simulation tests, and the workload that exercises it. */
 export interface SimulationSubject
   extends Pick<SimulatedClusterOptions, "holdsVersion" | "explains" | "olderChance"> {
   /** Called before the first node starts. */
   readonly begin?: (scene: SubjectScene) => void;
-  /** What has to be done, faults or not, before the cluster may come to rest; null for nothing. */
+  /**
+   * Describes work that must finish before the simulation lets the cluster settle, even if faults
+   * have ended. Returns null if there is none.
+   */
   readonly unfinished?: () => string | null;
-  /** Makes the state machine of a node, at each of its starts. */
+  /** Creates the state machine of a node. Called each time that the node starts. */
   readonly createMachine: (id: NodeId) => StateMachine;
-  /** Sets clients to work that know what to ask it. */
+  /** Creates and starts the clients for this state machine. */
   readonly hire: (options: WorkloadOptions) => Workload;
 }
 
-/** One client. */
+/** A simulated client with its own host and random number generator. */
 export interface Worker {
   readonly name: string;
   readonly runtime: SimulatedRuntime;
@@ -89,14 +103,14 @@ export interface Worker {
   readonly client: RaftClient;
 }
 
-/** Has a client on a machine of its own. */
+/** Adds a simulated host and creates a client on it. */
 export function hire(name: string, { world, endpoints, timeoutMs }: WorkloadOptions): Worker {
   const runtime = world.addMachine(name).boot();
   const client = new RaftClient({ runtime, endpoints, timeoutMs });
   return { name, runtime, prng: world.prng.fork(name), client };
 }
 
-/** Waits for some time. */
+/** Sleeps for a random time of up to `msMax` milliseconds. */
 export function pause({ runtime, prng }: Worker, msMax: number): Promise<void> {
   return sleep(runtime.clock, prng.range(0, msMax));
 }
@@ -104,9 +118,11 @@ export function pause({ runtime, prng }: Worker, msMax: number): Promise<void> {
 const RETRY_PAUSE_MS_MAX = 400;
 
 /**
- * Proposes a command, and follows the documented retry rule. After `unknown`, it retries with the
- * same id, at most `retries` times. It trusts `applied: "no"` from any attempt, so the checkers
- * detect a client that reports "no" for a command that is applied.
+ * Proposes a command and follows the documented retry rule. After an unknown outcome, it retries
+ * with the same command id, at most `retries` times.
+ *
+ * It trusts `applied: "no"` from any attempt, so the checkers detect a `RaftClient` that reports
+ * "no" for a command that is applied.
  */
 export async function proposeUntilKnown(
   worker: Worker,

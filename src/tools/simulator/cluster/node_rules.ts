@@ -1,6 +1,7 @@
 /**
- * The rules that one node's messages and log must keep, checked at every moment and not only where
- * breaking them has done harm: see the checkers that it asks.
+ * Checks one node's messages and log operations against the protocol rules, mostly by forwarding
+ * them to the checkers in raft_rules.ts. The checks run on every event, so they detect a violation
+ * even if it causes no visible damage.
  *
  * @module
  */
@@ -17,60 +18,75 @@ import { CommitRule, type DurableCopy, Persistence } from "../checkers/raft_rule
 import type { SafetyCheckers } from "../checkers/safety_checkers.ts";
 import type { NodeWatch } from "./node_watch.ts";
 
-/** What the rules of one node go by. */
+/** The checkers, and the functions through which `NodeRules` reads the node's state. */
 export interface NodeRulesOptions {
   readonly nodeId: NodeId;
   readonly checkers: SafetyCheckers;
   readonly watch: NodeWatch;
   readonly nowMs: () => number;
-  /** How many events have run: what has the same number happens at once. */
+  /**
+   * Returns the number of simulator events run so far. Actions with the same count happen within
+   * the same event.
+   */
   readonly eventCount: () => number;
-  /** The index of the configuration that the node goes by; null where it does not say. */
+  /** Returns the index of the configuration that the node is using, or null if unavailable. */
   readonly configurationIndex: () => Index | null;
-  /** What the node knows to be committed, durable here or not; null where it does not say. */
+  /**
+   * Returns the node's commit index, which may include entries that are not yet durable on this
+   * node. Returns null if unavailable.
+   */
   readonly commitIndex: () => Index | null;
 }
 
-/** The rules of one node, through all its lives. */
+/** Checks the protocol rules for one node, across all its restarts. */
 export class NodeRules {
   readonly #options: NodeRulesOptions;
   readonly #commitRule: CommitRule;
   #persistence: Persistence;
   #instanceId: InstanceId = "";
   #copy: DurableCopy | null = null;
-  /** The term that the node leads; 0 where it does not. */
+  /** The term in which the node is the leader, or 0 if it is not the leader. */
   #leadingTerm: Term = 0;
-  /** The last term that it led and leads no more. */
+  /** The latest term in which the node was the leader and then lost leadership. */
   #endedTerm: Term = 0;
-  /** The event in which the log was last changed. */
+  /** The `eventCount` at the last change of the log. */
   #changedIn = -1;
-  /** The configuration that was last compared with the node's own. */
+  /** The index of the log's latest configuration when `#compareConfigurations` last checked it. */
   #comparedIndex: Index = -1;
 
-  /** Creates the rules of a node that has not started. */
+  /** Creates the checks for a node that has not started yet. */
   constructor(options: NodeRulesOptions) {
     this.#options = options;
     this.#commitRule = new CommitRule(options.nodeId);
     this.#persistence = new Persistence(options.nodeId);
   }
 
-  /** The data directory of its last life; empty before the first. */
+  /**
+   * The instance id of the data directory that the node last started with. Empty before the first
+   * start.
+   */
   get instanceId(): InstanceId {
     return this.#instanceId;
   }
 
-  /** The node is to start with an empty directory: what it said is another's. */
+  /**
+   * Called before the node starts with an empty data directory. Its earlier votes and
+   * acknowledgements then no longer bind it.
+   */
   startAnew(): void {
     this.#instanceId = "";
     this.#persistence = new Persistence(this.#options.nodeId);
   }
 
-  /** The node's process ended: it leads no more, and its log is what the disk gives back. */
+  /** Called when the node's process ends, which also ends its leadership. */
   ended(): void {
     this.#leads(0);
   }
 
-  /** The node starts, on this directory; `isWhole` unless bits of it have rotted. */
+  /**
+   * Called when the node has opened its data directory. `isWhole` is false if the simulator has
+   * corrupted the directory.
+   */
   opened(hardState: HardState, instanceId: InstanceId, isWhole: boolean): void {
     const { nodeId, checkers, watch } = this.#options;
     this.#instanceId = instanceId;
@@ -82,21 +98,25 @@ export class NodeRules {
     this.#noteBase();
   }
 
-  /** The node appended to its log. */
+  /** Called when the node appends to its log. */
   appended(): void {
     this.#changedIn = this.#options.eventCount();
   }
 
-  /** The node removed the end of its log. */
+  /** Called when the node truncates the end of its log. */
   truncated(lastIndexKept: Index): void {
     this.#copy?.truncated(lastIndexKept);
     this.#persistence.onTruncated(lastIndexKept);
   }
 
-  /** The node is about to store this. A witness takes a base only if it lacks that entry. */
+  /**
+   * Called before the node stores a snapshot from the leader. A witness may accept a base (a
+   * snapshot without data) only if its log lacks the entry at which the base ends.
+   */
   receiving({ lastIncludedIndex: index, lastIncludedTerm: term }: InstallSnapshotRequest): void {
     const { nodeId, watch, eventCount } = this.#options;
-    // A log that changes in the same turn may have done so after the base was judged.
+    // Skip the check if the log changed in this event, because the change may have happened after
+    // the witness accepted the base.
     if (!watch.isWitness || this.#changedIn === eventCount()) return;
     if (index <= watch.coveredIndex || watch.termAt(index) !== term) return;
     throw new PropertyViolation(
@@ -105,7 +125,7 @@ export class NodeRules {
     );
   }
 
-  /** A snapshot replaced the node's log. */
+  /** Called when a snapshot has replaced the node's log. */
   installed(lastIncludedIndex: Index): void {
     this.#changedIn = this.#options.eventCount();
     this.#copy?.installed(lastIncludedIndex);
@@ -113,24 +133,24 @@ export class NodeRules {
     this.#noteBase();
   }
 
-  /** The node begins to make its log durable. */
+  /** Called when the node starts an fsync of its log. */
   syncBegins(): void {
     const { lastIncludedIndex, entries } = this.#options.watch.log;
     this.#copy?.syncBegins(lastIncludedIndex, entries);
   }
 
-  /** The first sync of those under way is done. */
+  /** Called when the oldest pending fsync completes. */
   syncCompletes(): void {
     this.#copy?.syncCompletes();
   }
 
-  /** The node takes everything up to `index` for committed. */
+  /** Called when the node advances its commit index to `index`. */
   committed(index: Index): void {
     if (this.#leadingTerm === 0) this.#quorumRule.onFollowerCommit(this.#options.nodeId, index);
     else this.#leaderCommits(index);
   }
 
-  /** A message goes out. */
+  /** Checks a message that the node sends. */
   said(message: Message, to: NodeId): void {
     const { nodeId, watch, checkers, nowMs } = this.#options;
     const { log } = watch;
@@ -149,7 +169,8 @@ export class NodeRules {
       this.#acknowledges(message.lastIncludedIndex, message.term, to);
     } else if (message.type === "appendEntriesRequest") this.#leaderCommits(message.leaderCommit);
     else if (message.type === "installSnapshotRequest") {
-      // A base is committed, and may be the first word of that.
+      // A snapshot or a witness's base covers only committed entries. This message may be the first
+      // evidence that the leader has committed them.
       this.#leaderCommits(message.lastIncludedIndex);
     } else if (message.type === "requestVoteRequest" && !message.preVote) {
       checkers.voteRule.onCandidate(nodeId, message.term, log);
@@ -160,9 +181,13 @@ export class NodeRules {
     this.#compareConfigurations();
   }
 
-  /** The entries of a message go out: what was read late may be what a later leader wrote. */
+  /**
+   * Checks that the node does not send entries for a term in which it has lost leadership. Entries
+   * that it reads from its log so late may have been overwritten by a later leader.
+   */
   sentEntries({ term, prevLogIndex }: AppendEntriesRequest): void {
-    // A new leader's first entries go out before it says that it leads.
+    // Compare with `#endedTerm` instead of `#leadingTerm`, because a new leader sends its first
+    // entries before it reports its role change.
     if (term > this.#endedTerm) return;
     throw new PropertyViolation(
       "Sender rule",
@@ -171,11 +196,12 @@ export class NodeRules {
     );
   }
 
-  /** The node changed its role. */
+  /** Called when the node's role changes. Checks that a new leader has a quorum of votes. */
   roleChanged({ role, term }: SoftState): void {
     const { nodeId, watch } = this.#options;
     const wasLeading = this.#leadingTerm;
-    // A leader that steps down as it commits its own removal says no more of that.
+    // Check the final commit index of a leader that steps down. If it has just committed its own
+    // removal, it sends no message with that index.
     if (role !== "leader") this.#leaderCommits(this.#options.commitIndex() ?? 0);
     this.#leads(role === "leader" ? term : 0);
     if (role === "leader" && wasLeading !== term) {
@@ -213,7 +239,8 @@ export class NodeRules {
   #votes(candidateId: NodeId, term: Term): void {
     const { nodeId, watch, checkers, eventCount } = this.#options;
     this.#quorumRule.onVote(this.#instanceId, { term, candidateId });
-    // A log that changes in the same turn may have done so after the vote was decided on.
+    // Skip the check if the log changed in this event, because the change may have happened after
+    // the node decided to vote.
     if (this.#changedIn === eventCount()) return;
     checkers.voteRule.onVote(nodeId, candidateId, term, watch.log);
   }
@@ -221,7 +248,8 @@ export class NodeRules {
   #leaderCommits(index: Index): void {
     const { nodeId, watch, eventCount, checkers, nowMs } = this.#options;
     if (index <= this.#quorumRule.committedIndex || this.#leadingTerm === 0) return;
-    // What was committed before its term a leader has from others; see also the commit rule.
+    // Check only entries of the leader's own term. The leader learned of older commits from earlier
+    // leaders, and `CommitRule` checks that it does not commit old entries itself.
     const term = this.#leadingTerm;
     if (watch.termAt(index) !== term) return;
     const configurations = watch.configurationsIn(eventCount());
@@ -229,7 +257,10 @@ export class NodeRules {
     checkers.staleAge.onCommitted(index, nowMs());
   }
 
-  /** "A server always uses the latest configuration in its log" (§6), or in its snapshot. */
+  /**
+   * Checks that the node uses the latest configuration in its log or snapshot. §6 of the Raft
+   * paper: "A server always uses the latest configuration in its log".
+   */
   #compareConfigurations(): void {
     const { nodeId, watch, configurationIndex } = this.#options;
     const index = watch.configurationIndex;

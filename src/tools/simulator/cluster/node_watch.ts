@@ -1,9 +1,9 @@
 /**
- * The watch on one node, which tells the checkers what it does.
+ * Observes one simulated node and reports its activity to the safety checkers.
  *
- * Model: the watch keeps its own copy of the node's log, entry by entry, from what the node
- * reports; at each start it reads the log that the disk gave back, so that what a crash took is
- * gone here too. What the node compacts stays in the copy until then.
+ * The observer maintains its own copy of the node's log, built from the events that the node
+ * reports. At each start it reloads the copy from the node's disk, so entries that a crash lost
+ * disappear from the copy too. Entries that the node compacts stay in the copy until that reload.
  *
  * @module
  */
@@ -39,58 +39,67 @@ import {
 
 const READ_BYTES_MAX = 1024 * 1024;
 
-/** A short name for what an entry carries. */
+/** Returns a short fingerprint of an entry's kind and payload. */
 export function payloadHash(kind: number, payload: Uint8Array): string {
   return `${kind}:${payload.length}:${crc32(payload)}`;
 }
 
-/** What the watches of a cluster with a witness are told. */
+/** Data that all node observers share in a cluster that has a witness. */
 interface WitnessFacts {
   readonly witnessId: NodeId;
   readonly logTimeRule: LogTimeRule;
 }
 
-/** Watches one node through all its lives. */
+/** Observes one simulated node across all its restarts. */
 export class NodeWatch implements RaftObserver {
   readonly #nodeId: NodeId;
   readonly #observations: Observations;
-  /** The entry before the first one of the copy, and its term; null where that is not known. */
+  /**
+   * Index and term of the entry just before the first entry of `#log`. The term is null if unknown.
+   */
   #baseIndex: Index = 0;
   #baseTerm: Term | null = 0;
   #log: ObservedEntry[] = [];
   #committedIndex: Index = 0;
-  /** The log time of the last entry, as far as it is known. */
+  /** Log time of the last entry, or 0 if unknown. */
   #logTimeMs: LogTimeMs = 0;
   #lastApplied: Index = 0;
-  /** The latest snapshot covers everything up to here. */
   #coveredIndex: Index = 0;
-  /** The configurations of the log, with that of the snapshot, ascending. */
+  /**
+   * The snapshot's configuration, followed by the later configurations in the log, in index order.
+   */
   #configurations: ConfigurationAt[] = [];
-  /** The number of the event in which that changed last, and what was in effect before. */
+  /**
+   * The number of the scheduler event in which `#configurations` last changed, and the
+   * configuration that was in effect before that event.
+   */
   #before: { readonly event: number; readonly latest: ConfigurationAt | null } | null = null;
   readonly #eventCount: () => number;
-  /** How many times a snapshot of a leader's replaced the log, in all lives. */
+  /** Number of times that a snapshot from the leader replaced the log, counted across restarts. */
   installations = 0;
-  /** The term in which the node leads; 0 where it does not. */
+  /** The term in which the node is the leader, or 0 if it is not the leader. */
   leadingTerm: Term = 0;
-  /** Null where the cluster has no witness. */
+  /** The witness's id and the checker for its log time. Null if the cluster has no witness. */
   witnessFacts: WitnessFacts | null = null;
-  /** Of a witness that has started: the newest base on its disk. */
+  /**
+   * Position of the newest base (a snapshot without data) on a witness's disk. Null for a server,
+   * and for a witness that has not started yet.
+   */
   base: LogEnd | null = null;
 
-  /** Creates a watch of a node that has not started. */
+  /** Creates the observer for a node that has not started yet. */
   constructor(nodeId: NodeId, observations: Observations, eventCount: () => number) {
     this.#nodeId = nodeId;
     this.#observations = observations;
     this.#eventCount = eventCount;
   }
 
-  /** Whether the node is a witness. */
+  /** True if the node is a witness. */
   get isWitness(): boolean {
     return this.witnessFacts?.witnessId === this.#nodeId;
   }
 
-  /** The log as the node has it. */
+  /** The observer's copy of the node's log. */
   get log(): ObservedLog {
     return {
       lastIncludedIndex: this.#baseIndex,
@@ -99,50 +108,60 @@ export class NodeWatch implements RaftObserver {
     };
   }
 
-  /** The index of the last entry of the log. */
+  /** Index of the last log entry. */
   get lastIndex(): Index {
     return this.#baseIndex + this.#log.length;
   }
 
-  /** The newest snapshot covers everything up to here. */
+  /** Last index of the snapshot that the node loaded at startup or most recently installed. */
   get coveredIndex(): Index {
     return this.#coveredIndex;
   }
 
-  /** The index of the latest configuration in the log, or in the snapshot; 0 without one. */
+  /** Index of the latest configuration in the log or the snapshot, or 0 if there is none. */
   get configurationIndex(): Index {
     return this.#configurations.at(-1)?.index ?? 0;
   }
 
-  /** The latest configuration in the log, or in the snapshot; null without one. */
+  /** The latest configuration in the log or the snapshot, or null if there is none. */
   get configuration(): Configuration | null {
     return this.#configurations.at(-1)?.configuration ?? null;
   }
 
-  /** The configurations of the log, with that of the snapshot, ascending. */
+  /**
+   * The snapshot's configuration, followed by the later configurations in the log, in index order.
+   */
   get configurations(): readonly ConfigurationAt[] {
     return this.#configurations;
   }
 
-  /** The configurations of the log, and the one that was in effect before this event. */
+  /**
+   * Returns the log's configurations, together with the configuration that was in effect before the
+   * scheduler event with the number `event`.
+   */
   configurationsIn(event: number): LeaderConfigurations {
     const latest = this.#configurations.at(-1) ?? null;
     const before = this.#before?.event === event ? this.#before.latest : latest;
     return { all: this.#configurations, before };
   }
 
-  /** The term of an entry, or null where it is not known. */
+  /** Returns the term of the entry at `index`, or null if the term is unknown. */
   termAt(index: Index): Term | null {
     if (index === this.#baseIndex) return this.#baseTerm;
     return this.#log[index - this.#baseIndex - 1]?.term ?? null;
   }
 
-  /** The last entry that the node applied in this life. */
+  /**
+   * Index of the last entry that the node has applied. A restart resets it to the snapshot's index.
+   */
   get lastApplied(): Index {
     return this.#lastApplied;
   }
 
-  /** A new life: what the disk gave back is the log now, and the state is that of the snapshot. */
+  /**
+   * Called when the node starts. Reloads the copy of the log from disk, and resets the commit index
+   * and the applied index to the snapshot's index.
+   */
   async opened({ log, snapshot }: NodeStart): Promise<void> {
     this.leadingTerm = 0;
     const baseIndex = log.firstIndex - 1;
@@ -158,7 +177,7 @@ export class NodeWatch implements RaftObserver {
     }
   }
 
-  /** The node appended records. */
+  /** Called when the node appends records to its log. */
   appended(batch: RecordBatch): void {
     let offset = 0;
     while (offset < batch.bytes.length) {
@@ -170,18 +189,23 @@ export class NodeWatch implements RaftObserver {
       if (kind === EntryKind.configuration) this.#configured(index, batch.bytes, offset);
       const previousTerm = this.termAt(index - 1);
       this.#log.push(entry);
-      // The first entry of a compacted log may stand alone; it was told of when it was appended.
+      // The previous term can be unknown for the first entry of a compacted log. It is safe to skip
+      // that entry, because the checkers saw it when it was first appended.
       if (previousTerm !== null) {
         const { payloadHash } = entry;
         const nodeId = this.#nodeId;
-        // A spread would take longer than all the rest of this loop.
+        // List the fields explicitly, because an object spread would cost more than the rest of
+        // this loop.
         this.#observations.onAppended({ nodeId, previousTerm, index, term, payloadHash });
       }
       offset = recordEnd(batch.bytes, offset);
     }
   }
 
-  /** A snapshot from the leader replaced the log; the state machine goes on behind it. */
+  /**
+   * Called when a snapshot from the leader replaces the log. The state machine continues with the
+   * entry after the snapshot.
+   */
   installed(meta: SnapshotMeta): void {
     const { lastIncludedIndex, lastIncludedTerm } = meta;
     this.installations += 1;
@@ -189,7 +213,7 @@ export class NodeWatch implements RaftObserver {
     this.#startAt(lastIncludedIndex, meta);
   }
 
-  /** The node removed the end of its log. */
+  /** Called when the node removes all log entries after `lastIndexKept`. */
   truncated(lastIndexKept: Index): void {
     this.#log.length = Math.min(this.#log.length, Math.max(0, lastIndexKept - this.#baseIndex));
     this.#logTimeMs = 0;
@@ -198,7 +222,10 @@ export class NodeWatch implements RaftObserver {
     this.#configurations = this.#configurations.filter(({ index }) => index <= lastIndexKept);
   }
 
-  /** The node learned what is committed, and is in `term` now: its role may still be told of. */
+  /**
+   * Called when the node's commit index advances. `term` is the node's current term, which
+   * `roleChanged` may not have reported yet.
+   */
   committed(index: Index, term: Term): void {
     for (let next = this.#committedIndex + 1; next <= index; next += 1) {
       const entry = this.#log[next - this.#baseIndex - 1];
@@ -217,7 +244,7 @@ export class NodeWatch implements RaftObserver {
     this.#committedIndex = Math.max(this.#committedIndex, index);
   }
 
-  /** The node applies an entry. */
+  /** Called just before the node applies an entry. */
   applying(header: EntryHeader, payload: Uint8Array): void {
     const { index, term, kind } = header;
     if (this.isWitness) {
@@ -232,7 +259,7 @@ export class NodeWatch implements RaftObserver {
     });
   }
 
-  /** The node changed its role. */
+  /** Called when the node's role, term or leader changes. */
   roleChanged(state: SoftState): void {
     this.leadingTerm = state.role === "leader" ? state.term : 0;
     if (this.leadingTerm === 0) return;
@@ -245,7 +272,8 @@ export class NodeWatch implements RaftObserver {
     this.#baseIndex = baseIndex;
     this.#log = [];
     this.#coveredIndex = lastApplied;
-    // At a start the log may reach back before the snapshot.
+    // At startup the log can begin before the snapshot's index. The snapshot's log time is then no
+    // lower bound for the first entries.
     this.#logTimeMs = baseIndex === lastApplied ? snapshot?.logTimeMs ?? 0 : 0;
     this.#configurationsChange();
     this.#configurations = snapshot === null
@@ -256,13 +284,14 @@ export class NodeWatch implements RaftObserver {
     this.#observations.onRestored({ nodeId: this.#nodeId, lastApplied });
     if (!this.isWitness) return;
     this.base = { index: lastApplied, term: snapshot?.lastIncludedTerm ?? 0 };
-    // A base may be of a later time than the entries behind it, which the leader had by then.
+    // A witness's base (a snapshot without data) can have a later log time than the entries after
+    // it, because the leader already had those entries when it sent the base.
     this.#logTimeMs = 0;
     if (snapshot !== null) this.witnessFacts!.logTimeRule.onBase(snapshot);
   }
 
   #configured(index: Index, bytes: Uint8Array, offset: number): void {
-    // The snapshot has a later one.
+    // Skip a configuration that is not newer than the snapshot's configuration.
     if (index <= this.configurationIndex) return;
     this.#configurationsChange();
     const configuration = decodeConfiguration(recordPayload(bytes, offset));
@@ -271,7 +300,10 @@ export class NodeWatch implements RaftObserver {
     this.#configurations.push({ index, configuration });
   }
 
-  /** What expires by log time must expire in the same order everywhere: it never falls. */
+  /**
+   * Checks that log time never decreases along the log. Leases and TTLs depend on this to expire in
+   * the same order on every node.
+   */
   #checkLogTime(index: Index, timestampMs: LogTimeMs): void {
     const before = this.#logTimeMs;
     this.#logTimeMs = timestampMs;

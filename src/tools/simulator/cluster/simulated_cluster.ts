@@ -1,9 +1,10 @@
 /**
- * A cluster of whole nodes in a simulated world: the same `Raft`, segmented log, transport and
- * key-value store as in production, each on a machine of its own.
+ * A cluster of complete nodes in a simulated world. Each node runs on its own simulated host, with
+ * the same `Raft`, segmented log, transport and key-value store as in production.
  *
- * A node that stops by itself is started again after a while, as a service manager does it; one
- * that refuses its data after bits of it have rotted stays down until they are put right.
+ * If a node stops by itself, it is restarted after a short delay, as a service manager would do. A
+ * node that refuses to start because of injected disk corruption stays down until the corruption is
+ * repaired.
  *
  * @module
  */
@@ -52,72 +53,90 @@ import { SimulatedMembers } from "./simulated_members.ts";
 import { TappedObserver } from "./tapped_observer.ts";
 import type { Timeline } from "./timeline.ts";
 
-/** How a cluster is made. */
+/** Options for {@linkcode SimulatedCluster}. */
 export interface SimulatedClusterOptions {
-  /** Where the nodes live. */
+  /** The simulated world in which the nodes run. */
   readonly world: SimulatedWorld;
-  /** How many nodes form the cluster. */
+  /** Number of nodes in the cluster, including the witness if there is one. */
   readonly nodeCount: number;
-  /** Whether the last of them is a witness, which joins the others; none is unless given. */
+  /**
+   * If true, the last node is a witness, which joins the cluster that the other nodes bootstrap.
+   * Default: false.
+   */
   readonly witness?: boolean;
-  /** The room of the witness, in bytes; that of a real one unless given. */
+  /** The witness's capacity for log entries, in bytes. Default: the same as in production. */
   readonly witnessStoreBytes?: number;
   /**
-   * The leader's heartbeat, in milliseconds; that of a real node unless given, as with those below.
+   * The leader's heartbeat interval, in milliseconds. This option and the node settings below have
+   * the same defaults as in production.
    */
   readonly heartbeatMs?: number;
   /** The election timeout, in milliseconds. */
   readonly electionTimeoutMs?: number;
-  /** The size of the files of the log. */
+  /** Size of each log segment file, in bytes. */
   readonly segmentBytes?: number;
-  /** Nodes take a snapshot each time that they have applied so many entries. */
+  /** Number of entries that a node applies between two snapshots. */
   readonly snapshotEvery?: number;
-  /** How many entries that a snapshot covers stay in the log. */
+  /** Number of entries that stay in the log although a snapshot covers them. */
   readonly trailingEntries?: number;
-  /** The most bytes of entries in one message. */
+  /** Maximum total size of the entries in one message, in bytes. */
   readonly appendBytesMax?: number;
-  /** How many bytes of the newest entries a node keeps in memory. */
+  /** Maximum size of a node's in-memory cache of recent log entries, in bytes. */
   readonly tailCacheBytesMax?: number;
-  /** How many bytes may be on their way to a peer before a second connection takes the next. */
+  /**
+   * Maximum number of bytes in flight to a peer. Above this limit, further entries are sent on a
+   * second connection.
+   */
   readonly unreceivedBytesMax?: number;
-  /** Whether a leader with a lease answers reads without a message. */
+  /** If true, a leader that holds a leader lease serves reads without contacting a quorum. */
   readonly leaseReads?: boolean;
-  /** How often a node starts as an older program, as far as its data and the others allow it. */
+  /**
+   * Probability, from 0 to 1, that a node starts as an older release that supports only an older
+   * data format. Does not apply to the witness or to a node that was already upgraded. Default: 0.
+   */
   readonly olderChance?: number;
-  /** When somebody upgrades all older ones, in milliseconds; when they have to, unless given. */
+  /**
+   * Virtual time at which all nodes that run an older release are upgraded, in milliseconds. By
+   * default, a node is upgraded only when the cluster's data format requires it.
+   */
   readonly upgradeAtMs?: number | null;
-  /** Whether nodes answer etcd's API: `preloadEtcdPort` was awaited then. */
+  /** If true, the nodes serve the etcd API. Await `preloadEtcdPort` before you start them. */
   readonly answersEtcd?: boolean;
-  /** Makes the state machine of a node; the key-value store unless told otherwise. */
+  /** Creates the state machine for a node. Default: the key-value store. */
   readonly createMachine?: (id: NodeId) => StateMachine;
   /**
-   * Whether a node holds the version back, asked behind `createMachine`; none does unless given.
+   * Returns true if the node should postpone the state machine version upgrade, as `--hold-version`
+   * does. Called after `createMachine`. By default, no node postpones it.
    *
    * @ignore
    */
   readonly holdsVersion?: (id: NodeId) => boolean;
   /**
-   * Whether it is meant that a node stops with this error, or is stuck; nothing is unless given.
+   * Returns true if the test expects the node to stop with this error, or to be stuck. An expected
+   * failure is not recorded as a defect. By default, no failure is expected.
    *
    * @ignore
    */
   readonly explains?: (id: NodeId, what: Error | "stuck") => boolean;
-  /** States that differ are a defect also where the nodes have state machines of their own. */
+  /**
+   * If true, a diverged or stuck state machine is a defect even if `createMachine` is set. Without
+   * `createMachine` it is always a defect.
+   */
   readonly mustAgree?: boolean;
   /**
-   * Takes a line for each start, end and change of role; nothing unless given.
+   * Receives a line for each node start, stop and role change. Default: none.
    *
    * @ignore
    */
   readonly timeline?: Timeline;
   /**
-   * Takes the transitions of all cores; nothing unless given.
+   * Receives the state transitions of every node's consensus core. Default: none.
    *
    * @ignore
    */
   readonly tracer?: Tracer | undefined;
   /**
-   * The bytes of the black box that each node keeps on its disk; none unless given.
+   * Size of the flight recorder on each node's disk, in bytes. Default: 0 (disabled).
    *
    * @ignore
    */
@@ -126,7 +145,6 @@ export interface SimulatedClusterOptions {
 
 const PORT = 7238;
 
-/** Where nodes answer etcd's API. */
 export const ETCD_PORT = 2379;
 
 const ETCD_WATCH_PROGRESS_MS = 1_000;
@@ -137,105 +155,125 @@ const ETCD_WATCH_PROGRESS_MS = 1_000;
  */
 const ETCD_MISSED_BYTES_MAX = 32 * 1024;
 
-/** How long a node that stopped by itself stays down, in milliseconds. */
+/** Delay before a stopped node is restarted. */
 const RESTART_PAUSE_MS = 500;
 
-/** How often somebody looks whether an older node is to be upgraded, in milliseconds. */
+/** Interval between checks of whether a node that runs an older release must be upgraded. */
 const UPGRADE_PAUSE_MS = 1_000;
 
-/** A byte of a file that is not as it was written. */
+/** An injected corruption of one byte in a file. */
 export interface Rot {
   readonly path: string;
   readonly offset: number;
   readonly mask: number;
-  /** Whether it left a zero: it may look as if it had never been written, and so hide a loss. */
+  /**
+   * True if the corruption turned the byte into zero. The byte can then look as if it was never
+   * written, so the node may lose data without detecting the loss.
+   */
   readonly mayHide: boolean;
 }
 
-/** A node and its machine. */
+/** A simulated node and the host that it runs on. */
 export interface SimulatedNode {
-  /** The id of the node. */
+  /** The node's id. */
   readonly id: NodeId;
-  /** The machine that it runs on, which survives its crashes. */
+  /** The simulated host. It stays the same across crashes and restarts. */
   readonly machine: SimulatedMachine;
-  /** Where it keeps its data: another place after it was removed, for it must forget them. */
+  /**
+   * Path of the data directory. A removed node gets a new path when it joins again, because it must
+   * not reuse its old data.
+   */
   dataPath: string;
   /**
-   * What it does, for faults.
+   * The observer that tracks the node's log and role. Used by fault injection.
    *
    * @ignore
    */
   readonly watch: NodeWatch;
   /**
-   * What may be done to it, for faults.
+   * The safety rules that are checked against the node's messages and log.
    *
    * @ignore
    */
   readonly rules: NodeRules;
-  /** The node of this life, once it listens. */
+  /** The running node. Null while the node is down or still starting. */
   running: RunningNode | null;
-  /** The node was started and neither crashed nor stopped since. */
+  /** True if the node was started and has not crashed or stopped since. */
   up: boolean;
-  /** Why the node stopped by itself the last time, or null. */
+  /**
+   * The error with which the node stopped by itself. Null if there was none since the last start.
+   */
   lastError: Error | null;
-  /** It was removed from the cluster, and stays down until it is started anew. */
+  /** True if the node was removed from the cluster. It stays down until `startAnew` is called. */
   removed: boolean;
   /**
-   * What has rotted on its disk and was not put right, or null.
+   * The injected corruption on the node's disk that is not repaired yet, or null.
    *
    * @ignore
    */
   rot: Rot | null;
-  /** What it has promised may be lost, and it is not a voter again. */
+  /**
+   * True if corruption may have destroyed the node's votes or acknowledged entries, and the node
+   * has not become a voter again yet.
+   */
   lost: boolean;
-  /** An operator is at work on its machine. */
+  /** True while a simulated operator runs a repair command on the node's host. */
   inRepair: boolean;
-  /** The cluster has a format that an older program does not read: there is no way back. */
+  /**
+   * True if the node was upgraded to the current release. It never starts as an older release
+   * again.
+   */
   isUpgraded: boolean;
 }
 
-/** Is told what nodes do; acts on it by events of the world only, never at once. */
+/**
+ * Callbacks for node events. A callback must not act on the cluster synchronously. It must schedule
+ * the action in the simulated world instead.
+ */
 export interface ClusterTap {
-  /** A node appended records. */
+  /** Called after a node appends records to its log. */
   readonly appended?: (node: SimulatedNode) => void;
-  /** A node changed role, term or leader. */
+  /** Called after a node's role, term or leader changes. */
   readonly roleChanged?: (node: SimulatedNode, state: SoftState) => void;
-  /** The process of a node has ended, whoever ended it. */
+  /** Called after a node's process ends, for any reason. */
   readonly crashed?: (node: SimulatedNode) => void;
 }
 
-/** Nodes that form one cluster. */
+/** A Raft cluster whose nodes run in a simulated world. */
 export class SimulatedCluster {
-  /** Its nodes, by ascending id. */
+  /** All nodes, in ascending order of id. */
   readonly nodes: readonly SimulatedNode[];
-  /** The last of the nodes where that is a witness, else null. */
+  /** The witness, which is always the last node. Null if the cluster has no witness. */
   readonly witness: SimulatedNode | null;
-  /** The nodes that have a state machine. */
+  /** The nodes that have a state machine: all nodes except the witness. */
   readonly servers: readonly SimulatedNode[];
   /**
-   * Adds and removes members, for faults.
+   * Adds and removes members. Used by fault injection.
    *
    * @ignore
    */
   readonly members: SimulatedMembers;
-  /** What is held against all that happens in it. */
+  /** The safety checkers that observe all nodes of the cluster. */
   readonly checkers: SafetyCheckers = new SafetyCheckers();
-  /** What was found wrong: broken properties, failed assertions, data that is refused unharmed. */
+  /**
+   * The bugs found so far: property violations, failed assertions, and nodes that rejected their
+   * data although no corruption was injected.
+   */
   readonly defects: unknown[] = [];
-  /** What nodes found that compared their states. */
+  /** The alarms that nodes raised because state machines diverged or got stuck. */
   readonly alarms: Alarm[] = [];
   /**
-   * Those who are told what nodes do.
+   * The listeners for node events.
    *
    * @ignore
    */
   readonly taps: Set<ClusterTap> = new Set();
   readonly #options: SimulatedClusterOptions;
-  /** How many directories were made beyond the first of each node. */
+  /** Number of replacement data directories created so far. Used to give each a unique path. */
   #directories = 0;
   readonly #prng: Prng;
 
-  /** Creates machines that run nothing. */
+  /** Creates one simulated host per node. Does not start the nodes. */
   constructor(options: SimulatedClusterOptions) {
     this.#options = options;
     this.#prng = options.world.prng.fork("programs");
@@ -249,26 +287,27 @@ export class SimulatedCluster {
     this.members.lose(this.witness.id);
   }
 
-  /** Whether reads may rest on clocks. */
+  /** True if lease reads are enabled. Their correctness depends on bounded clock drift. */
   get leaseReads(): boolean {
     return this.#options.leaseReads === true;
   }
 
-  /** The addresses of the nodes. */
+  /** The listen addresses of all nodes. */
   get addresses(): Address[] {
     return this.nodes.map(({ id }) => this.addressOf(id));
   }
 
-  /** Where a node listens. */
+  /** Returns the listen address of a node. */
   addressOf(id: NodeId): Address {
     return `${machineName(id)}:${PORT}`;
   }
 
-  /** The leader with the latest term, if any node leads. */
+  /** The leader with the highest term, or null if no node is a leader. */
   get leader(): SimulatedNode | null {
     let leader: SimulatedNode | null = null;
     let term = 0;
-    // Asked after each event: a status would take longer than the event.
+    // Avoid `status()` here. This getter runs after every event, and building a status takes longer
+    // than the event itself.
     for (const node of this.nodes) {
       const { leadingTerm } = node.watch;
       if (leadingTerm <= term || !node.up || node.running?.raft.leader?.id !== node.id) continue;
@@ -278,12 +317,18 @@ export class SimulatedCluster {
     return leader;
   }
 
-  /** Whether every node has the first entry that a leader wrote: formation needs all of them. */
+  /**
+   * True if every node has the first entry that a leader wrote. Bootstrapping needs all nodes to
+   * get this far.
+   */
   get hasFormed(): boolean {
     return this.nodes.every((node) => node.watch.lastIndex >= 2);
   }
 
-  /** How many nodes more may be out of action for good, counted over the whole run. */
+  /**
+   * Number of additional nodes that can fail permanently without loss of the quorum. Nodes with
+   * unrepaired corruption and nodes that are missing from the voters count as already failed.
+   */
   get spareCount(): number {
     const spare = Math.floor((this.nodes.length - 1) / 2);
     const rotten = this.nodes.filter(({ rot }) => rot !== null).length;
@@ -291,8 +336,8 @@ export class SimulatedCluster {
   }
 
   /**
-   * Whether what a node has may be the only copy, now or soon: a witness without room has the votes
-   * of servers taken that are away.
+   * Returns true if the node may have the only copy of some data, now or soon. This can happen in a
+   * cluster with a witness: if the witness is full, the leader demotes the unreachable servers.
    */
   mayBeOnlyCopy(node: SimulatedNode): boolean {
     const { witness } = this;
@@ -304,19 +349,25 @@ export class SimulatedCluster {
       );
   }
 
-  /** Starts every node that is down, but for those that stay down: see {@linkcode staysDown}. */
+  /**
+   * Starts every node that is down, except nodes that were removed, are being repaired, or reject
+   * their corrupt data.
+   */
   startAll(): void {
     for (const node of this.nodes) {
       if (!node.up && !staysDown(node)) this.start(node);
     }
   }
 
-  /** Starts a node that was removed with an empty directory: it asks the others to take it in. */
+  /**
+   * Starts a removed node with a new, empty data directory. The node then requests to join the
+   * cluster. Does nothing if the node is up.
+   */
   startAnew(id: NodeId): void {
     const node = this.nodes.find((one) => one.id === id);
     if (node === undefined || node.up) return;
     node.removed = false;
-    // What rotted is in the directory that it leaves.
+    // Any corruption stays behind in the old directory.
     node.rot = null;
     node.rules.startAnew();
     node.dataPath = `${DATA_PATH}-${this.#directories += 1}`;
@@ -324,10 +375,14 @@ export class SimulatedCluster {
     this.start(node);
   }
 
-  /** Sets the directory of a node that refuses it up anew, as `raft recover rejoin` does. */
+  /**
+   * Resets the data directory of a node that rejects its corrupt data, as `raft recover rejoin`
+   * does.
+   */
   async setUpAnew({ dataPath: path }: SimulatedNode, runtime: SimulatedRuntime): Promise<void> {
     const { segmentBytes } = this.#options;
-    // Many units are read without a call to the disk: the scheduler must see that it goes on.
+    // Verification can read a lot of data without a disk call. Schedule an empty event, so that the
+    // scheduler sees progress.
     const onProgress = () => void runtime.process.schedule(() => {}, 0);
     const { problems } = await verifyDirectory(runtime, path, { isThorough: true, onProgress });
     const size = segmentBytes === undefined ? {} : { segmentBytes };
@@ -340,7 +395,10 @@ export class SimulatedCluster {
     }
   }
 
-  /** Starts a node whose directory was set up anew: the others take it for another instance. */
+  /**
+   * Starts a node after `setUpAnew` has reset its data directory. The other nodes treat it as a new
+   * instance.
+   */
   startRejoined(node: SimulatedNode): void {
     node.rot = null;
     node.rules.startAnew();
@@ -349,19 +407,22 @@ export class SimulatedCluster {
     this.start(node);
   }
 
-  /** Whether the directory that a node runs on is the voter that the leader's log knows. */
+  /**
+   * Returns true if the leader's configuration lists the node as a voter with its current data
+   * directory, and that directory has no injected corruption.
+   */
   isSeated(id: NodeId): boolean {
     const node = this.nodes.find((one) => one.id === id);
     const configuration = this.leader?.watch.configuration ?? null;
     if (configuration === null) return false;
-    // Beside an odd number of servers the place of a witness is among the learners.
+    // With an odd number of voting servers, the witness is a learner, so look at all members.
     const isAside = node === this.witness && configuration.voters.length % 2 === 1;
     const seated = isAside ? allMembers(configuration) : configuration.voters;
     const known = seated.find((voter) => voter.id === id);
     return known !== undefined && node?.rot === null && known.instanceId === node.rules.instanceId;
   }
 
-  /** Starts a node on what its disk holds. */
+  /** Starts a node from the data on its disk. */
   start(node: SimulatedNode): void {
     const { heartbeatMs, electionTimeoutMs, segmentBytes, appendBytesMax } = this.#options;
     const { snapshotEvery, trailingEntries, leaseReads, tracer } = this.#options;
@@ -369,7 +430,7 @@ export class SimulatedCluster {
     const runtime = node.machine.boot();
     node.up = true;
     node.lastError = null;
-    // A fault of the disk may end the machine without this cluster's doing.
+    // A disk fault can crash the host directly, without a call to this class's `crash` method.
     runtime.process.onCrash(() => {
       node.up = false;
       node.running = null;
@@ -387,7 +448,7 @@ export class SimulatedCluster {
       listen: { host: machineName(node.id), port: PORT },
       formation: this.#formation(node),
       observer: this.#observer(node, runtime),
-      // Nodes fail here on purpose: the timeline tells of it.
+      // Discard log messages, because failures are intentional here and the timeline records them.
       logger: silentLogger,
       ...(tracer === undefined ? {} : { tracer }),
       ...(heartbeatMs === undefined ? {} : { heartbeatMs }),
@@ -416,21 +477,27 @@ export class SimulatedCluster {
     });
   }
 
-  /** Ends a node without a word: its process, or the whole machine. */
+  /**
+   * Crashes a node without a graceful shutdown. `kind` selects a killed process or a power loss of
+   * the host.
+   */
   crash(node: SimulatedNode, kind: CrashKind): void {
     node.up = false;
     node.running = null;
     node.machine.crash(kind);
   }
 
-  /** Starts a node after a while, if nothing else has started it by then. */
+  /**
+   * Starts a node after `delayMs`, unless by then it is already up, removed or waiting for a
+   * repair.
+   */
   startAfter(node: SimulatedNode, delayMs: number): void {
     this.#options.world.scheduler.schedule(() => {
       if (!node.up && !staysDown(node)) this.start(node);
     }, delayMs);
   }
 
-  /** The logs of these nodes, or of all. */
+  /** Returns the logs of the given nodes by node id. Default: all nodes. */
   logs(nodes: readonly SimulatedNode[] = this.nodes): Map<NodeId, ObservedLog> {
     return new Map(nodes.map((node) => [node.id, node.watch.log]));
   }
@@ -467,7 +534,7 @@ export class SimulatedCluster {
     return node;
   }
 
-  /** The options that make a node a server, or the witness. */
+  /** Returns the node options that differ between a server and the witness. */
   #partOf(node: SimulatedNode): Partial<NodeOptions> {
     const { createMachine, holdsVersion, answersEtcd, witnessStoreBytes } = this.#options;
     if (node === this.witness) {
@@ -513,7 +580,10 @@ export class SimulatedCluster {
     });
   }
 
-  /** States differ, or a machine has thrown: only one that was made to can explain that. */
+  /**
+   * Records an alarm about a diverged or stuck state machine. The alarm is a defect unless the
+   * test's own state machine is allowed to cause it.
+   */
   #alarmed(node: SimulatedNode, alarm: ToldAlarm, kind: AlarmKind): void {
     this.#note(`node ${node.id} raises an alarm: ${alarm.message}`);
     this.alarms.push(alarmOf(alarm));
@@ -525,7 +595,10 @@ export class SimulatedCluster {
     this.defects.push(new PropertyViolation(property, alarm.message));
   }
 
-  /** The operator upgrades an older node, at the latest when the others speak with it no more. */
+  /**
+   * Simulates an operator who upgrades a node that runs an older release. The upgrade happens at
+   * `upgradeAtMs`, or earlier if the cluster moves to a format that the node does not support.
+   */
   #upgradeLater(node: SimulatedNode, runtime: SimulatedRuntime, formatMax: Format): void {
     const { world, upgradeAtMs } = this.#options;
     world.scheduler.schedule(() => {
@@ -556,7 +629,10 @@ export class SimulatedCluster {
     this.startAfter(node, RESTART_PAUSE_MS);
   }
 
-  /** A node that takes part bears a full disk; one that makes its directory needs the room. */
+  /**
+   * Records a defect if a full disk stopped a member. Only a node that is still initializing its
+   * data directory may stop for lack of space.
+   */
   #checkRoom(node: SimulatedNode, running: RunningNode, error: Error | null): void {
     if (!(error instanceof NoRoomError) || running.status().configurationIndex === 0) return;
     const message = `a full disk stopped node ${node.id}: ${error.message}`;
@@ -568,20 +644,20 @@ export class SimulatedCluster {
   }
 }
 
-/** Where a node keeps its data on its machine at first. */
+/** Initial path of each node's data directory. */
 const DATA_PATH = "data";
 
-/** Whether a node is down because of what has rotted on its disk. */
+/** Returns true if the node is down because it detected the injected corruption of its data. */
 export function isRefusing(node: SimulatedNode): boolean {
   return !node.up && node.rot !== null && node.lastError instanceof BadDataError;
 }
 
-/** Whether only something that is done on purpose starts a node again. */
+/** Returns true if the node must not be restarted automatically. */
 function staysDown(node: SimulatedNode): boolean {
   return node.removed || node.inRepair || isRefusing(node);
 }
 
-/** The machine of a node. */
+/** Returns the name of the node's simulated host. */
 export function machineName(id: NodeId): string {
   return `node-${id}`;
 }
@@ -595,7 +671,10 @@ function etcdOptions(id: NodeId): EtcdOptions {
   };
 }
 
-/** An error that no fault of the world explains, or one that comes of such an error. */
+/**
+ * Returns true if the error, or an error in its `cause` chain, indicates a bug instead of an
+ * injected fault.
+ */
 function isDefect(error: unknown): boolean {
   if (error instanceof Error && error.cause !== undefined && isDefect(error.cause)) return true;
   return error instanceof AssertionError || error instanceof PropertyViolation ||

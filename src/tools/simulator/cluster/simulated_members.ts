@@ -1,7 +1,9 @@
 /**
- * The membership of a simulated cluster: it takes nodes out, and has them all back as voters when
- * the time of faults is over. A node that was removed comes back with an empty directory, sometimes
- * to a place that was reserved for it, while the directory it had before may still be up.
+ * Membership changes in a simulated cluster. Faults remove or demote nodes, and this module makes
+ * all of them voters again after the faults end.
+ *
+ * A removed node returns with an empty data directory. Sometimes its member slot is reserved in
+ * advance, while its old instance may still be running.
  *
  * @module
  */
@@ -11,60 +13,71 @@ import type { Address, MemberAction, MemberChange, NodeId } from "../../../base/
 import type { Prng } from "../prng.ts";
 import type { SimulatedWorld } from "../world/simulated_runtime.ts";
 
-/** How often it is looked at, in milliseconds. */
+/** Interval between membership checks. */
 const LOOK_EVERY_MS = 250;
 
-/** How likely a place is reserved for a node that is out, at each look. */
+/** Probability, per check, that a member slot is reserved for a node that is not a member. */
 const RESERVATION_CHANCE = 0.2;
 
-/** A node, as far as its membership goes. */
+/** The fields of a simulated node that membership changes need. */
 export interface MemberNode {
   readonly id: NodeId;
-  /** It was told that it was removed, and stopped for good. */
+  /** True if the node has learned of its removal and has stopped permanently. */
   readonly removed: boolean;
-  /** What it has promised may be lost, and it is not a voter again. */
+  /**
+   * True if corruption may have destroyed the node's votes or acknowledged entries, and the node
+   * has not become a voter again yet.
+   */
   lost: boolean;
 }
 
-/** The cluster of the members. */
+/** The parts of the simulated cluster that {@linkcode SimulatedMembers} uses. */
 export interface MembersHost {
   readonly nodes: readonly MemberNode[];
-  /** The one of them that is a witness, or null. */
+  /** The witness, or null if the cluster has none. */
   readonly witness: MemberNode | null;
-  /** The node that leads, or null. */
+  /** The current leader, or null if there is none. */
   readonly leader: { readonly running: RunningNode | null } | null;
-  /** Where a node listens. */
+  /** Returns the listen address of a node. */
   addressOf(id: NodeId): Address;
-  /** Whether the directory that a node runs on is a voter, not only one before it. */
+  /**
+   * Returns true if the node is a voter with its current data directory, not with a previous one.
+   */
   isSeated(id: NodeId): boolean;
-  /** Starts a node that was removed with an empty directory: it joins. */
+  /** Starts a removed node with an empty data directory, so that it joins again. */
   startAnew(id: NodeId): void;
 }
 
-/** The members of one cluster. */
+/** Removes and demotes members of a simulated cluster, and later restores them as voters. */
 export class SimulatedMembers {
   readonly #world: SimulatedWorld;
   readonly #prng: Prng;
   readonly #host: MembersHost;
-  /** Nodes that are to stay away for now. */
+  /**
+   * Nodes that must not be restored as voters yet, because the fault that removed or demoted them
+   * is still active.
+   */
   readonly #away = new Set<NodeId>();
-  /** Nodes that were taken out and are not known to be voters again. */
+  /** Nodes that may have lost their vote, and are not yet confirmed to be voters again. */
   readonly #missing = new Set<NodeId>();
   #isLooking = false;
 
-  /** Creates the members of a cluster of which all nodes vote. */
+  /** Creates the membership manager. It assumes that all nodes start as voters. */
   constructor(world: SimulatedWorld, host: MembersHost) {
     this.#world = world;
     this.#prng = world.prng.fork("members");
     this.#host = host;
   }
 
-  /** How many nodes may not vote at the moment. */
+  /** Number of nodes that may currently be without a vote. */
   get missingCount(): number {
     return this.#missing.size;
   }
 
-  /** Asks the leader to take nodes out, all at once: it may refuse, or not get so far. */
+  /**
+   * Requests that the leader remove or demote the nodes in a single change. The leader may reject
+   * the change or fail to complete it.
+   */
   takeOut(ids: readonly NodeId[], action: "remove" | "demote"): void {
     for (const id of ids) {
       this.#away.add(id);
@@ -74,13 +87,19 @@ export class SimulatedMembers {
     this.#watch();
   }
 
-  /** A node is to come back as another instance, which may not vote at first. */
+  /**
+   * Counts a node as missing until it is a voter again. Used for a node that returns as a new
+   * instance, which has no vote at first.
+   */
   lose(id: NodeId): void {
     this.#missing.add(id);
     this.#watch();
   }
 
-  /** Takes the next step to replace a node that is gone for good; true with the last one. */
+  /**
+   * Performs the next step in replacing a permanently failed node: first removes the node, then
+   * starts it with an empty directory. Call it repeatedly until it returns true.
+   */
   replace(id: NodeId): boolean {
     const status = this.#host.leader?.running?.status();
     if (status === undefined || !hasSettled(status)) return false;
@@ -91,7 +110,7 @@ export class SimulatedMembers {
     return isOut;
   }
 
-  /** Has nodes back, in a while. */
+  /** Allows the nodes to become voters again. The periodic membership check restores them. */
   takeBack(ids: readonly NodeId[]): void {
     for (const id of ids) this.#away.delete(id);
   }
@@ -114,7 +133,8 @@ export class SimulatedMembers {
       }
       if (this.#away.has(id)) continue;
       if (removed) this.#host.startAnew(id);
-      // Nobody gives a witness its vote, and it need not have one.
+      // A witness only needs to be a member, because the leader decides automatically whether it
+      // votes.
       if (member?.voter === true || (isWitness && member !== undefined)) {
         if (hasSettled(status!) && this.#host.isSeated(id)) {
           this.#missing.delete(id);
@@ -134,12 +154,16 @@ export class SimulatedMembers {
       return { action, id, address, instanceId: "" };
     });
     const { leader } = this.#host;
-    // What is refused or lost is tried again, or was not to be.
+    // Ignore failures. The next check retries an addition or a promotion, and a removal or demotion
+    // is allowed to fail.
     leader?.running?.raft.changeMembership({ changes, force: false }).catch(() => {});
   }
 }
 
-/** Whether what the members are is decided: until then the voters of before may be needed. */
+/**
+ * Returns true if no membership change is in progress. During a change, the quorum may still need
+ * the previous voters.
+ */
 function hasSettled({ joint, configurationIndex, commitIndex }: RaftStatus): boolean {
   return !joint && configurationIndex <= commitIndex;
 }

@@ -1,6 +1,9 @@
 /**
- * An observer between a node and its watch and rules: what these throw is a finding of this run and
- * not an error of the node, a dead process is not listened to, and others may listen as well.
+ * An observer that forwards a node's events to its `NodeWatch`, its `NodeRules` and additional
+ * callbacks.
+ *
+ * If one of them throws, the error is recorded as a defect of the simulation run and does not reach
+ * the node. Events from a crashed process are ignored.
  *
  * @module
  */
@@ -17,108 +20,118 @@ import type { Index, NodeId, Term } from "../../../base/types.ts";
 import type { ToldAlarm } from "../../../core/wire/messages/node_status.ts";
 import type { NodeRules } from "./node_rules.ts";
 
-/** What {@linkcode TappedObserver} tells, and whom it asks. */
+/** The callbacks that {@linkcode TappedObserver} calls. */
 export interface ObserverTaps {
-  /** Whether the process still lives: code of a dead one runs to its end without any effect. */
+  /**
+   * Returns true if the node's process is alive. After a simulated crash, code of the process can
+   * still run to completion, but it must have no effect.
+   */
   readonly alive: () => boolean;
-  /** Takes what the watch or the rules found wrong. */
+  /** Receives an error that a safety check threw. */
   readonly found: (error: unknown) => void;
-  /** Whether its disk holds all that the node has stored: rot may hide some. */
+  /**
+   * Returns false if injected corruption may have silently dropped data that the node had stored.
+   */
   readonly isWhole: () => boolean;
-  /** A snapshot that covers everything up to `lastIncludedIndex` replaced the log. */
+  /** Called after a snapshot that ends at `lastIncludedIndex` replaces the log. */
   readonly installed: (lastIncludedIndex: Index) => void;
-  /** The node appended records. */
+  /** Called after the node appends records to its log. */
   readonly appended: () => void;
-  /** The node found that states differ. */
+  /** Called when the node raises an alarm about a diverged or stuck state machine. */
   readonly alarmed: (alarm: ToldAlarm, kind: AlarmKind) => void;
-  /** The node changed role, term or leader. */
+  /** Called after the node's role, term or leader changes. */
   readonly roleChanged: (state: SoftState) => void;
-  /** The node knows that everything up to `index` is committed. */
+  /** Called when the node's commit index advances to `index`. */
   readonly committed?: (index: Index) => void;
-  /** A message goes out. */
+  /** Called when the node sends a message. */
   readonly said?: (message: Message) => void;
 }
 
-/** Passes on what one life of a node reports. */
+/** Forwards the events of one node process, from its start until it ends. */
 export class TappedObserver implements RaftObserver {
   readonly #watch: RaftObserver;
   readonly #rules: NodeRules;
   readonly #taps: ObserverTaps;
 
-  /** Creates the observer of one life. */
   constructor({ watch, rules }: { watch: RaftObserver; rules: NodeRules }, taps: ObserverTaps) {
     this.#watch = watch;
     this.#rules = rules;
     this.#taps = taps;
   }
 
-  /** The log was opened. An error of reading it is the node's own. */
+  /**
+   * Called after the node opens its log. A read error propagates to the node and is not recorded as
+   * a defect.
+   */
   async opened(start: NodeStart): Promise<void> {
     if (!this.#taps.alive()) return;
     await this.#watch.opened(start);
     this.#tell(() => this.#rules.opened(start.hardState, start.instanceId, this.#taps.isWhole()));
   }
 
-  /** Reports, after the fact, that the log was empty when it was opened. */
+  /**
+   * Reports that the log was empty when the node opened it. Used if the observer is attached after
+   * the node has started.
+   */
   openedEmpty(start: NodeStart): void {
     const log = { firstIndex: 1, lastIndex: 0 } as NodeStart["log"];
     this.#tell(() => void this.#watch.opened({ ...start, log }));
     this.#tell(() => this.#rules.opened(start.hardState, start.instanceId, true));
   }
 
-  /** Records were appended. */
   appended(batch: RecordBatch): void {
     this.#tell(() => this.#watch.appended(batch));
     if (this.#taps.alive()) this.#taps.appended();
   }
 
-  /** The end of the log was removed. */
   truncated(lastIndexKept: Index): void {
     this.#tell(() => this.#watch.truncated(lastIndexKept));
     this.#tell(() => this.#rules.truncated(lastIndexKept));
   }
 
-  /** A piece of a snapshot, or a base, is about to be stored. */
+  /**
+   * Called before the node stores a snapshot chunk, or before a witness stores a base (a snapshot
+   * without data).
+   */
   receiving(request: InstallSnapshotRequest): void {
     this.#tell(() => this.#rules.receiving(request));
   }
 
-  /** A snapshot from the leader replaced the log. */
   installed(meta: SnapshotMeta): void {
     this.#tell(() => this.#watch.installed(meta));
     this.#tell(() => this.#taps.installed(meta.lastIncludedIndex));
   }
 
-  /** A sync of the log begins. */
+  /**
+   * Called when an fsync of the log begins. Returns the callback to call when the fsync completes.
+   */
   syncing(): () => void {
     this.#tell(() => this.#rules.syncBegins());
     return () => this.#tell(() => this.#rules.syncCompletes());
   }
 
-  /** Everything up to `index` is committed. */
   committed(index: Index, term: Term): void {
     this.#tell(() => this.#watch.committed(index, term));
     this.#tell(() => this.#rules.committed(index));
     this.#tell(() => this.#taps.committed?.(index));
   }
 
-  /** An entry is about to be applied. */
+  /** Called just before the node applies an entry. */
   applying(header: EntryHeader, payload: Uint8Array): void {
     this.#tell(() => this.#watch.applying(header, payload));
   }
 
-  /** Role, term or leader changed. */
+  /** Called after the node's role, term or leader changes. */
   roleChanged(state: SoftState): void {
     this.#tell(() => this.#watch.roleChanged(state));
     this.#tell(() => this.#taps.roleChanged(state));
   }
 
-  /** States were found to differ. */
   alarmed(alarm: ToldAlarm, kind: AlarmKind): void {
     this.#tell(() => this.#taps.alarmed(alarm, kind));
   }
 
-  /** A message goes out. */
+  /** Called when the node sends a message. */
   said(message: Message, to: NodeId): void {
     this.#tell(() => {
       this.#rules.said(message, to);
@@ -126,7 +139,6 @@ export class TappedObserver implements RaftObserver {
     });
   }
 
-  /** The entries of a message go out. */
   sentEntries(message: AppendEntriesRequest): void {
     this.#tell(() => this.#rules.sentEntries(message));
   }

@@ -1,5 +1,6 @@
 /**
- * The timeline of a run, for people: faults, role changes, crashes, and what was violated.
+ * A human-readable timeline of a simulation run: faults, role changes, crashes and property
+ * violations.
  *
  * @module
  */
@@ -8,29 +9,32 @@
 export interface TimelineEntry {
   /** Virtual milliseconds since the start of the run. */
   readonly atMs: number;
-  /** What happened. */
+  /** Description of the event. */
   readonly text: string;
 }
 
-/** Older lines than this many are forgotten: a long run is explained by its end. */
+/**
+ * Number of recent lines to retain. Older lines are dropped, because the end of a long run is
+ * usually enough to explain a failure.
+ */
 const ENTRIES_MAX = 20_000;
 
-/** The lines of one run, in order. */
+/** The events of one simulation run, in chronological order. */
 export class Timeline {
   readonly #nowMs: () => number;
   #entries: TimelineEntry[] = [];
 
-  /** Creates an empty timeline; `nowMs` is asked for each line. */
+  /** Creates an empty timeline. `nowMs` provides the timestamp for each line. */
   constructor(nowMs: () => number) {
     this.#nowMs = nowMs;
   }
 
-  /** The lines so far. */
+  /** The retained lines, oldest first. */
   get entries(): readonly TimelineEntry[] {
     return this.#entries;
   }
 
-  /** Adds a line that happens now. */
+  /** Adds a line with the current virtual time. */
   add(text: string): void {
     this.#entries.push({ atMs: this.#nowMs(), text });
     if (this.#entries.length > 2 * ENTRIES_MAX) this.#entries = this.#entries.slice(-ENTRIES_MAX);

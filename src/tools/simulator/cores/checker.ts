@@ -1,6 +1,7 @@
 /**
- * The safety properties of Figure 3 of the paper, and what the promises of effects.ts add to them,
- * checked after every step of a cluster of cores.
+ * Checks safety after every step of a `CoreCluster`, a test cluster of bare consensus cores. It
+ * covers the properties in Figure 3 of the Raft paper, and the additional guarantees that
+ * effects.ts documents.
  *
  * @module
  */
@@ -14,7 +15,10 @@ import type { CoreEntry } from "./log.ts";
 import type { CoreNode, CoreObserver } from "./node.ts";
 import { WitnessChecker } from "./witness_checker.ts";
 
-/** What a node was before a step: by what it counts if it leads, and how far it had counted. */
+/**
+ * A node's state before a step. For a leader, `configuration` defines the quorum with which the
+ * step may advance the commit index.
+ */
 interface StateBefore {
   readonly isLeader: boolean;
   readonly term: Term;
@@ -22,31 +26,44 @@ interface StateBefore {
   readonly commitIndex: Index;
 }
 
-/** Watches a cluster; throws an assertion where a property breaks. */
+/**
+ * Observes a cluster of consensus cores, and throws an assertion error if a safety property is
+ * violated.
+ */
 export class CoreChecker implements CoreObserver {
-  /** Every entry that is committed, as the first node that knew it held it. */
+  /** All committed entries. Each is copied from the first node that learned of its commit. */
   readonly committed: CoreEntry[] = [];
-  /** The term of whoever knew first that an entry is committed. */
+  /**
+   * For each entry in `committed`, the current term of the first node that learned of its commit.
+   */
   readonly #commitTerms: Term[] = [];
-  /** How many times a snapshot replaced a log. */
+  /** Number of times that a snapshot replaced a node's log. */
   installations = 0;
   readonly #nodes: ReadonlyMap<NodeId, CoreNode>;
   readonly #witness: WitnessChecker;
   readonly #leaders = new Map<Term, NodeId>();
-  /** The terms whose leader was checked for leader completeness. */
+  /** The terms whose leader has already been checked for Leader Completeness. */
   readonly #completeTerms = new Set<Term>();
-  /** What follows from an index and a term: the payload, and the term of the entry before. */
+  /**
+   * Maps "index@term" to the entry's payload and the previous entry's term. Log Matching requires
+   * all nodes to agree on both.
+   */
   readonly #entries = new Map<string, { payload: string; termBefore: Term }>();
   readonly #votes = new Map<string, NodeId>();
   readonly #commitIndexes = new Map<NodeId, Index>();
   readonly #terms = new Map<NodeId, Term>();
-  /** What each node was before its latest step. */
+  /** Each node's state at the end of its previous step. */
   readonly #before = new Map<NodeId, StateBefore>();
   #configuration: Configuration | null;
-  /** Reads under way and what was committed when they were asked for. */
+  /**
+   * Pending reads, keyed by "nodeId/readId". The value is the cluster's commit index when the read
+   * was issued.
+   */
   readonly #reads = new Map<string, Index>();
 
-  /** Watches these nodes; `configuration` is the one from before the first entry. */
+  /**
+   * `configuration` is the initial configuration, which is in effect before the first log entry.
+   */
   constructor(
     nodes: ReadonlyMap<NodeId, CoreNode>,
     configuration: Configuration | null = null,
@@ -56,22 +73,23 @@ export class CoreChecker implements CoreObserver {
     this.#witness = new WitnessChecker(nodes, { committed: this.committed, first: configuration });
   }
 
-  /** The latest configuration that is committed; null before the first is known. */
+  /** The latest committed configuration, or null if none is known yet. */
   get configuration(): Configuration | null {
     return this.#configuration;
   }
 
-  /** How many reads have not ended. */
   get readsWaiting(): number {
     return this.#reads.size;
   }
 
-  /** Which reads have not ended. */
   get readNames(): string[] {
     return [...this.#reads.keys()];
   }
 
-  /** A node was crashed: its reads end with it, and what it knew to be committed is forgotten. */
+  /**
+   * Discards the pending reads and the commit index of a crashed node, because both are volatile
+   * state.
+   */
   crashed(node: CoreNode): void {
     this.#commitIndexes.delete(node.id);
     this.#before.delete(node.id);
@@ -80,7 +98,10 @@ export class CoreChecker implements CoreObserver {
     }
   }
 
-  /** The data of a node are gone, for it has left or rejoined: what it did was another's. */
+  /**
+   * Forgets the term and the votes of a node that restarts with an empty data directory after a
+   * removal or a rejoin. They belong to the previous instance.
+   */
   startsAnew(node: CoreNode, instanceId: InstanceId): void {
     assert(
       !this.needs(node) || this.hasRejoined(node.id, instanceId),
@@ -92,14 +113,20 @@ export class CoreChecker implements CoreObserver {
     }
   }
 
-  /** Whether the change that binds a member to this data directory is committed, whole. */
+  /**
+   * Returns true if the committed configuration lists the member with this data directory, and is
+   * not a joint configuration.
+   */
   hasRejoined(id: NodeId, instanceId: InstanceId): boolean {
     const configuration = this.#configuration;
     return configuration?.votersOld.length === 0 &&
       memberOf(configuration, id)?.instanceId === instanceId;
   }
 
-  /** Whether a node is a member by what is committed, or may become one by what is in a log. */
+  /**
+   * Returns true if the node is a member in the committed configuration, or in an uncommitted
+   * configuration in any node's log.
+   */
   needs({ id }: CoreNode): boolean {
     const isIn = (configuration: Configuration | null | undefined): boolean =>
       configuration !== null && configuration !== undefined &&
@@ -111,17 +138,22 @@ export class CoreChecker implements CoreObserver {
     );
   }
 
-  /** Reads are checked from the moment that they are asked for. */
+  /**
+   * Records the cluster's commit index at the start of a read, so that `readEnded` can detect a
+   * stale read.
+   */
   readIssued(node: CoreNode, readId: number): void {
     this.#reads.set(`${node.id}/${readId}`, this.committed.length);
   }
 
-  /** Checks what a message claims. */
+  /** Checks that an outgoing message is consistent with the sender's durable state. */
   sent(node: CoreNode, to: NodeId, message: Message): void {
-    // A leader may send a base in the same record of effects in which it commits its entry.
+    // Record new commits first. A leader can commit an entry and, in the same batch of effects,
+    // send the witness a base (a snapshot without data) at that entry.
     if (message.type === "installSnapshotRequest") this.#checkCommit(node);
     this.#witness.sent(node, to, message);
-    // "Before responding to RPCs": term and vote are on stable storage (Figure 2).
+    // The term and the vote must be on stable storage "before responding to RPCs" (Raft paper,
+    // Figure 2).
     const { storage } = node;
     const isPreVote = "preVote" in message && message.preVote;
     if (!isPreVote) {
@@ -131,7 +163,8 @@ export class CoreChecker implements CoreObserver {
       );
     }
     if (message.type === "requestVoteResponse" && message.voteGranted && !isPreVote) {
-      // What the one before it under its id acknowledged, an empty directory knows nothing of.
+      // A node with an empty data directory must not vote before it has joined. It does not know
+      // which entries the previous instance with its id acknowledged.
       assert(
         node.hasJoined || node.instanceId === "",
         () => `vote rule: node ${node.id} votes for ${to} before it has joined`,
@@ -147,7 +180,7 @@ export class CoreChecker implements CoreObserver {
     }
   }
 
-  /** Checks log matching: an index and a term determine the entry and all before it. */
+  /** Checks Log Matching: an index and a term determine the entry and all earlier entries. */
   appended(node: CoreNode, index: Index): void {
     const entry = node.log[index - 1]!;
     const termBefore = index === 1 ? 0 : node.log[index - 2]!.term;
@@ -166,7 +199,7 @@ export class CoreChecker implements CoreObserver {
     );
   }
 
-  /** Checks that a snapshot holds what was committed, and nothing else. */
+  /** Checks that an installed snapshot contains only committed entries. */
   installed(node: CoreNode): void {
     this.installations += 1;
     node.log.forEach((entry, position) => {
@@ -178,9 +211,12 @@ export class CoreChecker implements CoreObserver {
     });
   }
 
-  /** Checks that what is applied is committed, durable here, and the same everywhere. */
+  /**
+   * Checks that an applied entry is committed, is durable on this node, and is the same on all
+   * nodes.
+   */
   applied(node: CoreNode, index: Index): void {
-    // A node may learn of a commitment in the same step that lets it apply the entry.
+    // Record new commits first, because a node can commit and apply an entry in the same step.
     this.#checkCommit(node);
     const entry = node.log[index - 1]!;
     assert(index <= this.committed.length, () => `node ${node.id} applies ${index}, not committed`);
@@ -195,7 +231,7 @@ export class CoreChecker implements CoreObserver {
     );
   }
 
-  /** Checks that a read sees everything that was committed when it was asked for. */
+  /** Checks that a read sees every entry that was committed before the read was issued. */
   readEnded(node: CoreNode, outcome: ReadOutcome): void {
     const name = `${node.id}/${outcome.readId}`;
     const committed = this.#reads.get(name);
@@ -209,7 +245,10 @@ export class CoreChecker implements CoreObserver {
     );
   }
 
-  /** Checks what may only change in certain ways. */
+  /**
+   * Checks the state change of one step: the term never decreases, a commit has a quorum, and each
+   * term has at most one leader.
+   */
   stepped(node: CoreNode, input: Input): void {
     const { core } = node;
     const termBefore = this.#terms.get(node.id) ?? 0;
@@ -218,14 +257,16 @@ export class CoreChecker implements CoreObserver {
     const before = this.#before.get(node.id);
     const { isLeader, term, configuration, commitIndex } = core;
     this.#before.set(node.id, { isLeader, term, configuration, commitIndex });
-    // A leader that is removed counts once more, and is none after that step.
+    // Use the role from before the step, because a leader that is being removed can advance the
+    // commit index and step down in the same step.
     const hasCounted = before?.isLeader === true && before.term === term;
     if (hasCounted && commitIndex > before.commitIndex) {
       this.#checkQuorum(node, before.configuration);
     }
     if (!core.isLeader) return;
     if (hasCounted && configuration !== before.configuration) {
-      // What a later leader has committed it cannot know, and its change will come to nothing.
+      // Consider only entries committed in this leader's term or earlier. A deposed leader cannot
+      // know of later commits, and its configuration change will never commit.
       const index = this.#commitTerms.findLastIndex((commitTerm) => commitTerm <= term) + 1;
       this.#witness.begun(configuration, index);
     }
@@ -236,7 +277,10 @@ export class CoreChecker implements CoreObserver {
     if (input.type === "message") this.#checkMatches(node);
   }
 
-  /** What a leader takes for replicated is durable at that member, unless it obeys a later one. */
+  /**
+   * Checks that the entry at each follower's match index is durable on that follower. Skips
+   * followers that have moved to a higher term.
+   */
   #checkMatches({ id: leaderId, core, log }: CoreNode): void {
     for (const { id, matchIndex } of core.status().followers) {
       const follower = this.#nodes.get(id);
@@ -254,7 +298,10 @@ export class CoreChecker implements CoreObserver {
     }
   }
 
-  /** Checks what a node knows once its log has what its core has. */
+  /**
+   * Runs the checks that need the node's log to match its core, which is true after all effects
+   * have been performed.
+   */
   performed(node: CoreNode): void {
     if (node.core.isLeader) this.#checkCompleteness(node);
     this.#checkCommit(node);
@@ -267,7 +314,9 @@ export class CoreChecker implements CoreObserver {
     if (this.#completeTerms.has(core.term)) return;
     this.#completeTerms.add(core.term);
     // "Leader Completeness: … present in the logs of the leaders for all higher-numbered terms."
-    // Late votes may elect a leader when one of a higher term has committed: it may lack that.
+    //
+    // Delayed votes can elect a leader after a leader of a higher term has committed entries. The
+    // leader of the lower term may lack those entries.
     this.committed.forEach((entry, position) => {
       if (this.#commitTerms[position]! >= core.term) return;
       const held = node.log[position];
@@ -297,15 +346,16 @@ export class CoreChecker implements CoreObserver {
     this.#votes.set(name, candidate);
   }
 
-  /** An acknowledgement promises entries that are durable and those of the leader. */
+  /** Checks that the acknowledged entry is durable on the follower and matches the leader's log. */
   #checkAcknowledgement(
     node: CoreNode,
     to: NodeId,
     message: { readonly term: Term; readonly matchIndex: Index },
   ): void {
     const index = message.matchIndex;
-    // One that a newer term has overtaken in the same record of effects was true when it was given,
-    // as if the network had delayed it.
+    // Skip an acknowledgement if the node moved to a higher term in the same batch of effects. The
+    // acknowledgement was valid when it was created, so it is equivalent to a message that the
+    // network delayed.
     if (index === 0 || message.term < node.core.term) return;
     const durable = node.durableEntry(index);
     const held = node.log[index - 1];
@@ -348,7 +398,9 @@ export class CoreChecker implements CoreObserver {
     this.#configuration = entry.configuration;
   }
 
-  /** What is committed is durable at a quorum of the configuration by which it was counted. */
+  /**
+   * Checks that the entry at the leader's commit index is durable on a quorum of `configuration`.
+   */
   #checkQuorum(node: CoreNode, configuration: Configuration): void {
     const index = node.core.commitIndex;
     const entry = node.log[index - 1];
@@ -365,8 +417,8 @@ export class CoreChecker implements CoreObserver {
 }
 
 /**
- * The voters change by a joint configuration only: it follows the old voters, and the new ones
- * follow it (§6).
+ * Checks that the voters change only through joint consensus: from the old voters to a joint
+ * configuration, and from there to the new voters (Raft paper, §6).
  */
 function checkSuccession(before: Configuration, after: Configuration): void {
   const from = namesOf(before.voters);
@@ -383,7 +435,9 @@ function namesOf(members: readonly { readonly id: NodeId }[]): string {
   return members.map(({ id }) => id).join(" ");
 }
 
-/** Without these timers a node would wait for ever for what never comes. */
+/**
+ * Checks that the timers for the node's role are armed. Without them, the node could wait forever.
+ */
 function checkTimers(node: CoreNode): void {
   const { core, timers } = node;
   for (const timer of ["heartbeat", "quorum"] as const) {

@@ -1,7 +1,7 @@
 /**
- * Several consensus cores and the network between them, moved by hand: a test says which message
- * arrives, which is lost, which disk has synced and whose timer fires. Safety is checked after
- * every step; see checker.ts.
+ * A test cluster of consensus cores and the network between them. Nothing happens automatically:
+ * the test decides which messages are delivered or lost, when an fsync completes, and which timers
+ * fire. checker.ts checks safety after every step.
  *
  * @module
  */
@@ -25,48 +25,57 @@ import { CoreNode, type CoreNodeOptions, type CoreObserver } from "./node.ts";
 import type { ChangeRefusal } from "../../../core/consensus/change_refusal.ts";
 import { describeRefusal } from "../../../core/driver/requests/change_advice.ts";
 
-/** The most messages that one {@linkcode CoreCluster.stabilize} delivers before it gives up. */
+/**
+ * Maximum number of messages that one call of {@linkcode CoreCluster.stabilize} delivers before it
+ * fails.
+ */
 const STABILIZE_MESSAGES_MAX = 100_000;
 
-/** The lines of the trace that are kept. */
+/** Number of recent trace lines to retain. */
 const TRACE_LINES_MAX = 400;
 
-/** A message on its way. */
 export interface InFlight {
   readonly from: NodeId;
   readonly to: NodeId;
   readonly message: Message;
 }
 
-/** How a cluster starts. */
 export interface CoreClusterOptions
   extends
     Pick<CoreNodeOptions, "syncsAtOnce" | "fetchesAtOnce" | "entriesPerMessageMax">,
     Pick<CoreNodeOptions, "promiseMs" | "heartbeatsPerAnswer"> {
   /**
-   * The nodes 1 to this number, all of them voters unless `configuration` says otherwise: then
-   * those that it does not name start with an empty one.
+   * Number of nodes. Their ids start at 1. All are voters unless `configuration` is set. A node
+   * that `configuration` does not list starts with an empty configuration.
    */
   readonly nodes: number;
   readonly configuration?: Configuration;
-  /** The node that is a witness, member or not; that of `configuration` unless given. */
+  /**
+   * Id of the node that runs as a witness. It does not have to be a member. Default: the witness in
+   * `configuration`.
+   */
   readonly witness?: NodeId;
-  /** The terms of the entries that a node starts with; its current term is the last of them. */
+  /**
+   * The initial log of each node, given as the terms of its entries. The last of these terms
+   * becomes the node's current term.
+   */
   readonly logs?: Readonly<Record<NodeId, readonly Term[]>>;
 }
 
-/** A cluster of cores. */
+/** A cluster of consensus cores that a test drives step by step. */
 export class CoreCluster implements CoreObserver {
   readonly nodes = new Map<NodeId, CoreNode>();
   readonly checker: CoreChecker;
-  /** Messages on their way, oldest first. */
+  /** Messages that were sent but not delivered yet, oldest first. */
   inFlight: InFlight[] = [];
-  /** Pairs "FROM>TO" whose messages are lost as soon as they are sent. */
+  /** The links that are cut, as "FROM>TO". A message sent on such a link is dropped immediately. */
   readonly cuts = new Set<string>();
   #trace: (() => string)[] = [];
   #readId = 0;
   #proposals = 0;
-  /** How many directories were made beyond the first of each node. */
+  /**
+   * Number of replacement data directories created so far. Used to give each a unique instance id.
+   */
   #directories = 0;
 
   /** Starts the nodes as followers. */
@@ -82,7 +91,8 @@ export class CoreCluster implements CoreObserver {
         instanceId: membersOf([id])[0]!.instanceId,
         isWitness: id === (options.witness ?? configuration.witness),
         formatMax: configuration.format,
-        // Who is no member yet waits for a leader to be told of.
+        // A node that is not a member yet starts with an empty configuration, and waits for the
+        // leader to send the real one.
         configuration: memberOf(configuration, id) === null ? configurationOf([]) : configuration,
         storage: { currentTerm: terms[terms.length - 1] ?? 0, entries: entriesOfTerms(terms) },
         observer: this,
@@ -92,25 +102,27 @@ export class CoreCluster implements CoreObserver {
     }
   }
 
-  /** The node with this id. */
   node(id: NodeId): CoreNode {
     const node = this.nodes.get(id);
     assert(node !== undefined, () => `there is no node ${id}`);
     return node;
   }
 
-  /** The nodes that run, by ascending id. */
+  /** The running nodes, in ascending order of id. */
   get nodesUp(): CoreNode[] {
     return [...this.nodes.values()].filter((node) => node.isUp);
   }
 
-  /** The leader of the highest term, if there is one. */
+  /** The leader with the highest term, or null if no node is a leader. */
   get leader(): CoreNode | null {
     const leaders = this.nodesUp.filter((node) => node.core.isLeader);
     return leaders.sort((a, b) => b.core.term - a.core.term)[0] ?? null;
   }
 
-  /** Lets a node's election timer expire and everything settle; the node must lead then. */
+  /**
+   * Fires the node's election timer, runs the cluster until it is idle, and asserts that the node
+   * became the leader.
+   */
   elect(id: NodeId): void {
     for (const node of this.nodesUp) {
       if (node.timers.has("leaderContact")) node.fire("leaderContact");
@@ -121,21 +133,24 @@ export class CoreCluster implements CoreObserver {
     assert(this.node(id).core.isLeader, () => `node ${id} does not lead`);
   }
 
-  /** Proposes commands at a node, performs what follows, and returns the index of the last. */
+  /**
+   * Proposes commands on a node and performs the resulting effects. Returns the node's last log
+   * index.
+   */
   propose(id: NodeId, ...payloads: string[]): Index {
     this.node(id).run(proposalOf(payloads));
     return this.node(id).core.lastIndex;
   }
 
-  /** Proposes one command that no other entry equals; nothing is performed. */
+  /** Proposes one command with a unique payload, without performing the resulting effects. */
   stepProposal(id: NodeId): void {
     this.#proposals += 1;
     this.node(id).step(proposalOf([`command ${this.#proposals}`]));
   }
 
   /**
-   * Has the members changed by a node, performs what follows, and returns the outcome, or undefined
-   * while the change is under way.
+   * Requests a membership change on a node and performs the resulting effects. Returns the outcome,
+   * or undefined if the change is still in progress.
    */
   change(
     id: NodeId,
@@ -148,14 +163,14 @@ export class CoreCluster implements CoreObserver {
     return node.changes.find((outcome) => outcome.source === source);
   }
 
-  /** Asks for a linearizable read and performs what follows. */
+  /** Starts a linearizable read and performs the resulting effects. Returns the read id. */
   read(id: NodeId): number {
     const readId = this.stepRead(id);
     this.node(id).perform();
     return readId;
   }
 
-  /** Asks for a linearizable read; nothing is performed. */
+  /** Starts a linearizable read without performing the resulting effects. Returns the read id. */
   stepRead(id: NodeId): number {
     this.#readId += 1;
     this.checker.readIssued(this.node(id), this.#readId);
@@ -163,29 +178,32 @@ export class CoreCluster implements CoreObserver {
     return this.#readId;
   }
 
-  /** How a read of a node ended, or undefined. */
+  /** Returns the outcome of a read, or undefined if the read is still pending. */
   outcome(id: NodeId, readId: number): ReadOutcome | undefined {
     return this.node(id).reads.find((outcome) => outcome.readId === readId);
   }
 
-  /** Loses every message between the two, in both directions, until {@linkcode heal}. */
+  /** Drops all messages between two nodes, in both directions, until {@linkcode heal} is called. */
   cut(a: NodeId, b: NodeId): void {
     this.cuts.add(`${a}>${b}`);
     this.cuts.add(`${b}>${a}`);
     this.drop((one) => this.cuts.has(`${one.from}>${one.to}`));
   }
 
-  /** Cuts a node off from all others. */
+  /** Cuts the links between a node and all other nodes. */
   isolate(id: NodeId): void {
     for (const other of this.nodes.keys()) if (other !== id) this.cut(id, other);
   }
 
-  /** Ends every cut. */
+  /** Restores all links that were cut. */
   heal(): void {
     this.cuts.clear();
   }
 
-  /** Breaks the connection of two nodes: what is on its way is lost and both are told. */
+  /**
+   * Breaks the connection between two nodes. Drops the messages in flight between them, and
+   * notifies both nodes.
+   */
   disconnect(a: NodeId, b: NodeId): void {
     this.drop(({ from, to }) => (from === a && to === b) || (from === b && to === a));
     for (const [id, peer] of [[a, b], [b, a]] as const) {
@@ -194,7 +212,7 @@ export class CoreCluster implements CoreObserver {
     }
   }
 
-  /** Tells those of `others` that are up that the process of `peer` is gone. */
+  /** Notifies the running nodes in `others` that the process of `peer` has exited. */
   tellGone(peer: NodeId, others: readonly NodeId[]): void {
     for (const id of others) {
       const node = this.node(id);
@@ -202,31 +220,35 @@ export class CoreCluster implements CoreObserver {
     }
   }
 
-  /** Loses messages on their way, all unless told which. */
+  /** Drops the in-flight messages that match `which`. Default: all messages. */
   drop(which: (one: InFlight) => boolean = () => true): void {
     this.inFlight = this.inFlight.filter((one) => !which(one));
   }
 
-  /** Takes the oldest message of these out of the network. */
+  /** Removes and returns the oldest in-flight message that matches `which`. */
   take(which: (one: InFlight) => boolean = () => true): InFlight | undefined {
     const position = this.inFlight.findIndex(which);
     return position < 0 ? undefined : this.inFlight.splice(position, 1)[0];
   }
 
-  /** Delivers the messages that are on their way now, all unless told which. */
+  /**
+   * Delivers the messages that are currently in flight and match `which`. Default: all messages.
+   */
   deliver(which: (one: InFlight) => boolean = () => true): void {
     const now = this.inFlight.filter(which);
     this.inFlight = this.inFlight.filter((one) => !which(one));
     for (const one of now) this.hand(one);
   }
 
-  /** Hands a message over; a node that is down loses it. */
+  /** Delivers one message. The message is lost if the recipient is down. */
   hand({ from, to, message }: InFlight): void {
     const node = this.node(to);
     if (node.isUp) node.receive(from, message);
   }
 
-  /** Syncs, fetches and delivers until nothing is under way. Timers do not fire. */
+  /**
+   * Completes disk operations and delivers messages until none are pending. Does not fire timers.
+   */
   stabilize(): void {
     let delivered = 0;
     for (;;) {
@@ -238,35 +260,38 @@ export class CoreCluster implements CoreObserver {
     }
   }
 
-  /** Lets the leader send heartbeats, and everything settle. */
+  /** Fires the leader's heartbeat timer, and runs the cluster until it is idle. */
   heartbeat(id: NodeId): void {
     this.node(id).fire("heartbeat");
     this.stabilize();
   }
 
-  /** Stops a node; see {@linkcode CoreNode.crash}. */
+  /** Crashes a node. See {@linkcode CoreNode.crash} for the options. */
   crash(id: NodeId, options: Parameters<CoreNode["crash"]>[0] = {}): void {
     this.note(() => `${id} crashes ${JSON.stringify(options)}`);
     this.node(id).crash(options);
     this.checker.crashed(this.node(id));
   }
 
-  /** Stops a node for ever, with its disk; what it has sent may be on its way still. */
+  /**
+   * Stops a node permanently and destroys its disk. Messages that it already sent can still be
+   * delivered.
+   */
   destroy(id: NodeId): void {
     if (this.node(id).isUp) this.crash(id);
     this.note(() => `${id} is destroyed`);
     this.node(id).isDestroyed = true;
   }
 
-  /** Starts a node again. */
   restart(id: NodeId): void {
     this.note(() => `${id} restarts`);
     this.node(id).restart();
   }
 
   /**
-   * Whether a node is a member by what is committed, or may become one as what it is now by what is
-   * in a log or on its way: then its data must not be lost.
+   * Returns true if the node's data must not be lost. That is the case if the node is a member in
+   * the committed configuration, or in an uncommitted configuration in a log or an in-flight
+   * message.
    */
   isNeeded(node: CoreNode): boolean {
     const { length: committed } = this.checker.committed;
@@ -279,13 +304,13 @@ export class CoreCluster implements CoreObserver {
       );
   }
 
-  /** The name of a data directory that nobody has had. */
+  /** Returns an unused instance id for a new data directory. */
   newDirectory(): InstanceId {
     this.#directories += 1;
     return `${this.#directories}`.padStart(32, "d");
   }
 
-  /** Stops a node for good, and starts another one under its id on an empty directory. */
+  /** Stops a node, and starts a new instance with the same node id and an empty data directory. */
   startAnew(id: NodeId, instanceId: InstanceId = this.newDirectory()): void {
     const node = this.node(id);
     if (node.isUp) this.crash(id);
@@ -294,18 +319,17 @@ export class CoreCluster implements CoreObserver {
     this.note(() => `${id} starts anew as ${node.instanceId}`);
   }
 
-  /** Adds a line to the trace. */
   note(line: () => string): void {
     this.#trace.push(line);
     if (this.#trace.length > 2 * TRACE_LINES_MAX) this.#trace = this.#trace.slice(TRACE_LINES_MAX);
   }
 
-  /** The last lines of the trace, for people. */
+  /** Returns the last lines of the trace as text, for debugging. */
   trace(linesMax: number = TRACE_LINES_MAX): string {
     return this.#trace.slice(-linesMax).map((line) => line()).join("\n");
   }
 
-  /** Puts a message into the network. */
+  /** Checks an outgoing message, and adds it to `inFlight` unless its link is cut. */
   sent(node: CoreNode, to: NodeId, message: Message): void {
     const from = node.id;
     this.note(() => `${from} sends to ${to}: ${describe(message)}`);
@@ -313,27 +337,22 @@ export class CoreCluster implements CoreObserver {
     if (!this.cuts.has(`${from}>${to}`)) this.inFlight.push({ from, to, message });
   }
 
-  /** Passes on to the checker. */
   appended(node: CoreNode, index: Index): void {
     this.checker.appended(node, index);
   }
 
-  /** Passes on to the checker. */
   installed(node: CoreNode): void {
     this.checker.installed(node);
   }
 
-  /** Passes on to the checker. */
   applied(node: CoreNode, index: Index): void {
     this.checker.applied(node, index);
   }
 
-  /** Passes on to the checker. */
   readEnded(node: CoreNode, outcome: ReadOutcome): void {
     this.checker.readEnded(node, outcome);
   }
 
-  /** Notes the step and passes it on to the checker. */
   stepped(node: CoreNode, input: Input): void {
     const { isLeader, leaderId, term, lastIndex, commitIndex } = node.core;
     this.note(() => {
@@ -344,13 +363,15 @@ export class CoreCluster implements CoreObserver {
     this.checker.stepped(node, input);
   }
 
-  /** Passes on to the checker. */
   performed(node: CoreNode): void {
     this.checker.performed(node);
   }
 }
 
-/** A change of a member, at its made-up address. */
+/**
+ * Builds a `MemberChange`. If the action adds a member, the address and the instance id default to
+ * placeholder values.
+ */
 export function memberChange(
   change: Partial<MemberChange> & Pick<MemberChange, "action" | "id">,
 ): MemberChange {
@@ -360,13 +381,13 @@ export function memberChange(
     : { address: "", instanceId: "", ...change };
 }
 
-/** Commands as an input. */
+/** Returns the core input that proposes these commands. */
 export function proposalOf(payloads: readonly string[]): Input {
   const { length: count } = payloads;
   return { type: "propose", kind: EntryKind.command, count, bytes: count, source: payloads };
 }
 
-/** Completes what a node's disk owes. */
+/** Completes all of a node's pending disk reads, snapshot transfers and fsyncs. */
 function settle(node: CoreNode): void {
   for (;;) {
     if (node.fetches.length > 0) node.stepFetch();
@@ -395,7 +416,10 @@ function describe(message: Message): string {
   return `${type} ${parts.join(", ")}`;
 }
 
-/** The message that a real node would send for this refusal. */
+/**
+ * Returns the error message that a real node would send when it rejects a membership change for
+ * this reason.
+ */
 export function refusalMessage(refusal: ChangeRefusal): string {
   return describeRefusal(refusal).message;
 }

@@ -1,5 +1,6 @@
 /**
- * Entries and logs for tests of the consensus core, which itself sees indexes and terms only.
+ * Log entries, snapshots and configurations for tests of the consensus core. The core itself sees
+ * only indexes and terms, not payloads.
  *
  * @module
  */
@@ -20,25 +21,36 @@ import {
   WITNESS_FORMAT,
 } from "../../../base/types.ts";
 
-/** One entry as a test's log holds it; the entry with index i is at position i - 1. */
+/** An entry in a test node's log. The entry with index i is stored at array position i - 1. */
 export interface CoreEntry {
   readonly term: Term;
-  /** Tells entries apart: two that share index and term must share this too. */
+  /**
+   * Identifies the entry's content. Two entries with the same index and term must have the same
+   * payload.
+   */
   readonly payload: string;
   readonly configuration?: Configuration;
-  /** A new leader appended it by itself (§8). */
+  /** Set on the no-op entry that a new leader appends (Raft paper, §8). */
   readonly isNoop?: true;
 }
 
-/** A snapshot as a test's node stores it: its state is the entries that it covers. */
+/**
+ * A test node's snapshot. Instead of state machine data, it contains the entries that it covers.
+ */
 export interface CoreSnapshot extends SnapshotSummary {
-  /** The entries 1 to lastIncludedIndex. */
+  /** The entries from index 1 to `lastIncludedIndex`. */
   readonly entries: readonly CoreEntry[];
-  /** It has no state, and is for a witness: its entries are there for a test to see. */
+  /**
+   * Set on a base, the snapshot without data that a witness receives. `entries` is then filled only
+   * so that tests can inspect it.
+   */
   readonly isBase?: true;
 }
 
-/** A snapshot of a log with these terms, whose configuration is that of `configurationIndex`. */
+/**
+ * Returns a snapshot of a log whose entries have these terms. `carried` is the snapshot's
+ * configuration and its index.
+ */
 export function snapshotOf(
   terms: readonly Term[],
   carried: IndexedConfiguration = { index: 0, configuration: configurationOf([1, 2, 3]) },
@@ -55,13 +67,16 @@ export function snapshotOf(
   };
 }
 
-/** What the driver of a test finds the entries of a message by. */
+/**
+ * The `source` of an `EntriesSlice` in tests. The receiving test node reads the message's entries
+ * from this object.
+ */
 export interface CoreEntriesSource {
   readonly firstIndex: Index;
   readonly entries: readonly CoreEntry[];
 }
 
-/** Members with made-up addresses. */
+/** Returns members with placeholder addresses and instance ids. */
 export function membersOf(ids: readonly NodeId[]): Member[] {
   return ids.map((id) => ({
     id,
@@ -70,7 +85,7 @@ export function membersOf(ids: readonly NodeId[]): Member[] {
   }));
 }
 
-/** A configuration of these voters, of old ones where it is joint, and of learners. */
+/** Builds a configuration from node ids. Set `votersOld` for a joint configuration. */
 export function configurationOf(
   voters: readonly NodeId[],
   others: { readonly votersOld?: readonly NodeId[]; readonly learners?: readonly NodeId[] } = {},
@@ -85,7 +100,10 @@ export function configurationOf(
   };
 }
 
-/** A configuration of servers and a witness, which has a vote where they are even. */
+/**
+ * Builds a configuration of servers and a witness. The witness is a voter if the number of servers
+ * is even, and a learner otherwise.
+ */
 export function configurationWithWitness(
   servers: readonly NodeId[],
   witness: NodeId,
@@ -96,12 +114,15 @@ export function configurationWithWitness(
   return { ...configuration, format: WITNESS_FORMAT, witness };
 }
 
-/** One entry a term, in this order; equal index and term give an equal entry. */
+/**
+ * Returns one entry for each element of `terms`. The payload depends only on the index and the
+ * term.
+ */
 export function entriesOfTerms(terms: readonly Term[], firstIndex: Index = 1): CoreEntry[] {
   return terms.map((term, position) => ({ term, payload: `${firstIndex + position}@${term}` }));
 }
 
-/** The stretches of one term. */
+/** Returns the term and the first index of each run of consecutive entries that share a term. */
 export function termRunsOf(entries: readonly CoreEntry[], firstIndex: Index = 1): TermRun[] {
   const runs: TermRun[] = [];
   entries.forEach((entry, position) => {
@@ -113,7 +134,7 @@ export function termRunsOf(entries: readonly CoreEntry[], firstIndex: Index = 1)
   return runs;
 }
 
-/** The configurations among the entries, with their indexes. */
+/** Returns the configurations that the entries contain, with their indexes. */
 export function configurationsOf(
   entries: readonly CoreEntry[],
   firstIndex: Index = 1,
@@ -126,7 +147,7 @@ export function configurationsOf(
   return found;
 }
 
-/** Entries as a message carries them. */
+/** Wraps entries in the `EntriesSlice` form that an AppendEntries request carries. */
 export function sliceOf(firstIndex: Index, entries: readonly CoreEntry[]): EntriesSlice {
   assert(entries.length > 0, () => `a slice at ${firstIndex} without entries`);
   const source: CoreEntriesSource = { firstIndex, entries };
@@ -139,7 +160,10 @@ export function sliceOf(firstIndex: Index, entries: readonly CoreEntry[]): Entri
   };
 }
 
-/** The entries of an append: a leader's message brings them, or this node makes them. */
+/**
+ * Returns the entries for an append effect. A follower takes them from the leader's message, and a
+ * leader creates them.
+ */
 export function entriesToAppend(
   append: (LogChange & { type: "append" })["append"],
 ): CoreEntry[] {

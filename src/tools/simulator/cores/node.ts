@@ -1,7 +1,8 @@
 /**
- * One consensus core with a log, a disk and timers that a test moves by hand. It performs effects
- * in the order that effects.ts writes down, and nothing happens before the test says so: a sync
- * completes, entries are fetched and timers fire when their method is called.
+ * A test node: one consensus core with an in-memory log, disk and timers that the test controls.
+ *
+ * The node performs effects in the order that effects.ts specifies. Nothing happens asynchronously:
+ * the test calls a method to complete an fsync, fetch entries or fire a timer.
  *
  * @module
  */
@@ -56,93 +57,125 @@ interface UnsyncedRecord {
   readonly changes: readonly StoredChange[];
 }
 
-/** A snapshot on its way, as one chunk. */
+/** An InstallSnapshot request that carries the complete snapshot as a single chunk. */
 export interface CoreSnapshotRequest extends InstallSnapshotRequest {
   readonly snapshot: CoreSnapshot;
 }
 
-/** Who is told what a node does. */
+/** Receives the events of a {@linkcode CoreNode}. */
 export interface CoreObserver {
-  /** A message leaves the node. */
+  /** Called when the node sends a message. */
   sent(node: CoreNode, to: NodeId, message: Message): void;
-  /** An entry was put into the log, not durable yet. */
+  /** Called after an entry is appended to the log, before the entry is durable. */
   appended(node: CoreNode, index: Index): void;
-  /** A snapshot replaced the log. */
+  /** Called after a snapshot replaces the log. */
   installed(node: CoreNode): void;
-  /** Entries may be applied; they are, at once. */
+  /**
+   * Called for each entry that the node applies. A test node applies an entry as soon as the core
+   * allows it.
+   */
   applied(node: CoreNode, index: Index): void;
-  /** A read ended. */
+  /** Called when a read succeeds or fails. */
   readEnded(node: CoreNode, outcome: ReadOutcome): void;
-  /** An input was taken; what follows from it was not performed yet. */
+  /** Called after the core processes an input, before the resulting effects are performed. */
   stepped(node: CoreNode, input: Input): void;
-  /** All effects were performed: log and core agree. */
+  /** Called after all effects are performed, when the log matches the core's state. */
   performed(node: CoreNode): void;
 }
 
-/** How a node starts and how its driver behaves. */
+/** The initial state of a test node, and the behavior of its simulated driver. */
 export interface CoreNodeOptions {
   readonly id: NodeId;
-  /** The name of its data directory; none, where ids are never used again, unless given. */
+  /** Id of the node's data directory. Default: "", for tests that never reuse a node id. */
   readonly instanceId?: InstanceId;
-  /** The configuration from before the first entry. */
+  /** The initial configuration, which is in effect before the first log entry. */
   readonly configuration: Configuration;
   readonly storage?: Partial<CoreStorage>;
-  /** A record's sync completes right after its messages were sent. */
+  /**
+   * If true, the fsync for a batch of effects completes right after the batch's messages are sent.
+   * Default: true.
+   */
   readonly syncsAtOnce?: boolean;
-  /** Entries for a message, and snapshots, are fetched with the record that asks for them. */
+  /**
+   * If true, entries and snapshots are read and sent as soon as the core requests it. Otherwise
+   * they wait for `stepFetch` or `stepSnapshotSend`. Default: true.
+   */
   readonly fetchesAtOnce?: boolean;
-  /** The most entries in one message. */
+  /** Maximum number of entries in one message. Default: unlimited. */
   readonly entriesPerMessageMax?: number;
-  /** What it promises to a leader; 0, lease reads off, unless given. */
+  /**
+   * For lease reads: how long the node promises not to vote for another candidate after a message
+   * from the leader. Default: 0, which disables lease reads.
+   */
   readonly promiseMs?: number;
-  /** See ConsensusOptions; each heartbeat is answered unless given. */
+  /**
+   * A follower that is caught up responds to one in this many heartbeats. Default: 1, which means
+   * every heartbeat.
+   */
   readonly heartbeatsPerAnswer?: number;
   readonly observer?: CoreObserver;
-  /** Whether it is a witness; unless given it is where `configuration` says so. */
+  /**
+   * True if the node is a witness. Default: true if `configuration` names this node as the witness.
+   */
   readonly isWitness?: boolean;
-  /** The newest format that it reads; that of `configuration` unless given. */
+  /** The newest data format that the node supports. Default: the format of `configuration`. */
   readonly formatMax?: Format;
 }
 
-/** How far performing goes before the node crashes. */
+/** The last kind of effect that a node performs before it crashes. */
 export type CrashPoint = "hardState" | "logChanges";
 
-/** A core and everything that its driver would own. */
+/**
+ * A consensus core, together with the log, storage and timers that the driver manages in
+ * production.
+ */
 export class CoreNode {
   readonly id: NodeId;
   instanceId: InstanceId;
   isWitness: boolean;
-  /** It is gone with its disk: `storage` is what that held, and nothing starts from it. */
+  /**
+   * True if the node and its disk are permanently lost. `storage` still shows the disk's last
+   * contents, but the node cannot restart from it.
+   */
   isDestroyed = false;
   storage: CoreStorage;
   syncsAtOnce: boolean;
   fetchesAtOnce: boolean;
   entriesPerMessageMax: number;
-  /** Whether its log has had a configuration with this directory. */
+  /**
+   * True if the log has ever contained a configuration that lists this node with its current data
+   * directory.
+   */
   hasJoined = false;
-  /** What it does in its term, as its core told last. */
+  /** The role that the core reported most recently. */
   role: Role = "follower";
-  /** The entries of the log, durable or not. */
+  /** All log entries, including those that are not durable yet. */
   log: CoreEntry[] = [];
-  /** How many times each timer was armed; absent where it is not armed. */
+  /**
+   * The armed timers. The value is a sequence number that increases each time any timer is armed,
+   * so a test can detect a reset.
+   */
   readonly timers = new Map<Timer, number>();
-  /** Sends of entries that were not carried out. */
+  /** Pending requests from the core to send entries. `stepFetch` executes them. */
   fetches: SendEntries[] = [];
-  /** Sends of snapshots that were not carried out. */
+  /** Pending requests from the core to send a snapshot. `stepSnapshotSend` executes them. */
   snapshotSends: SendSnapshot[] = [];
-  /** Snapshots that are being received. */
+  /** Incoming snapshots that are not stored yet. `stepReception` stores them. */
   receptions: CoreSnapshot[] = [];
-  /** The last entry that is compacted. */
+  /** Index of the last compacted entry. */
   baseIndex: Index = 0;
   refusals: Refusal[] = [];
   reads: ReadOutcome[] = [];
-  /** How changes of the members ended. */
+  /** Outcomes of membership changes. */
   changes: ChangeOutcome[] = [];
   transfers: TransferOutcome[] = [];
-  /** What a driver would keep of the rounds of confirmation. */
+  /**
+   * The leadership confirmation rounds that the core has started. A real driver uses them to
+   * calculate the leader lease.
+   */
   roundsStarted: RoundStarted[] = [];
   roundPromised: RoundPromised | null = null;
-  /** What left the node, oldest first, where no observer takes it. */
+  /** Sent messages, oldest first. Filled only if the node has no observer. */
   outgoing: { to: NodeId; message: Message }[] = [];
   appliedIndex: Index = 0;
   #configuration: Configuration;
@@ -155,7 +188,6 @@ export class CoreNode {
   #armings = 0;
   #steppedWhilePerforming = false;
 
-  /** Starts the node from its storage. */
   constructor(options: CoreNodeOptions) {
     this.id = options.id;
     this.instanceId = options.instanceId ?? "";
@@ -173,39 +205,41 @@ export class CoreNode {
     this.perform();
   }
 
-  /** The core; the node must be up. */
+  /** The consensus core. Throws if the node is down. */
   get core(): Consensus {
     assert(this.#core !== null, () => `node ${this.id} is down`);
     return this.#core;
   }
 
-  /** Whether the node runs. */
   get isUp(): boolean {
     return this.#core !== null;
   }
 
-  /** How many records of effects wait for their sync. */
+  /** Number of effect batches whose log changes are waiting for an fsync. */
   get unsyncedCount(): number {
     return this.#unsynced.length;
   }
 
-  /** How many single changes of the log a crash may part. */
+  /**
+   * Number of individual log changes that are not synced yet. A crash can preserve any prefix of
+   * them.
+   */
   get unsyncedChangeCount(): number {
     return this.#unsynced.reduce((sum, record) => sum + record.changes.length, 0);
   }
 
-  /** The terms of the log, first entry first. */
+  /** The term of each log entry, in index order. */
   get terms(): Term[] {
     return this.log.map((entry) => entry.term);
   }
 
-  /** Takes an input and performs what follows. */
+  /** Passes an input to the core and performs the resulting effects. */
   run(input: Input): void {
     this.step(input);
     this.perform();
   }
 
-  /** Takes an input; its effects gather until {@linkcode perform}. */
+  /** Passes an input to the core. The effects accumulate until {@linkcode perform} is called. */
   step(input: Input): void {
     if (input.type === "timer") this.timers.delete(input.timer);
     this.core.step(input);
@@ -213,17 +247,17 @@ export class CoreNode {
     this.#observer?.stepped(this, input);
   }
 
-  /** Takes a message and performs what follows. */
+  /** Passes a message to the core and performs the resulting effects. */
   receive(from: NodeId, message: Message): void {
     this.run({ type: "message", from, message });
   }
 
-  /** Lets a timer expire, armed or not. */
+  /** Fires a timer, even if it is not armed. */
   fire(timer: Timer): void {
     this.run({ type: "timer", timer });
   }
 
-  /** Performs records of effects until nothing more follows from them. */
+  /** Performs the core's pending effects, and repeats until they cause no further effects. */
   perform(): void {
     do {
       this.#steppedWhilePerforming = false;
@@ -232,23 +266,32 @@ export class CoreNode {
     this.#observer?.performed(this);
   }
 
-  /** Completes the oldest syncs, all unless told how many; nothing is performed. */
+  /**
+   * Completes the oldest `count` pending fsyncs (default: all), without performing the resulting
+   * effects.
+   */
   stepSync(count = this.#unsynced.length): void {
     const records = this.#unsynced.splice(0, count);
     for (const record of records) store(this.storage, record.changes);
-    // What has joined stays so, whatever becomes of the configuration that said it.
+    // Persist `hasJoined` separately, because it must stay true even if the configuration entry
+    // that added the node is later truncated.
     if (this.#unsynced.length === 0) this.storage.hasJoined ||= this.hasJoined;
     const last = records[records.length - 1];
     if (last !== undefined) this.step({ type: "durable", sequence: last.sequence });
   }
 
-  /** Completes the oldest syncs and performs what follows. */
+  /**
+   * Completes the oldest `count` pending fsyncs (default: all), and performs the resulting effects.
+   */
   sync(count = this.#unsynced.length): void {
     this.stepSync(count);
     this.perform();
   }
 
-  /** Carries out the oldest send of entries; with `isUnreachable`, nothing can be sent. */
+  /**
+   * Executes the oldest pending request to send entries. If `isUnreachable` is true, reports to the
+   * core that nothing was sent.
+   */
   stepFetch(isUnreachable = false): void {
     const send = this.fetches.shift();
     assert(send !== undefined, () => `node ${this.id} has nothing to fetch`);
@@ -256,8 +299,8 @@ export class CoreNode {
   }
 
   /**
-   * Carries out the oldest send of a snapshot: one message, and no second attempt before the next
-   * heartbeat. With `isUnreachable`, nothing is sent.
+   * Executes the oldest pending request to send a snapshot. The snapshot is sent as one message,
+   * and is not retried before the next heartbeat. If `isUnreachable` is true, nothing is sent.
    */
   stepSnapshotSend(isUnreachable = false): void {
     const send = this.snapshotSends.shift();
@@ -271,7 +314,10 @@ export class CoreNode {
     this.step({ type: "snapshotEnded", peer: to, term, session });
   }
 
-  /** The oldest snapshot under way is here as a whole, and durable. */
+  /**
+   * Stores the oldest incoming snapshot durably, and reports to the core that it was received and
+   * restored.
+   */
   stepReception(): void {
     const snapshot = this.receptions.shift();
     assert(snapshot !== undefined, () => `node ${this.id} receives no snapshot`);
@@ -283,7 +329,7 @@ export class CoreNode {
     this.step({ type: "snapshotRestored", index: snapshot.lastIncludedIndex });
   }
 
-  /** Takes a snapshot of what is applied. */
+  /** Takes a snapshot at the applied index. */
   takeSnapshot(): void {
     const index = this.appliedIndex;
     assert(index > coveredIndex(this.storage), () => `nothing new at ${index}`);
@@ -299,7 +345,7 @@ export class CoreNode {
     };
   }
 
-  /** Removes the entries up to `index`, which the snapshot covers. */
+  /** Compacts the log up to `index`. The snapshot must cover those entries. */
   stepCompaction(index: Index): void {
     const covered = coveredIndex(this.storage);
     assert(
@@ -311,19 +357,20 @@ export class CoreNode {
     this.step({ type: "compacted", index });
   }
 
-  /** What a start after a crash would find at `index`. */
+  /** Returns the entry at `index` that would survive a crash, or undefined if there is none. */
   durableEntry(index: Index): CoreEntry | undefined {
     return durableEntry(this.storage, index);
   }
 
-  /** Takes every message that left the node. */
+  /** Returns the sent messages and clears `outgoing`. */
   takeOutgoing(): { to: NodeId; message: Message }[] {
     return this.outgoing.splice(0);
   }
 
   /**
-   * Stops the node. Of the changes that no sync covered, the oldest `changesKept` happen to be on
-   * disk. With `point`, the node first performs its effects up to there.
+   * Crashes the node. The oldest `changesKept` unsynced log changes survive on disk, and the rest
+   * are lost. If `point` is set, the node first performs its pending effects up to and including
+   * that point.
    */
   crash(options: { readonly changesKept?: number; readonly point?: CrashPoint } = {}): void {
     if (options.point !== undefined) {
@@ -342,7 +389,7 @@ export class CoreNode {
     this.log = [...this.storage.entries];
   }
 
-  /** Starts the node again, from what was durable. */
+  /** Restarts the node from its durable state. */
   restart(): void {
     assert(this.#core === null, () => `node ${this.id} is up`);
     assert(!this.isDestroyed, () => `node ${this.id} has lost its disk`);
@@ -351,7 +398,10 @@ export class CoreNode {
     this.perform();
   }
 
-  /** Starts on an empty directory of this name: a member that was removed is to come back. */
+  /**
+   * Starts the node with an empty data directory and a new instance id, as a removed member does
+   * when it joins again.
+   */
   startAnew(instanceId: InstanceId): void {
     assert(this.#core === null, () => `node ${this.id} is up`);
     this.instanceId = instanceId;
@@ -366,7 +416,7 @@ export class CoreNode {
   #startCore(): Consensus {
     const { storage } = this;
     if (logIsObsolete(storage)) store(storage, [{ type: "install", snapshot: storage.snapshot! }]);
-    // A witness may take a base that it has stored for the start of its log.
+    // A witness may start its log at the base (a snapshot without data) that it has stored.
     if (this.isWitness) storage.baseIndex = coveredIndex(storage);
     const { currentTerm, votedFor, entries, baseIndex } = storage;
     this.hasJoined = storage.hasJoined || this.#isIn(entries);
@@ -402,14 +452,14 @@ export class CoreNode {
     );
   }
 
-  /** The configurations of a log that starts with these entries. */
+  /** Returns the initial configuration, followed by the configurations in `entries`. */
   #configurations(entries: readonly CoreEntry[]): IndexedConfiguration[] {
     return [{ index: 0, configuration: this.#configuration }, ...configurationsOf(entries)];
   }
 
-  /** The order of this function is the order of effects.ts. */
+  /** Performs one batch of effects, in the order that effects.ts specifies. */
   #performRecord(effects: Effects): void {
-    // A record is the driver's once it was taken: the core must not add to it.
+    // Freeze the lists to detect a core that modifies a batch after the driver has taken it.
     for (const list of Object.values(effects)) if (Array.isArray(list)) Object.freeze(list);
     this.#saveHardState(effects);
     const changed = this.#changeLog(effects);
@@ -482,7 +532,10 @@ export class CoreNode {
     return changes.length > 0;
   }
 
-  /** Entries that another leader replaced meanwhile must not go out under the old term. */
+  /**
+   * Reads and sends the requested entries. Sends nothing if the term has changed, because entries
+   * that a newer leader wrote must not be sent with the old term.
+   */
   #fetch(send: SendEntries, isUnreachable: boolean): void {
     const { message, to } = send;
     const { term, prevLogIndex } = message;
@@ -497,7 +550,10 @@ export class CoreNode {
     this.step({ type: "sent", peer: to, term, lastIndex, bytes: entries.length });
   }
 
-  /** A base names the entries that it covers, for a test to see: a witness holds none of them. */
+  /**
+   * Sends a witness a base, which is a snapshot without data. The covered entries are attached only
+   * so that tests can inspect them.
+   */
   #sendBase(send: SendBase): void {
     const { base } = send;
     const snapshotId = `base ${base.lastIncludedIndex}@${base.lastIncludedTerm}`;

@@ -1,33 +1,39 @@
 /**
- * The disk of a core's node in a test, and what a crash makes of it.
+ * The simulated disk of a `CoreNode`: the state that survives a crash in tests of the consensus
+ * core.
  *
  * @module
  */
 import type { Index, NodeId, Term } from "../../../base/types.ts";
 import type { CoreEntry, CoreSnapshot } from "./log.ts";
 
-/** What a log keeps of one change before it is synced: the smallest thing that a crash may part. */
+/**
+ * One log change that is waiting for an fsync. It is atomic: a crash either preserves it or loses
+ * it completely.
+ */
 export type StoredChange =
   | { readonly type: "append"; readonly entry: CoreEntry }
   | { readonly type: "truncate"; readonly lastIndexKept: Index }
   | { readonly type: "install"; readonly snapshot: CoreSnapshot };
 
-/** What survives every crash. */
+/** A test node's durable state. */
 export interface CoreStorage {
   currentTerm: Term;
   votedFor: NodeId;
   /**
-   * Every entry from the first one on, so that a test sees them all; those up to `baseIndex` are
-   * there by the snapshot only, and nothing may be read of them.
+   * All entries from index 1, so that tests can inspect them. Entries up to `baseIndex` are
+   * compacted, and the node must not read them.
    */
   entries: CoreEntry[];
   baseIndex: Index;
   snapshot: CoreSnapshot | null;
-  /** The log has had a configuration with this directory. */
+  /**
+   * True if the log has ever contained a configuration that lists this node with this data
+   * directory.
+   */
   hasJoined: boolean;
 }
 
-/** The disk of a node that never ran. */
 export function emptyStorage(): CoreStorage {
   return {
     currentTerm: 0,
@@ -39,7 +45,10 @@ export function emptyStorage(): CoreStorage {
   };
 }
 
-/** A log keeps changes in order: what a sync or a crash keeps is a prefix of them. */
+/**
+ * Makes log changes durable, in order. Callers pass a prefix of the pending changes, because
+ * neither an fsync nor a crash reorders them.
+ */
 export function store(storage: CoreStorage, changes: readonly StoredChange[]): void {
   for (const change of changes) {
     if (change.type === "append") storage.entries.push(change.entry);
@@ -51,18 +60,21 @@ export function store(storage: CoreStorage, changes: readonly StoredChange[]): v
   }
 }
 
-/** Whether a crash came between a snapshot and the removal of the log that it replaces. */
+/**
+ * Returns true if the log does not contain the snapshot's last entry. This happens if the node
+ * crashed after it stored a snapshot but before it discarded the old log.
+ */
 export function logIsObsolete({ snapshot, entries }: CoreStorage): boolean {
   if (snapshot === null) return false;
   return entries[snapshot.lastIncludedIndex - 1]?.term !== snapshot.lastIncludedTerm;
 }
 
-/** The last entry that the snapshot or the base covers; 0 for none. */
+/** Returns the last index that the stored snapshot covers, or 0 if there is no snapshot. */
 export function coveredIndex({ snapshot }: CoreStorage): Index {
   return snapshot?.lastIncludedIndex ?? 0;
 }
 
-/** What a start after a crash would find at `index`. */
+/** Returns the entry at `index` that would survive a crash, or undefined if there is none. */
 export function durableEntry(storage: CoreStorage, index: Index): CoreEntry | undefined {
   const { snapshot, entries } = storage;
   if (index <= coveredIndex(storage)) return snapshot!.entries[index - 1];

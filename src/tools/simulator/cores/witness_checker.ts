@@ -1,6 +1,9 @@
 /**
- * The properties of a cluster of cores with a witness (consensus/witness.ts), besides those of
- * checker.ts. A test sees the entries that a base covers; here they count as not held.
+ * Safety checks for a test cluster of consensus cores with a witness (see consensus/witness.ts), in
+ * addition to those in checker.ts.
+ *
+ * A witness's log starts at a base, which is a snapshot without data. In tests a base still lists
+ * the entries that it covers, but these checks do not count them as a copy of the data.
  *
  * @module
  */
@@ -13,28 +16,30 @@ import type { CoreEntry } from "./log.ts";
 import type { CoreNode, CoreSnapshotRequest } from "./node.ts";
 import { coveredIndex } from "./storage.ts";
 
-/** What the checker of the cluster knows. */
+/** The cluster history that `CoreChecker` shares with this checker. */
 interface History {
-  /** Every entry that is committed; it grows. */
+  /** All committed entries. `CoreChecker` keeps appending to this array. */
   readonly committed: readonly CoreEntry[];
-  /** The configuration from before the first entry. */
+  /** The initial configuration, which is in effect before the first log entry. */
   readonly first: Configuration | null;
 }
 
-/** Throws an assertion where a property breaks. */
+/** Throws an assertion error if a safety property that involves the witness is violated. */
 export class WitnessChecker {
   readonly #nodes: ReadonlyMap<NodeId, CoreNode>;
   readonly #history: History;
-  /** How much was committed when it was last checked that nothing is lost. */
+  /** The cluster's commit index at the time of the last `#checkNothingLost` call. */
   #checkedIndex: Index = 0;
 
-  /** Watches these nodes. */
   constructor(nodes: ReadonlyMap<NodeId, CoreNode>, history: History) {
     this.#nodes = nodes;
     this.#history = history;
   }
 
-  /** Checks what goes to a witness, and what comes from one. */
+  /**
+   * Checks an outgoing message. A witness must not serve reads or send snapshots. It must receive
+   * only bases (snapshots without data) of committed entries.
+   */
   sent(node: CoreNode, to: NodeId, message: Message): void {
     if (message.type === "readIndexResponse" && message.readIndex !== null) this.served(node);
     if (message.type !== "installSnapshotRequest") return;
@@ -53,16 +58,17 @@ export class WitnessChecker {
     );
   }
 
-  /** A node has given a read its index. */
+  /** Checks that a node that returned a read index is not the witness. */
   served(node: CoreNode): void {
     assert(!node.isWitness, () => `witness rule: the witness ${node.id} takes a read`);
   }
 
-  /** Checks an entry at the node that has made it. */
+  /** Checks a new entry on the leader that created it. A witness may create only no-op entries. */
   created(node: CoreNode, index: Index): void {
     const { isNoop, payload, configuration } = node.log[index - 1]!;
     assert(
-      // What a test has put into its log before the start is of no term in which it stood.
+      // A witness that has never voted has never been the leader, so its entries come from the
+      // test's initial log.
       !node.isWitness || isNoop === true || node.storage.votedFor === 0,
       () => `witness rule: the witness ${node.id} appends ${payload}`,
     );
@@ -73,13 +79,15 @@ export class WitnessChecker {
   }
 
   /**
-   * A leader has appended a configuration. Of new voters with a witness, a majority without it has
-   * what is committed up to `index`: by their disks, whatever the leader takes to be so.
+   * Checks a configuration that a leader has just appended. If the new voters include the witness,
+   * the servers that have all committed entries up to `index` must form a majority without the
+   * witness. The check reads the servers' disks, not the leader's match indexes.
    */
   begun({ voters, votersOld, ...rest }: Configuration, index: Index): void {
     if (votersOld.length === 0 || !voters.some(({ id }) => id === rest.witness)) return;
     const target = { ...rest, voters, votersOld: [] };
-    // A leader that is long deposed may count on a disk that is gone.
+    // Accept a member whose data directory was replaced, because a leader that was deposed long ago
+    // may still count the old directory.
     const has = (id: NodeId): boolean => {
       const node = this.#nodeOf(target, id);
       return node === undefined || this.#holds(node, index);
@@ -90,7 +98,10 @@ export class WitnessChecker {
     );
   }
 
-  /** Checks that nothing is lost, where more is committed or the disk of a witness may differ. */
+  /**
+   * Checks that no committed entry is lost. Runs only if the commit index has advanced or the
+   * witness's disk may have changed.
+   */
   performed(node: CoreNode, configuration: Configuration | null): void {
     const { length } = this.#history.committed;
     if (configuration?.witness === undefined) return;
@@ -100,9 +111,12 @@ export class WitnessChecker {
   }
 
   /**
-   * Whatever quorum is left, everything that is committed can be put together from its disks: a
-   * server has it, or the witness has what is behind its base and a server the rest. A quorum that
-   * cannot do so lies within one of two sets, so these stand for all.
+   * Checks that every quorum can reconstruct all committed entries from its disks. Either one
+   * server has all the entries, or a server has the entries up to the witness's base index and the
+   * witness has the rest.
+   *
+   * Any quorum that fails this condition is a subset of one of the two sets tested below, so it is
+   * not necessary to enumerate the quorums.
    */
   #checkNothingLost(configuration: Configuration, witness: NodeId): void {
     const lastIndex = this.#history.committed.length;
@@ -121,8 +135,9 @@ export class WitnessChecker {
   }
 
   /**
-   * The witness has a vote exactly while the voting servers are even. Only one that has none may
-   * stay without, for it must know first that it is a member.
+   * Checks that the witness is a voter if and only if the number of voting servers is even. The
+   * exception is a witness that has no vote yet: it may remain a learner, because it must first
+   * learn that it is a member.
    */
   #checkVote(before: Configuration, after: Configuration): void {
     const witness = after.witness!;
@@ -143,13 +158,18 @@ export class WitnessChecker {
     );
   }
 
-  /** Whether a disk has, or covers, what is committed up to `index`. */
+  /**
+   * Returns true if the node's durable log or snapshot covers all committed entries up to `index`.
+   */
   #holds(node: CoreNode | undefined, index: Index): boolean {
     return index === 0 ||
       node?.durableEntry(index)?.term === this.#history.committed[index - 1]!.term;
   }
 
-  /** The node that has the data directory of a member. */
+  /**
+   * Returns the node with this id, or undefined if its data directory is not the one that
+   * `configuration` lists.
+   */
   #nodeOf(configuration: Configuration, id: NodeId): CoreNode | undefined {
     const node = this.#nodes.get(id);
     return node?.instanceId === memberOf(configuration, id)?.instanceId ? node : undefined;

@@ -1,6 +1,7 @@
 /**
- * A fleet that can hold several clusters, and the ground truth about them: which data directory
- * belongs to which cluster, what each cluster acknowledged, and which machines reach each other.
+ * A fleet of simulated hosts that can contain several clusters. It tracks the ground truth: which
+ * data directory belongs to which cluster, which writes each cluster acknowledged, and which hosts
+ * can reach each other.
  *
  * @module
  */
@@ -13,19 +14,28 @@ import type { ClusterCheckers, FleetMachine } from "../fleet/fleet_machine.ts";
 import { SimulatedFleet } from "../fleet/simulated_fleet.ts";
 import type { SimulatedName } from "../fleet/simulated_name.ts";
 
-/** One cluster from its creation on. Two clusters created by the same `--peers` share an id. */
+/**
+ * The ground truth about one cluster since its creation. Two clusters that were bootstrapped with
+ * the same `--peers` have the same cluster id, but separate `History` objects.
+ */
 export class History implements ClusterCheckers {
   readonly checkers: SafetyCheckers = new SafetyCheckers();
   readonly rules: FleetRules = new FleetRules();
   readonly clusterId: ClusterId;
-  /** The DNS name of the installation that created it. */
+  /** The DNS name of the installation that created the cluster. */
   readonly installation: SimulatedName;
   readonly instances: Set<InstanceId> = new Set();
-  /** The keys that it must hold, with the index of each write; 0 for a restored key. */
+  /**
+   * The keys that the cluster must contain, with the log index of each write. The index is 0 for a
+   * key restored from a backup.
+   */
   readonly keys: Map<string, Index> = new Map();
-  /** True if it began empty while the store held backups that its creator could not see. */
+  /**
+   * True if the cluster started empty because the node that created it could not see the existing
+   * backups.
+   */
   isAccidental = false;
-  /** The cluster that an operator's `recover apply` made of it. */
+  /** The cluster that `raft recover apply` created from this one, or null. */
   successor: History | null = null;
 
   constructor(clusterId: ClusterId, installation: SimulatedName) {
@@ -37,7 +47,7 @@ export class History implements ClusterCheckers {
     return `cluster ${this.clusterId.slice(0, 6)}`;
   }
 
-  /** The addresses in its committed configuration. */
+  /** The member addresses in the cluster's committed configuration. */
   get addresses(): Address[] {
     const { committed } = this.rules;
     return committed === null ? [] : allMembers(committed.configuration).map((one) => one.address);
@@ -46,7 +56,7 @@ export class History implements ClusterCheckers {
 
 export class DisasterFleet extends SimulatedFleet {
   readonly histories: History[] = [];
-  /** Machines that were started from a copy of a running member's disk. */
+  /** Hosts that were started from a copy of a running member's disk. */
   readonly clones: Set<FleetMachine> = new Set();
   /** Called when the first node of a cluster appears. */
   onCreated: (history: History, creator: FleetMachine) => void = () => {};
@@ -73,7 +83,8 @@ export class DisasterFleet extends SimulatedFleet {
       this.histories.push(history);
       this.onCreated(history, machine);
     } else if (isNewMember) this.onJoined(history, machine);
-    // A clone is not watched: the quorum rule fails if a leader counts its acknowledgements.
+    // Do not attach checkers to a clone. The quorum check then fails if a leader counts the clone's
+    // acknowledgements.
     return this.clones.has(machine) ? null : history;
   }
 
@@ -81,12 +92,12 @@ export class DisasterFleet extends SimulatedFleet {
     return this.histories.findLast((one) => one.clusterId === clusterId);
   }
 
-  /** The cluster whose data a machine last ran with. */
+  /** Returns the cluster that the host's node most recently belonged to. */
   historyOf(machine: FleetMachine): History | undefined {
     return this.#memberships.get(machine);
   }
 
-  /** The machines that run a node of a cluster, and are not paused. */
+  /** Returns the hosts that run a node of the cluster and are not paused. */
   nodesOf(history: History): FleetMachine[] {
     return this.machines.filter((one) =>
       one.node !== null && isRunning(one) && this.historyOf(one) === history
@@ -102,13 +113,18 @@ export class DisasterFleet extends SimulatedFleet {
     return this.histories.filter((one) => this.leaderOf(one) !== undefined);
   }
 
-  /** The running machine that `from` reaches at an address. */
+  /**
+   * Returns the running host at `address`, or undefined if there is none or `from` cannot reach it.
+   */
   reached(from: FleetMachine, address: Address): FleetMachine | undefined {
     const target = this.machines.find((one) => one.address === address && isRunning(one));
     return target && !this.world.network.link(from.host, target.host).isCut ? target : undefined;
   }
 
-  /** The addresses that the flags of a machine lead to now, without its own. */
+  /**
+   * Returns the addresses that a host currently gets from `--find`, `--peers` or `--join`,
+   * excluding its own address.
+   */
   configuredOf({ command: { named }, resolver, address }: FleetMachine): Address[] {
     const formation = named?.formation;
     const found = formation !== undefined || resolver.fails ? [] : resolver.addresses;
@@ -118,7 +134,7 @@ export class DisasterFleet extends SimulatedFleet {
   }
 }
 
-/** True if a machine has a process that is not paused. */
+/** Returns true if the host has a process that is not paused. */
 export function isRunning({ machine: { runtime } }: FleetMachine): boolean {
   return runtime !== null && !runtime.process.paused;
 }

@@ -1,5 +1,5 @@
 /**
- * The combination of flags that one seed of the disaster simulation draws.
+ * Chooses the cluster layout and the command-line flags for one seed of the disaster simulation.
  *
  * @module
  */
@@ -8,35 +8,36 @@ import type { Address } from "../../../base/types.ts";
 import type { FleetCommand } from "../fleet/fleet_machine.ts";
 import { Prng } from "../prng.ts";
 
-/** Slow heartbeats make a seed cheap. */
+/** A long heartbeat interval means fewer events to simulate, so each seed runs faster. */
 const TIMING = { heartbeatMs: 500, electionTimeoutMs: 1_500 } as const;
 
-/** The shortest `--replace-after` for this election timeout. */
+/** The smallest `--replace-after` value that is allowed with this election timeout. */
 export const REPLACE_AFTER_MS = 3 * TIMING.electionTimeoutMs;
 
-/** `--backup-every`, in milliseconds. */
+/** The value of `--backup-every`. */
 export const BACKUP_EVERY_MS = 5_000;
 
-/** `--restore-after`, in milliseconds. It is well above the time that a bootstrap takes. */
+/** The value of `--restore-after`. It is much longer than a bootstrap takes. */
 export const RESTORE_AFTER_MS = 12_000;
 
-/** What a machine is for. */
 export type Role = "server" | "witness" | "learner";
 
-/** What a seed decides before the run. */
+/** The settings of one run, chosen from the seed before the run starts. */
 export interface DisasterPlan {
   readonly formation: "name" | "list" | "peers" | "bootstrap";
-  /** The flags beside `--backup`; null without backups. */
+  /** The flags that are passed in addition to `--backup`. Null if backups are disabled. */
   readonly restore: "--restore latest --new" | "--restore latest" | "neither flag" | null;
-  /** How many servers vote. */
+  /** Number of voting servers. */
   readonly voters: number;
-  /** One entry for each machine. Servers beyond `voters` are spares. */
+  /**
+   * The role of each host. Servers beyond the first `voters` are spares (standby nodes without a
+   * vote).
+   */
   readonly roles: readonly Role[];
   readonly hasRetention: boolean;
   readonly hasFaults: boolean;
 }
 
-/** Draws the plan of a seed. */
 export function drawDisasterPlan(seed: number): DisasterPlan {
   const prng = new Prng(seed).fork("disasters");
   const formation = prng.pick(["name", "name", "name", "list", "peers", "bootstrap"] as const);
@@ -57,7 +58,10 @@ export function isFinding({ formation }: Pick<DisasterPlan, "formation">): boole
   return formation === "name" || formation === "list";
 }
 
-/** The command of the machine at position `at` of a site whose machines have these addresses. */
+/**
+ * Returns the start options for the host at position `at` of a site. `addresses` lists all hosts of
+ * that site.
+ */
 export function commandOf(
   plan: DisasterPlan,
   { at, addresses }: { readonly at: number; readonly addresses: readonly Address[] },

@@ -1,9 +1,10 @@
 /**
- * The invariants about startup, backups, forks and clones. They hold in every seed, and use the
- * simulator's ground truth instead of what the nodes believe.
+ * Invariants about startup, backups, forks (split brain) and cloned nodes. They must hold for every
+ * seed. They are checked against the simulator's ground truth, not against the state that the nodes
+ * report.
  *
- * A node acts on what it saw a moment ago. So most rules apply only to a fact that has been true
- * without interruption for some time.
+ * A node acts on slightly outdated observations. Most rules therefore apply only after a condition
+ * has been continuously true for some time.
  *
  * @module
  */
@@ -18,13 +19,13 @@ import { BACKUP_EVERY_MS, RESTORE_AFTER_MS } from "./disaster_plan.ts";
 
 const SAMPLE_MS = 250;
 
-/** A starting node has probed every address, and listed the store, within this time. */
+/** Time within which a starting node must have probed every address and listed the backup store. */
 const PROBE_MS = 6_000;
 
-/** An alarm is raised or cleared, and a node that must exit has exited, within this time. */
+/** Time within which a node must raise or clear an alarm, or exit if it is required to. */
 export const REACTION_MS = 20_000 + 4 * BACKUP_EVERY_MS;
 
-/** A snapshot that was written to the store. */
+/** A verified snapshot in the backup store. */
 interface StoredBackup {
   readonly history: History;
   readonly index: Index;
@@ -33,15 +34,20 @@ interface StoredBackup {
 
 export class DisasterRules {
   readonly #fleet: DisasterFleet;
-  /** Since when each fact has been true. */
+  /** Maps each condition that was true in the last sample to the time at which it became true. */
   #sinceMs = new Map<string, number>();
   #sampled = new Map<string, number>();
   readonly #firstSeenMs = new Map<FleetMachine, number>();
   readonly #sawUnmounted = new Set<FleetMachine>();
   readonly #backups = new Map<SimulatedBackupStore, Map<string, StoredBackup>>();
-  /** The members that the destination must have on record, for each cluster. */
+  /**
+   * For each cluster, the member addresses that must by now be recorded in the backup destination.
+   */
   readonly #recorded = new Map<History, readonly Address[]>();
-  /** The clusters that were at some time the only one at a machine's configured addresses. */
+  /**
+   * For each host, the clusters that it may join because, at some time, no other cluster responded
+   * at the host's configured addresses.
+   */
   readonly #pointedAt = new Map<FleetMachine, Set<History>>();
 
   constructor(fleet: DisasterFleet) {
@@ -51,7 +57,10 @@ export class DisasterRules {
     this.#sample();
   }
 
-  /** Watches what is written to a store, and what is removed from it. */
+  /**
+   * Records the backups that are written to a store, and checks that only the retention policy
+   * deletes them.
+   */
   watchStore(store: SimulatedBackupStore): void {
     const fleet = this.#fleet;
     const backups = new Map<string, StoredBackup>();
@@ -72,7 +81,10 @@ export class DisasterRules {
     };
   }
 
-  /** True if a store has a verified backup of a cluster with some of its writes. */
+  /**
+   * Returns true if a store has a verified backup that contains at least one of the cluster's
+   * writes.
+   */
   isBackedUp(history: History): boolean {
     const first = Math.min(...history.keys.values());
     return [...this.#backups.values()].some((backups) =>
@@ -80,12 +92,18 @@ export class DisasterRules {
     );
   }
 
-  /** A machine was started. It may decide before the next sample. */
+  /**
+   * Samples a host as soon as it starts, because its node may create or join a cluster before the
+   * next periodic sample.
+   */
   onStart(machine: FleetMachine): void {
     this.#sampleMachine(machine);
   }
 
-  /** A process exited by itself. A node with data needs a reason that is in the ground truth. */
+  /**
+   * Checks a process that exited by itself. A node that has data may exit only for a reason that
+   * the ground truth confirms, such as being a clone.
+   */
   onExit(machine: FleetMachine): void {
     const { outcome, name } = machine;
     const history = this.#fleet.historyOf(machine);
@@ -107,7 +125,8 @@ export class DisasterRules {
       recovered.successor = history;
       return;
     }
-    // Only a process that ran without interruption can be judged by the current facts.
+    // Time since the node's process last started or resumed. The node can only have observed
+    // conditions during this time.
     const ranMs = this.#heldMs(`runs ${creator.name}`);
     const waitedMs = fleet.nowMs - (this.#firstSeenMs.get(creator) ?? fleet.nowMs);
     for (const address of this.#probedBy(creator)) {
@@ -154,7 +173,10 @@ export class DisasterRules {
     this.#fail("Own installation", `${machine.name} joins ${history.name} of another installation`);
   }
 
-  /** The backup that a restore by this machine must contain. */
+  /**
+   * Returns the latest backup that existed when this host first started. A restore on this host
+   * must contain that backup's data.
+   */
   #latestFor(machine: FleetMachine): StoredBackup | undefined {
     if (machine.command.backups === undefined) return undefined;
     const startMs = this.#firstSeenMs.get(machine) ?? this.#fleet.nowMs;
@@ -162,7 +184,9 @@ export class DisasterRules {
     return all.findLast((one) => !one.history.isAccidental && one.atMs < startMs);
   }
 
-  /** True if a cluster wrote a backup both before and after another cluster did. */
+  /**
+   * Returns true if one cluster wrote backups both before and after a backup of another cluster.
+   */
   #isInterleaved(store: SimulatedBackupStore): boolean {
     const writers = [...this.#backups.get(store)!.values()].map(({ history }) => history)
       .filter(({ isAccidental }) => !isAccidental);
@@ -170,7 +194,7 @@ export class DisasterRules {
     return new Set(turns).size < turns.length;
   }
 
-  /** The addresses that a machine must probe before it creates a cluster. */
+  /** Returns the addresses that a host must probe before it creates a cluster. */
   #probedBy(machine: FleetMachine): Address[] {
     const latest = machine.mount?.state === "mounted" ? this.#latestFor(machine) : undefined;
     const recorded = (latest && this.#recorded.get(latest.history)) ?? [];
@@ -210,7 +234,10 @@ export class DisasterRules {
     this.#pointedAt.set(machine, new Set([...this.#pointedAt.get(machine) ?? [], ...answering]));
   }
 
-  /** A clone, and a member of a cluster that an operator recovered, must exit. */
+  /**
+   * Checks that an obsolete node exits in time. A node is obsolete if it is a clone, or if an
+   * operator has replaced its cluster with `raft recover apply`.
+   */
   #sampleMember(machine: FleetMachine, history: History): void {
     const fleet = this.#fleet;
     const isClone = fleet.clones.has(machine);
@@ -256,7 +283,7 @@ export class DisasterRules {
     }
   }
 
-  /** The number of clusters whose leader a machine reaches through discovery. */
+  /** Returns the number of clusters whose leader the host can reach through discovery. */
   #leadersFoundBy(machine: FleetMachine): number {
     const fleet = this.#fleet;
     return fleet.live.filter((one) => this.#finds(machine, fleet.leaderOf(one)!)).length;
@@ -268,7 +295,10 @@ export class DisasterRules {
       fleet.reached(from, to.address) === to;
   }
 
-  /** Notes that a fact is true in this sample; returns for how long it has been true. */
+  /**
+   * Records that a condition is true in the current sample. Returns how long it has been
+   * continuously true, in milliseconds.
+   */
   #holds(fact: string): number {
     this.#sampled.set(fact, this.#sinceMs.get(fact) ?? this.#fleet.nowMs);
     return this.#heldMs(fact);

@@ -1,6 +1,6 @@
 /**
- * The disasters. Each one begins with a healthy cluster. They only cause events and wait for
- * progress; the invariants are in disaster_rules.ts.
+ * The disaster scenarios. Each starts from a healthy cluster. A scenario only injects events and
+ * waits for progress. The invariants are checked in disaster_rules.ts.
  *
  * @module
  */
@@ -13,25 +13,27 @@ import { REACTION_MS } from "./disaster_rules.ts";
 import { checkForkedName } from "./forked_name.ts";
 import { NAME_LATE_MS_MAX, Site } from "./site.ts";
 
-/** Long enough for empty nodes to create a cluster, if they were going to. */
+/** A wait that is long enough for empty nodes to create a cluster, if they are going to. */
 const TEMPTATION_MS = RESTORE_AFTER_MS + 8_000;
 
-/** Long enough for an empty node to join a cluster, if it were going to. */
+/** A wait that is long enough for an empty node to join a cluster, if it is going to. */
 const JOIN_MS = 3_000;
 
-/** One kind of disaster. */
 export interface Disaster {
-  /** The name under which it is counted. */
+  /** The name used in the timeline and in the fault counts. */
   readonly name: string;
   readonly fits: (plan: DisasterPlan) => boolean;
-  /** Resolves with the cluster if that is healthy again, so that another disaster can follow. */
+  /**
+   * Runs the disaster. Resolves with the cluster if it is healthy again, so that another disaster
+   * can follow. Otherwise resolves with null.
+   */
   readonly strike: (site: Site, history: History) => Promise<History | null>;
 }
 
 const restores = ({ restore }: DisasterPlan): boolean => restore?.startsWith("--restore") === true;
 const mayBeNew = ({ restore }: DisasterPlan): boolean => restore === "--restore latest --new";
 
-/** The disasters that a seed draws from. */
+/** The disasters from which each run picks at random. */
 export const disasters: readonly Disaster[] = [
   {
     name: "one_disk_lost",
@@ -53,7 +55,7 @@ export const disasters: readonly Disaster[] = [
   { name: "recover_apply", fits: ({ voters }) => voters > 2, strike: recover },
 ];
 
-/** The disaster that can end a seed whose cluster has survived the drawn ones. */
+/** An optional last disaster, for runs whose cluster has survived the randomly picked disasters. */
 export const finalDisaster: Disaster = {
   name: "addresses_taken_over",
   fits: (plan) => isFinding(plan) && restores(plan) && plan.voters > 2,
@@ -67,7 +69,10 @@ function votersOf(site: Site, history: History): FleetMachine[] {
   );
 }
 
-/** A node with an id is refused on an empty disk. A total loss may follow that refusal. */
+/**
+ * Wipes the disk of one voter. Without discovery, the node has a fixed id, and the cluster rejects
+ * it because its disk is empty. In that case the scenario may go on to wipe all other disks.
+ */
 async function loseOne(site: Site, history: History): Promise<History | null> {
   const { fleet, plan, prng } = site.scene;
   const voters = votersOf(site, history);
@@ -87,7 +92,11 @@ async function loseOne(site: Site, history: History): Promise<History | null> {
   return null;
 }
 
-/** The survivors stay up, or return later. Spares among them may hold votes outside a list. */
+/**
+ * Wipes the disks of a majority of the voters. The other nodes stay up, or are powered off and
+ * return later. They may include promoted spares, which are voters but are not in the `--find`
+ * address list.
+ */
 async function loseMajority(site: Site, history: History): Promise<null> {
   const { fleet, plan, prng } = site.scene;
   const count = prng.range((plan.voters >> 1) + 1, plan.voters);
@@ -111,7 +120,8 @@ async function loseAll(site: Site): Promise<History | null> {
     mount.latencyMs = prng.pick([5, 5, 100]);
     if (isUnreachable) mount.state = "unreachable";
   }
-  // A node with an id may exit if it cannot read the store, so the exited ones are started again.
+  // A node with a fixed id may exit if it cannot read the backup store. Such nodes are restarted
+  // below.
   await site.start(site.machines);
   if (isUnreachable) await fleet.pass(prng.range(0, TEMPTATION_MS));
   for (const mount of mounts) mount.state = "mounted";
@@ -121,7 +131,11 @@ async function loseAll(site: Site): Promise<History | null> {
   return null;
 }
 
-/** An empty cluster may start. After a second total loss the real backups must be restored. */
+/**
+ * Wipes all disks while the backup store is unmounted, so an empty cluster may start. Then mounts
+ * the store and wipes all disks again. This time the nodes must restore the original cluster's
+ * backups.
+ */
 async function unmountStore(site: Site): Promise<null> {
   const { fleet } = site.scene;
   const mounts = site.wipe(site.machines).flatMap(({ mount }) => mount ?? []);
@@ -146,7 +160,10 @@ async function unmarkSnapshots(site: Site): Promise<null> {
   return null;
 }
 
-/** The site loses power or its network, and new machines get its name. Then it returns. */
+/**
+ * The site loses power or network connectivity, and new hosts take over its DNS name. Later the old
+ * hosts return.
+ */
 async function cutSiteOff(site: Site, history: History): Promise<null> {
   const { fleet, faults, prng } = site.scene;
   await site.calm();
@@ -176,7 +193,10 @@ async function cutSiteOff(site: Site, history: History): Promise<null> {
   return null;
 }
 
-/** One voter returns after an automatically restored cluster has taken its peers' addresses. */
+/**
+ * One voter returns after an automatically restored cluster has taken over the addresses of the
+ * voter's peers.
+ */
 async function takeOverAddresses(site: Site, history: History): Promise<null> {
   const { fleet, prng } = site.scene;
   await site.calm();
@@ -190,7 +210,7 @@ async function takeOverAddresses(site: Site, history: History): Promise<null> {
   return null;
 }
 
-/** An empty machine discovers both sides of a fork, and is removed again. */
+/** Temporarily adds an empty host that discovers both clusters of a split brain. */
 async function addMachineToFork(site: Site): Promise<void> {
   const { fleet, faults, rules } = site.scene;
   const { machines } = site;
@@ -204,14 +224,18 @@ async function addMachineToFork(site: Site): Promise<void> {
   fleet.retire(added);
 }
 
-/** A second installation of the same name reuses an address that the first one still resolves. */
+/**
+ * Starts a second installation with the same cluster name. It reuses an address that is still in
+ * the first installation's DNS record.
+ */
 async function installSecond(site: Site, history: History): Promise<null> {
   const { fleet, prng } = site.scene;
   await site.calm();
   const gone = prng.pick(site.machines);
   site.powerOff([gone]);
   const second = new Site(site.scene);
-  // The new nodes create no cluster while the stale record leads the first installation to them.
+  // The new nodes do not create a cluster while the stale DNS record makes the first installation
+  // connect to them.
   const staleMs = prng.range(0, 2 * TEMPTATION_MS);
   fleet.world.scheduler.schedule(() => {
     site.dns.set(gone.address, false);
@@ -246,7 +270,10 @@ async function loseZone(site: Site, history: History): Promise<History> {
   return await site.settle();
 }
 
-/** All voters stop, and an operator recovers one. Learners and spares keep running. */
+/**
+ * Powers off all voting servers, and recovers the cluster from one of them as an operator would.
+ * Learners and spares keep running.
+ */
 async function recover(site: Site, history: History): Promise<null> {
   const { fleet, prng } = site.scene;
   await site.calm();

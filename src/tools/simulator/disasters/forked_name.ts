@@ -1,5 +1,6 @@
 /**
- * The check that a client refuses an endpoint name that resolves to both sides of a fork.
+ * Checks that a client rejects an endpoint whose DNS name resolves to both clusters of a split
+ * brain.
  *
  * @module
  */
@@ -13,7 +14,10 @@ import type { Site } from "./site.ts";
 
 const NAME = "raft.example";
 
-/** Sends a write to a name that resolves to the leaders of a site. The site must have two. */
+/**
+ * Sends a write to a DNS name that resolves to all leaders of the site, and checks that the client
+ * rejects the write. The site must have two clusters with a leader.
+ */
 export async function checkForkedName(site: Site): Promise<void> {
   const { fleet } = site.scene;
   const hosts = site.live.map((history) => fleet.leaderOf(history)!.host);
@@ -25,7 +29,8 @@ export async function checkForkedName(site: Site): Promise<void> {
     ...booted,
     network: {
       ...network,
-      // Like a real dial, this one reaches only the first address of the name.
+      // Like a real connection attempt, connect only to the first address that the name resolves
+      // to.
       connect: (options) =>
         network.connect(options.host === NAME ? { ...options, host: hosts[0]! } : options),
       routes: { lookUp, lookUpOwn: lookUp, sourceFor: () => Promise.resolve(null) },

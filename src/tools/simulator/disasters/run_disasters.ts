@@ -1,6 +1,6 @@
 /**
- * One seed of the disaster simulation: an installation with drawn flags suffers one to three
- * disasters, with ordinary faults on top.
+ * Runs one seed of the disaster simulation. It installs a cluster with randomly chosen flags and
+ * injects one to three disasters, optionally combined with ordinary faults.
  *
  * @module
  */
@@ -15,7 +15,7 @@ import { type FleetOutcome, fleetOutcome } from "../fleet/fleet_outcome.ts";
 
 const FINAL_CHANCE = 0.5;
 
-/** Runs one seed; null if it was stopped. */
+/** Runs one seed. Returns null if the simulation was stopped early. */
 export async function runDisasters(
   seed: number,
   hooks: Pick<SimulationHooks, "drain" | "breathe"> = {},
@@ -61,7 +61,7 @@ async function play(scene: DisasterScene): Promise<void> {
   await suffer(site, { history, choices: [finalDisaster] });
 }
 
-/** Writes to a healthy cluster, and then causes one of the disasters. */
+/** Writes to a healthy cluster, and then injects a random disaster from `choices`. */
 async function suffer(
   site: Site,
   { history, choices }: { readonly history: History; readonly choices: readonly Disaster[] },

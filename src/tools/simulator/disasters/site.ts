@@ -1,5 +1,6 @@
 /**
- * The machines of one installation, and what an operator does with them.
+ * A site is one installation in the disaster simulation: a group of hosts that share a DNS name and
+ * a backup store. Its methods simulate an operator's actions on those hosts.
  *
  * @module
  */
@@ -16,10 +17,10 @@ import type { DisasterFleet, History } from "./disaster_fleet.ts";
 import { commandOf, type DisasterPlan } from "./disaster_plan.ts";
 import type { DisasterRules } from "./disaster_rules.ts";
 
-/** How late a resolver may learn of a change, in milliseconds. */
+/** Maximum delay before a DNS resolver sees a change. */
 export const NAME_LATE_MS_MAX = 1_000;
 
-/** What the installations of a seed share. */
+/** The state that all sites of one simulation run share. */
 export interface DisasterScene {
   readonly plan: DisasterPlan;
   readonly fleet: DisasterFleet;
@@ -43,12 +44,15 @@ export class Site {
     return this.scene.fleet.machines.filter(({ dns }) => dns === this.dns);
   }
 
-  /** Its clusters that have a leader. */
+  /** The site's clusters that have a leader. */
   get live(): History[] {
     return this.scene.fleet.live.filter(({ installation }) => installation === this.dns);
   }
 
-  /** Adds one empty machine for each role, on these hosts or on new ones. None is started. */
+  /**
+   * Adds one empty host for each role in the plan, without starting it. Uses the host names in
+   * `reused` first, and then new names.
+   */
   provision(reused: readonly string[] = []): FleetMachine[] {
     const { plan, fleet } = this.scene;
     const hosts = plan.roles.map((_, at) => reused[at] ?? fleet.newHost());
@@ -62,7 +66,7 @@ export class Site {
     });
   }
 
-  /** Starts machines in a random order, a moment apart. */
+  /** Starts the hosts in random order, with a short random delay after each. */
   async start(machines: readonly FleetMachine[]): Promise<void> {
     const { fleet, faults, rules, prng } = this.scene;
     for (const machine of prng.shuffle([...machines])) {
@@ -71,7 +75,10 @@ export class Site {
     }
   }
 
-  /** The first start of an installation, which needs `--new` beside `--restore latest`. */
+  /**
+   * Starts the installation for the first time, and waits for its cluster. Nodes that use
+   * `--restore latest` also get `--new` for this start, because no backup exists yet.
+   */
   async install(machines: readonly FleetMachine[] = this.provision()): Promise<History> {
     const usual = machines.map(({ command }) => command);
     for (const one of machines) {
@@ -85,7 +92,7 @@ export class Site {
     return history;
   }
 
-  /** Ends the ordinary faults. */
+  /** Stops injecting ordinary faults, and waits until the active faults have ended. */
   async calm(): Promise<void> {
     const { fleet, faults } = this.scene;
     faults.isCalm = true;
@@ -93,7 +100,10 @@ export class Site {
     await fleet.until(() => faults.areOver, "the faults are over");
   }
 
-  /** Waits for one cluster with all machines and all votes, and checks its data. */
+  /**
+   * Waits until the site has exactly one cluster, with all hosts as members and the planned number
+   * of voters. Then verifies the cluster's data.
+   */
   async settle(): Promise<History> {
     await this.calm();
     const isComplete = (): boolean => this.live.length === 1 && this.#isComplete(this.live[0]!);
@@ -103,7 +113,7 @@ export class Site {
     return history;
   }
 
-  /** Checks that a cluster has every write that it acknowledged or had to restore. */
+  /** Checks that the cluster has every key that it acknowledged or was required to restore. */
   async verify(history: History): Promise<void> {
     for (const key of history.keys.keys()) {
       if ((await this.#ask(history, (client) => client.get(key))).found) continue;
@@ -111,7 +121,10 @@ export class Site {
     }
   }
 
-  /** Writes a key, and waits until a backup has some of the cluster's keys. */
+  /**
+   * Writes a key. If backups are enabled, waits until a backup contains at least one of the
+   * cluster's keys.
+   */
   async write(history: History): Promise<void> {
     const { fleet, plan, rules } = this.scene;
     const key = `key-${Math.round(fleet.nowMs)}`;
@@ -121,7 +134,7 @@ export class Site {
     await fleet.until(() => rules.isBackedUp(history), "a backup is written");
   }
 
-  /** Switches machines off. They keep their disks and their DNS entries. */
+  /** Powers off the hosts. They keep their disks and their DNS entries. */
   powerOff(machines: readonly FleetMachine[]): void {
     const { fleet } = this.scene;
     fleet.machines = fleet.machines.filter((one) => !machines.includes(one));
@@ -129,18 +142,17 @@ export class Site {
     fleet.timeline.add(`${machines.map(({ name }) => name).join(", ")} switched off`);
   }
 
-  /** Switches them on again. */
   async powerOn(machines: readonly FleetMachine[]): Promise<void> {
     for (const machine of machines) this.scene.fleet.enlist(machine);
     await this.start(machines);
   }
 
-  /** Gives machines empty disks. None is started. */
+  /** Gives the hosts empty disks, without starting them. */
   wipe(machines: readonly FleetMachine[]): FleetMachine[] {
     return machines.map((one) => this.scene.fleet.wipe(one));
   }
 
-  /** Waits for a promise while the world runs. */
+  /** Runs the simulation until the promise settles, and returns its result. */
   async result<T>(promise: Promise<T>): Promise<T> {
     let isSettled = false;
     promise.then(() => isSettled = true, () => isSettled = true);
@@ -148,7 +160,7 @@ export class Site {
     return await promise;
   }
 
-  /** Sends a request to the leader, again if the leader changes meanwhile. */
+  /** Sends a request to the leader. Retries after an expected error, such as a leader change. */
   async #ask<T>(history: History, request: (client: KeyValueClient) => Promise<T>): Promise<T> {
     const { fleet } = this.scene;
     for (let attemptsLeft = 5;; attemptsLeft -= 1) {

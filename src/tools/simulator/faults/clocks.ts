@@ -1,5 +1,5 @@
 /**
- * Faults of clocks.
+ * Clock faults: jumps, drift and late timers.
  *
  * @module
  */
@@ -7,7 +7,10 @@ import { drawNode, type FaultScene } from "./fault_scene.ts";
 
 const DAY_MS = 86_400_000;
 
-/** Somebody sets the clock of the day, which nothing may depend on. */
+/**
+ * Moves a node's wall clock forward or back by up to a day. Correctness must not depend on the wall
+ * clock.
+ */
 export function clockStep(scene: FaultScene): void {
   const node = drawNode(scene);
   const byMs = scene.prng.pick([-1, 1]) * scene.prng.range(1, DAY_MS);
@@ -15,10 +18,16 @@ export function clockStep(scene: FaultScene): void {
   node.machine.clock.stepWall(byMs);
 }
 
-/** What lease reads bear: together less than the tenth that a leader takes off. */
+/**
+ * Clock rates that lease reads must tolerate. They differ by less than the 10% safety margin that
+ * the leader subtracts from its lease.
+ */
 const SLIGHT_RATES = [0.96, 1.04];
 
-/** The monotonic clock runs too fast or too slow: far too much, where no lease rests on it. */
+/**
+ * Makes a node's monotonic clock run too fast or too slow. The drift is small if lease reads are
+ * enabled, and large otherwise.
+ */
 export function clockDrift(scene: FaultScene): void {
   const node = drawNode(scene);
   const rate = scene.prng.pick(scene.cluster.leaseReads ? SLIGHT_RATES : [0.5, 0.875, 1.125, 2]);
@@ -27,7 +36,10 @@ export function clockDrift(scene: FaultScene): void {
   scene.mend(() => node.machine.clock.setRate(1));
 }
 
-/** All monotonic clocks run a little too fast or too slow, as far as lease reads bear it. */
+/**
+ * Makes the monotonic clocks of all nodes drift slightly, within the limit that lease reads
+ * tolerate.
+ */
 export function slightClockDrift(scene: FaultScene): void {
   for (const { machine } of scene.cluster.nodes) {
     machine.clock.setRate(scene.prng.pick([1, ...SLIGHT_RATES]));
@@ -36,7 +48,7 @@ export function slightClockDrift(scene: FaultScene): void {
   scene.note("clocks run up to 4 % too fast or too slow");
 }
 
-/** Timers fire late, as on a busy machine. */
+/** Makes a node's timers fire late, as on an overloaded host. */
 export function lateTimers(scene: FaultScene): void {
   const node = drawNode(scene);
   const latenessMs = scene.prng.pick([5, 50, 400]);

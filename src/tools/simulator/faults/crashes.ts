@@ -1,6 +1,6 @@
 /**
- * Faults that end or freeze processes: at any moment, at the leader's work, within an election, and
- * when storage cares about it.
+ * Faults that crash or pause processes. They happen at a random time, during replication, during an
+ * election, or at a critical disk operation.
  *
  * @module
  */
@@ -19,23 +19,23 @@ import {
   tapUntilMended,
 } from "./fault_scene.ts";
 
-/** One process ends; its machine keeps what was written. */
+/** Kills one node's process. The host stays up, so unsynced writes survive. */
 export function kill(scene: FaultScene): void {
   crashFor(scene, drawNode(scene), { kind: "kill", downMs: drawDownMs(scene) });
 }
 
-/** One machine loses power, and with it what was not synced. */
+/** Cuts the power to one host, which can lose unsynced writes. */
 export function powerLoss(scene: FaultScene): void {
   crashFor(scene, drawNode(scene), { kind: "power_loss", downMs: drawDownMs(scene) });
 }
 
-/** All machines lose power at once. */
+/** Cuts the power to all hosts at the same time. */
 export function powerLossOfAll(scene: FaultScene): void {
   const downMs = drawDownMs(scene);
   for (const node of scene.cluster.nodes) crashFor(scene, node, { kind: "power_loss", downMs });
 }
 
-/** One node, or each, crashes again and again with moments between. */
+/** Crashes one node, or all nodes, several times in quick succession. */
 export function crashLoop(scene: FaultScene): void {
   const { cluster, prng } = scene;
   const victims = prng.chance(0.5) ? cluster.nodes : [drawNode(scene)];
@@ -50,7 +50,7 @@ export function crashLoop(scene: FaultScene): void {
   round(rounds);
 }
 
-/** One process stands still, and goes on as if nothing had been. */
+/** Pauses one node's process and later resumes it, as SIGSTOP and SIGCONT do. */
 export function pause(scene: FaultScene): void {
   const node = drawNode(scene);
   const paused = node.machine.runtime?.process;
@@ -64,7 +64,10 @@ export function pause(scene: FaultScene): void {
   });
 }
 
-/** The leader ends in the middle of a batch: some followers have it, some have not. */
+/**
+ * Crashes or isolates the leader while it replicates a batch, so that only some followers may have
+ * the batch.
+ */
 export function leaderCrashInBatch(scene: FaultScene): void {
   const { cluster, prng } = scene;
   const skipped = prng.range(0, 8);
@@ -85,7 +88,10 @@ export function leaderCrashInBatch(scene: FaultScene): void {
   tapUntilMended(scene, tap);
 }
 
-/** The leader alone is cut off: it goes on for a while, and another one is elected. */
+/**
+ * Isolates the leader. It keeps acting as the leader for a while, and the other nodes elect a new
+ * one.
+ */
 export function leaderIsolation(scene: FaultScene): void {
   const { leader } = scene.cluster;
   if (leader === null) return;
@@ -94,8 +100,8 @@ export function leaderIsolation(scene: FaultScene): void {
 }
 
 /**
- * The leader is cut off, and as soon as another one has led for a while, that one is ended or cut
- * off as well and the first comes back: whose log wins now?
+ * Isolates the leader. Shortly after a new leader is elected, crashes or isolates the new leader
+ * and reconnects the old one. This tests how their conflicting logs are resolved.
  */
 export function leaderSwap(scene: FaultScene): void {
   const { cluster, prng } = scene;
@@ -122,7 +128,10 @@ export function leaderSwap(scene: FaultScene): void {
   tapUntilMended(scene, tap);
 }
 
-/** Crashes, freezes or cuts off whoever changes its role, or somebody who may have voted. */
+/**
+ * Waits until a node becomes a pre-candidate, candidate or leader. Then crashes or isolates that
+ * node, or another node that may have voted for it.
+ */
 export function electionCrash(scene: FaultScene): void {
   const { prng } = scene;
   const awaited = prng.pick<Role>(["preCandidate", "candidate", "candidate", "leader", "leader"]);
@@ -137,7 +146,7 @@ export function electionCrash(scene: FaultScene): void {
   });
 }
 
-/** Ends a node or cuts it off; or another one. */
+/** Crashes or isolates `subject`, or sometimes a random other node instead. */
 export function strike(scene: FaultScene, subject: SimulatedNode): void {
   const { cluster, prng } = scene;
   const others = cluster.nodes.filter((node) => node !== subject);
@@ -155,20 +164,20 @@ export function strike(scene: FaultScene, subject: SimulatedNode): void {
   }
 }
 
-/** A moment in the calls to a disk. */
+/** A disk call before or after which the host loses power. */
 interface CrashPoint {
   readonly name: string;
-  /** Whether this call is the one. */
+  /** Returns true for the call that triggers the power loss. */
   readonly matches: (call: DiskCall) => boolean;
   readonly verdict: "crash-before" | "crash-after";
   readonly downMs: number;
 }
 
-/** Parts of the paths in any data directory. */
+/** Path fragments that identify the hard state file and the log files in any data directory. */
 const HARD_STATE_NAME = "/hard_state";
 const LOG_NAME = "/log/";
 
-/** Power fails when entries were written and their sync is not done. */
+/** Cuts the power after log entries are written but before they are synced. */
 export function crashBeforeSync(scene: FaultScene): void {
   const verdict = scene.prng.pick(["crash-after", "crash-before"] as const);
   const kind = verdict === "crash-after" ? "write" : "sync";
@@ -179,7 +188,7 @@ export function crashBeforeSync(scene: FaultScene): void {
   });
 }
 
-/** Power fails when entries were synced and nobody was told. */
+/** Cuts the power after log entries are synced but before the node acknowledges them. */
 export function crashAfterSync(scene: FaultScene): void {
   armRandom(scene, {
     name: "after a sync of the log",
@@ -188,7 +197,10 @@ export function crashAfterSync(scene: FaultScene): void {
   });
 }
 
-/** Power fails while term and vote are written, in the election that follows a leader's end. */
+/**
+ * Crashes or isolates the leader to force an election, and cuts the power to a node while it writes
+ * its term and vote.
+ */
 export function crashInHardState(scene: FaultScene): void {
   const { leader, nodes } = scene.cluster;
   armHardStateCrash(scene, scene.prng.pick(nodes), drawDownMs(scene));
@@ -197,7 +209,7 @@ export function crashInHardState(scene: FaultScene): void {
   else crashFor(scene, leader, { kind: "kill", downMs: drawDownMs(scene) });
 }
 
-/** Power fails while files are made, renamed or removed. */
+/** Cuts the power during a file operation: open, rename, remove, truncate or directory sync. */
 export function crashInDirectory(scene: FaultScene): void {
   const kinds = new Set(["open", "rename", "remove", "syncDirectory", "truncate"]);
   armRandom(scene, {
@@ -207,7 +219,10 @@ export function crashInDirectory(scene: FaultScene): void {
   });
 }
 
-/** Ends a node in one of the next writes and syncs of its hard state. */
+/**
+ * Schedules a power loss for the node during one of the next few writes or fsyncs of its hard
+ * state.
+ */
 export function armHardStateCrash(scene: FaultScene, node: SimulatedNode, downMs: number): void {
   const skipped = scene.prng.range(0, 3);
   let seen = 0;
@@ -231,14 +246,18 @@ function armRandom(scene: FaultScene, point: Omit<CrashPoint, "downMs">): void {
   });
 }
 
-/** Ends the machine at the first call that matches, and starts it again later. */
+/**
+ * Schedules a power loss for the node at the first disk call that matches `point`. Restarts the
+ * node after `point.downMs`.
+ */
 export function arm(scene: FaultScene, node: SimulatedNode, point: CrashPoint): void {
   const { faults } = node.machine.disk;
   const watch = (call: DiskCall): DiskVerdict => {
     if (!point.matches(call)) return "ok";
     disarm();
     scene.note(`power loss of node ${node.id} ${point.name}`);
-    // A crash after a call comes when the call is done: the time down counts from there.
+    // Start the downtime at the actual crash, because a "crash-after" happens only when the disk
+    // call completes.
     const tap = {
       crashed: (crashed: SimulatedNode): void => {
         if (crashed !== node) return;

@@ -1,5 +1,6 @@
 /**
- * Faults of disks that do not end the machine by themselves: late, full, failing and rotten ones.
+ * Disk faults that do not crash the host by themselves: slow disks, full disks, I/O errors and
+ * corruption.
  *
  * @module
  */
@@ -12,7 +13,7 @@ import { calmDisk } from "../world/simulated_disk.ts";
 import { SimulatedCrashError } from "../world/simulated_process.ts";
 import { crashFor, drawDownMs, drawNode, type FaultScene } from "./fault_scene.ts";
 
-/** Syncs take long. */
+/** Makes a node's fsyncs slow. */
 export function slowDisk(scene: FaultScene): void {
   const node = drawNode(scene);
   const { faults } = node.machine.disk;
@@ -24,21 +25,23 @@ export function slowDisk(scene: FaultScene): void {
   });
 }
 
-/** No sync and no read is answered for a while. */
+/** Blocks all fsyncs and reads on a node's disk for the duration of the fault. */
 export function diskStall(scene: FaultScene): void {
   const node = drawNode(scene);
   scene.note(`disk of node ${node.id} stalls for ${scene.lastsMs} ms`);
   node.machine.disk.stall(scene.lastsMs);
 }
 
-/** The next sync fails: what it was to make durable may be lost. */
+/** Makes a node's next fsync fail. The writes that it should have made durable may be lost. */
 export function syncError(scene: FaultScene): void {
   const node = drawNode(scene);
   scene.note(`the next sync of node ${node.id} fails`);
   node.machine.disk.failNextSync();
 }
 
-/** Some writes fail with part of their bytes written, some reads fail. */
+/**
+ * Makes some of a node's reads or writes fail. A failed write can leave part of its bytes written.
+ */
 export function diskErrors(scene: FaultScene): void {
   const node = drawNode(scene);
   const { faults } = node.machine.disk;
@@ -51,8 +54,9 @@ export function diskErrors(scene: FaultScene): void {
 }
 
 /**
- * Disks are full for a while, perhaps a long one: one node's, some nodes', or all. Whoever filled
- * them may have more than what is free: then what a node removes gives it no room.
+ * Fills the disks of one, two or all nodes, sometimes for a long time. The free space can be
+ * negative, as if another process took every freed byte. Deleting files then does not help the
+ * node.
  */
 export function diskFull(scene: FaultScene): void {
   const { prng, cluster } = scene;
@@ -60,7 +64,8 @@ export function diskFull(scene: FaultScene): void {
   const nodes = count === 1 ? [drawNode(scene)] : prng.shuffle([...cluster.nodes]).slice(0, count);
   const leftBytes = prng.pick([-200_000, -200_000, 0, 4_096, 65_536, 200_000]);
   const lastsMs = prng.pick([scene.lastsMs, 5_000, 20_000]);
-  // A full witness might leave a server as the only voter whose data are damaged.
+  // Do not fill the witness's disk while a server has corrupt data. A full witness could leave that
+  // server as the only voter.
   const isAnyDamaged = cluster.servers.some(({ rot }) => rot !== null);
   if (isAnyDamaged && nodes.some((node) => node === cluster.witness)) return;
   const ids = nodes.map(({ id }) => id).join(", ");
@@ -71,7 +76,10 @@ export function diskFull(scene: FaultScene): void {
   }
 }
 
-/** The kernel writes back early and in any order: the next loss of power tears what is written. */
+/**
+ * Makes the kernel flush unsynced writes early and in any order, so that the next power loss leaves
+ * torn writes.
+ */
 export function earlyWriteBack(scene: FaultScene): void {
   scene.note("kernels write back early");
   for (const { machine } of scene.cluster.nodes) machine.disk.faults.writeBackChance = 0.9;
@@ -83,17 +91,19 @@ export function earlyWriteBack(scene: FaultScene): void {
 }
 
 /**
- * Flips a bit of the log, or of the hard state, mostly with a restart that will find it.
+ * Flips one bit in a node's log or hard state on disk. Usually also restarts the node, so that it
+ * detects the corruption.
  *
- * A bit of a file flips at rest. The node has a second copy of the byte, mends it and says so, or
- * refuses to start: it never serves what it cannot trust. There are never more such nodes than a
- * quorum can spare, so the others go on.
+ * The node must either repair the byte from a second copy and report the repair, or refuse to
+ * start. It must never serve corrupt data. The fault never corrupts more nodes than the quorum can
+ * tolerate, so the cluster stays available.
  */
 export function bitRot(scene: FaultScene): void {
   const { cluster, prng } = scene;
   const node = prng.pick(cluster.nodes);
   const rot = drawRot(scene, node);
-  // One that has lost its data and does not vote again yet has its share of trouble.
+  // Do not corrupt a node that is already corrupt, or that has lost its data and is not a voter
+  // again yet.
   if (rot === null || !canSpare(scene) || node.rot !== null || node.lost) return;
   if (cluster.mayBeOnlyCopy(node)) return;
   if (prng.chance(0.8)) crashFor(scene, node, { kind: "kill", downMs: prng.range(10, 100) });
@@ -102,7 +112,8 @@ export function bitRot(scene: FaultScene): void {
   node.rot = rot;
   const getsBack = prng.chance(0.5);
   scene.mend(() => {
-    // Only where the node has written nothing since: else the byte may be another one by now.
+    // Undo the flip only if the node refused to start. A running node may have overwritten the byte
+    // since.
     if (!getsBack || !isRefusing(node) || node.rot !== rot) return;
     scene.note(`the bit flip on node ${node.id} is undone`);
     node.machine.disk.corrupt(rot);
@@ -111,7 +122,7 @@ export function bitRot(scene: FaultScene): void {
   });
 }
 
-/** Whether a quorum is left with one node fewer. */
+/** Returns true if the cluster would still have a quorum after losing one more node. */
 function canSpare({ cluster }: FaultScene): boolean {
   return cluster.hasFormed && cluster.spareCount > 0;
 }
@@ -132,33 +143,41 @@ function drawRot({ prng }: FaultScene, node: SimulatedNode): Rot | null {
   return { path, offset, mask, mayHide: content[offset] === mask };
 }
 
-/** How often the operator looks at the node, and the pause after a try that has failed. */
+/**
+ * Interval at which the simulated operator checks the node. Also the delay before a failed repair
+ * is retried.
+ */
 const LOOK_EVERY_MS = 50;
 
-/** Where the second copy of the hard state starts, and how much of each is in use at least. */
+/**
+ * File offset of the second copy of the hard state, and the minimum number of bytes that each copy
+ * uses.
+ */
 const SECOND_COPY = 4096;
 const COPY_BYTES = 32;
 
-/** About the size of the last unit. */
+/** Approximate size of the last unit (one checksummed write) in a log segment. */
 const END_BYTES = 200;
 
 /**
- * Damages a node for good, and mends it from its peers.
+ * Permanently corrupts a node's data, and then repairs the node from its peers.
  *
- * What a node has promised is lost: bits of its log or of its hard state flip while it is down. It
- * must refuse to start, or start with all that it had. Where it refuses, the operator runs what
- * `raft recover rejoin` runs, as often as it takes, and starts it again: as another instance, which
- * votes and counts for nothing until the others have made it a voter.
+ * Bits in the log or the hard state flip while the node is down, which can destroy its votes or
+ * acknowledged entries. The node must either refuse to start, or start with all its data. If it
+ * refuses, a simulated operator runs `raft recover rejoin` until the command succeeds, and then
+ * starts the node. The node is then a new instance, which neither votes nor counts towards a quorum
+ * until the cluster promotes it.
  *
- * There is one such member at a time, and no other one is lost before it votes again: then all that
- * was ever committed is in the logs of enough others.
+ * Only one member is in this state at a time, and no other member loses data until it is a voter
+ * again. So every committed entry remains in the logs of enough other members.
  */
 export function damagedRejoin(scene: FaultScene): void {
   const { cluster, prng } = scene;
   const node = drawNode(scene);
   const kind = prng.pick(["kill", "power_loss"] as const);
   const downMs = drawDownMs(scene);
-  // Also the operator's command may be cut short.
+  // Times after which a power loss interrupts the operator's repair command, one for each
+  // interrupted attempt.
   const cutsMs = Array.from({ length: prng.pick([0, 0, 1, 3]) }, () => 4 * prng.fraction());
   if (!canLose(scene, node)) return;
   scene.note(`${kind} of node ${node.id}, whose data is corrupted while it is down`);
@@ -171,7 +190,10 @@ export function damagedRejoin(scene: FaultScene): void {
   if (node.lost) new Operator(scene, node, cutsMs).look();
 }
 
-/** Whether a quorum is left without this voter, and nobody else has lost anything. */
+/**
+ * Returns true if this voter can safely lose its data: a quorum remains without it, and no other
+ * node has lost data.
+ */
 function canLose({ cluster }: FaultScene, node: SimulatedNode): boolean {
   const member = node.running?.status().members.find(({ id }) => id === node.id);
   return cluster.hasFormed && cluster.spareCount > 0 && node.up && node.rot === null &&
@@ -179,13 +201,17 @@ function canLose({ cluster }: FaultScene, node: SimulatedNode): boolean {
     !cluster.mayBeOnlyCopy(node);
 }
 
-/** A bit of the log, or one in both copies of the hard state; none turns a byte into a zero. */
+/**
+ * Picks one bit to flip in the log, or one bit in each copy of the hard state. A flip never turns a
+ * byte into zero, which could look like unwritten space.
+ */
 function drawDamage({ prng }: FaultScene, node: SimulatedNode): Rot[] {
   const { disk } = node.machine;
   const directory = `${node.dataPath}/log`;
   const segments = disk.list(directory).filter((name) => name.endsWith(".segment"));
   const isHardState = segments.length === 0 || prng.chance(0.2);
-  // Damage of the last unit, which nothing behind it proves, is the hardest to tell from a crash.
+  // Often corrupt the last write in the log. No later write proves that it was complete, so this
+  // corruption is the hardest to distinguish from a torn write.
   const isEnd = prng.chance(0.5);
   const segment = isEnd ? segments.at(-1) : prng.pick(segments);
   const path = isHardState ? `${node.dataPath}/hard_state` : `${directory}/${segment}`;
@@ -202,11 +228,14 @@ function drawDamage({ prng }: FaultScene, node: SimulatedNode): Rot[] {
   });
 }
 
-/** Whoever looks after a damaged node until it runs again. */
+/** A simulated operator who repairs a corrupt node until it runs again. */
 class Operator {
   readonly #scene: FaultScene;
   readonly #node: SimulatedNode;
-  /** After how long the next tries of the command are cut short, in milliseconds. */
+  /**
+   * For each upcoming repair attempt, the time in milliseconds after which a power loss interrupts
+   * it.
+   */
   readonly #cutsMs: number[];
   #isDue = false;
 
@@ -217,7 +246,10 @@ class Operator {
     scene.mend(() => void (this.#isDue = true));
   }
 
-  /** Does what is to be done, now or later: also when the time of faults is over. */
+  /**
+   * Checks the node and starts the repair if it is due. Otherwise checks again later, even after
+   * fault injection has stopped.
+   */
   look(): void {
     const node = this.#node;
     if (node.up && node.running !== null) {
@@ -232,7 +264,7 @@ class Operator {
     this.#scene.world.scheduler.schedule(() => this.look(), LOOK_EVERY_MS);
   }
 
-  /** Runs the command once; where it does not come to its end, it is run again. */
+  /** Runs `raft recover rejoin` once. Schedules a retry if the command fails or is interrupted. */
   async #rejoin(): Promise<void> {
     const { cluster, note, world } = this.#scene;
     const node = this.#node;
@@ -257,20 +289,21 @@ class Operator {
       const isUnneeded = error instanceof RejoinUnneededError;
       if (!isPassing(error) && !isUnneeded) cluster.defects.push(explained(error, node));
       runtime.process.crash("kill");
-      // What rotted was written anew, as the disk was late with it: the node is to start as it is.
+      // No repair is needed if a delayed disk write has overwritten the corrupt byte. Start the
+      // node with its existing data.
       if (isUnneeded) cluster.start(node);
       return;
     }
     if (isOver) return;
     isOver = true;
-    // What the command has reported to be done is durable.
+    // Cut the power to verify that the command's changes are durable when it reports success.
     node.machine.crash("power_loss");
     node.inRepair = false;
     cluster.startRejoined(node);
   }
 }
 
-/** Whether the same may go well the next time. */
+/** Returns true if the error is transient, so that a retry may succeed. */
 function isPassing(error: unknown): boolean {
   return error instanceof FileError || error instanceof StorageError ||
     error instanceof SimulatedCrashError;

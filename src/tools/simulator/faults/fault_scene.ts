@@ -1,5 +1,5 @@
 /**
- * The scene of one fault: the things that it has to work with.
+ * The context in which a fault action runs, and helpers that several faults share.
  *
  * @module
  */
@@ -21,46 +21,58 @@ import type {
 import type { SimulatedWorld } from "../world/simulated_runtime.ts";
 import type { LinkSelection } from "../world/simulated_network.ts";
 
-/** One fault in one run. */
+/** The context that a fault action receives. Each injected fault has its own. */
 export interface FaultScene {
   readonly world: SimulatedWorld;
   readonly cluster: SimulatedCluster;
-  /** What happens to whole messages. */
+  /** The active faults that drop, delay or duplicate whole messages. */
   readonly frames: FrameFaults;
-  /** This fault's own: what it draws shifts nobody else's draws. */
+  /**
+   * This fault's own random number generator. Using it does not affect the random choices of other
+   * faults.
+   */
   readonly prng: Prng;
-  /** How long the fault lasts, in milliseconds. */
+  /** Duration of the fault, in milliseconds. */
   readonly lastsMs: number;
-  /** Writes a line of the timeline, with the number of the fault. */
+  /** Adds a line to the timeline, prefixed with the fault's number. */
   note(text: string): void;
-  /** Does something later, unless the time of faults is over by then. */
+  /** Runs `action` after `delayMs`, unless fault injection has stopped by then. */
   after(delayMs: number, action: () => void): void;
-  /** Undoes something when the fault has lasted, or with the end of all faults. */
+  /**
+   * Registers an action that undoes the fault. The action runs after `lastsMs`, or earlier if fault
+   * injection stops.
+   */
   mend(action: () => void): void;
 }
 
-/** Does one fault: at once, or when the moment comes that it waits for. */
+/** Injects one fault, either immediately or when an event that it waits for occurs. */
 export type FaultAction = (scene: FaultScene) => void;
 
-/** A fraction of a millisecond as often as a few, so that it falls between what follows at once. */
+/**
+ * Returns a short random delay. It is often below one millisecond, so that a fault can land between
+ * two closely spaced events.
+ */
 export function drawMomentMs(prng: Prng): number {
   const longestMs = prng.pick([0, 0.25, 1, 4, 16]);
   return longestMs * prng.fraction();
 }
 
-/** One of the nodes: often the leader, on whom most depends. */
+/**
+ * Picks a random node. The choice is biased towards the leader, because a fault there has the most
+ * impact.
+ */
 export function drawNode({ cluster, prng }: FaultScene): SimulatedNode {
   const leader = prng.chance(0.4) ? cluster.leader : null;
   const other = prng.pick(cluster.nodes);
   return leader ?? other;
 }
 
-/** How long a node that a fault has ended stays down: often only for a moment. */
+/** Picks the downtime of a crashed node: either up to 40 ms or the full duration of the fault. */
 export function drawDownMs({ prng, lastsMs }: FaultScene): number {
   return prng.chance(0.5) ? prng.range(0, 40) : lastsMs;
 }
 
-/** Ends a node and starts it again, unless it is down already. */
+/** Crashes a node and restarts it after `downMs`. Does nothing if the node is already down. */
 export function crashFor(
   scene: FaultScene,
   node: SimulatedNode,
@@ -72,7 +84,10 @@ export function crashFor(
   scene.cluster.startAfter(node, crash.downMs);
 }
 
-/** The names of all machines but one node's, clients with them where `withClients`. */
+/**
+ * Returns the host names of all nodes except `node`. Includes the client hosts if `withClients` is
+ * true.
+ */
 export function othersThan(
   { world, cluster }: FaultScene,
   node: SimulatedNode,
@@ -96,7 +111,7 @@ export function cutUntilMended(scene: FaultScene, selection: LinkSelection): voi
   scene.mend(() => scene.world.network.mend(selection));
 }
 
-/** Cuts a node off from the others, both ways or one way, until the fault is mended. */
+/** Cuts a node off from the other nodes, in one or both directions, until the fault ends. */
 export function isolate(scene: FaultScene, node: SimulatedNode): void {
   const { prng } = scene;
   const others = othersThan(scene, node, prng.chance(0.25));
@@ -113,34 +128,35 @@ export function isolate(scene: FaultScene, node: SimulatedNode): void {
 const DELIVER: FrameVerdict = { kind: "deliver" };
 
 /**
- * Whether a machine gets what was sent to it, all and in order, or nothing any more. Nodes and
- * requests bear more than TCP does to them; a watch relies on that nothing is missing in between.
+ * Returns true for the client hosts whose messages must arrive in order and without gaps, as with
+ * real TCP. Nodes and ordinary requests tolerate lost, reordered and duplicated messages, but a
+ * watch does not.
  */
 function isUnfailing(machine: string): boolean {
   return /^(?:watcher|holder)-/.test(machine);
 }
 
 /**
- * What happens to whole messages: any number of faults at the same time, each asked in turn.
+ * The set of active faults that drop, delay or duplicate whole messages. Each message is passed to
+ * the faults in turn, until one of them affects it.
  *
- * A connection keeps the fault that it was born with, so one function is installed for the whole
- * run, and what it asks changes.
+ * A connection keeps the fault callback that was installed when it was opened. So a single callback
+ * is installed for the whole run, and it consults this changing set.
  */
 export class FrameFaults {
   readonly #active = new Set<FrameFault>();
 
-  /** Makes every connection from now on ask these faults. */
+  /** Applies these faults to all connections that are opened after this call. */
   install(network: NetworkFaults): void {
     network.frameFault = (frame) => this.#verdict(frame);
   }
 
-  /** Starts a fault; what it returns ends it. */
+  /** Activates a fault. Returns a function that deactivates it. */
   add(fault: FrameFault): () => void {
     this.#active.add(fault);
     return () => void this.#active.delete(fault);
   }
 
-  /** Ends all. */
   clear(): void {
     this.#active.clear();
   }
@@ -161,10 +177,11 @@ const STALE_READS_EVERY_MS = 1;
 const QUERY = encodeKvQuery({ type: "get", key: new TextEncoder().encode("local") });
 
 /**
- * Reads at a node until the fault is mended, as far as its process lives and runs.
+ * Reads repeatedly from inside a node's process until the fault ends or the process crashes.
  *
- * An application in the process of a node that reads there again and again: it sees what a node
- * serves that leads no longer and does not know it. A client from outside rarely asks one in time.
+ * This simulates an application that embeds the node. It detects stale reads from a deposed leader
+ * that has not learned of the new term yet. An external client rarely reaches such a leader in
+ * time.
  */
 export function readAt(scene: FaultScene, node: SimulatedNode): void {
   const own = node.machine.runtime?.process;
@@ -193,7 +210,10 @@ export function readAt(scene: FaultScene, node: SimulatedNode): void {
   });
 }
 
-/** Reads at a node that goes on after a pause, while it works off what has waited for it. */
+/**
+ * Sends stale reads to a node that has just resumed from a pause, while the node is still
+ * processing its backlog.
+ */
 export function readStaleAfterPause(scene: FaultScene, node: SimulatedNode): void {
   const own = node.machine.runtime?.process;
   const { running } = node;
@@ -203,7 +223,10 @@ export function readStaleAfterPause(scene: FaultScene, node: SimulatedNode): voi
   }
 }
 
-/** One read of the state as it is: it is no older than is said. */
+/**
+ * Sends one stale read, and checks that the returned state is no older than the age that the node
+ * reports.
+ */
 function readStale(
   scene: FaultScene,
   node: SimulatedNode,

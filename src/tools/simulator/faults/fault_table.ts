@@ -1,20 +1,20 @@
 /**
- * Every kind of fault.
+ * The table of all fault kinds.
  *
- * To add one: write a {@linkcode FaultAction} in a file of this folder, alone or beside its kin,
- * and name it here. The action is called once for each fault of its kind, when its time comes. It
+ * To add a kind, write a {@linkcode FaultAction} in this folder and register it here. The action is
+ * called once for each scheduled fault of that kind. It must follow these rules:
  *
- * - draws from `scene.prng` and from nothing else, so that leaving a fault out shifts no other;
- * - says what it does by `scene.note`, for the timeline;
- * - undoes what it did by `scene.mend`, which also runs when the time of faults ends: from then on
- *   the cluster must be able to serve;
- * - waits for its moment by `scene.after` or a tap of the cluster, and acts from an event of the
- *   world, never within the code of a node;
- * - does nothing where there is nothing to harm, and never harms more than the cluster promises to
- *   bear.
+ * - Use only `scene.prng` for randomness, so that omitting one fault does not change the others.
+ * - Describe the fault with `scene.note`, which writes to the timeline.
+ * - Register a cleanup action that undoes the fault (see `FaultScene`). The cleanup also runs when
+ *   fault injection stops, and the cluster must be able to serve requests afterwards.
+ * - Wait for a trigger with `scene.after` or a `ClusterTap`. Act from a scheduled event, never
+ *   synchronously inside a node's code.
+ * - Do nothing if there is no suitable target, and never cause more damage than the cluster is
+ *   designed to tolerate.
  *
- * What is done to a cluster on purpose, such as a change of its members, is an action as well: give
- * it a kind here, and a seed will mix it with everything else.
+ * Deliberate operations, such as membership changes, are also fault actions. Register them here,
+ * and the simulator combines them with all other faults.
  *
  * @module
  */
@@ -132,7 +132,10 @@ export type FaultKind =
   | "witness_full"
   | "witness_leads";
 
-/** The kinds of faults by name. The order counts: seeds draw from it. */
+/**
+ * The action for each fault kind. The order matters: changing it changes which faults a given seed
+ * picks.
+ */
 export const faultActions: Readonly<Record<FaultKind, FaultAction>> = {
   kill,
   "power_loss": powerLoss,
@@ -187,20 +190,22 @@ export const faultActions: Readonly<Record<FaultKind, FaultAction>> = {
   "witness_leads": witnessLeads,
 };
 
-/** The names of all kinds. */
 export const allFaultKinds = Object.keys(faultActions) as readonly FaultKind[];
 
-/** The kinds that do nothing where there is no witness: only seeds with one draw them. */
+/** The fault kinds that need a witness. Only runs with a witness pick them. */
 export const witnessFaultKinds: readonly FaultKind[] = allFaultKinds.filter((kind) =>
   kind.startsWith("witness_")
 );
 
-/** The names of the kinds that may happen to any cluster. */
+/** The fault kinds that apply to any cluster. Faults that need a witness are not included. */
 export const faultKinds: readonly FaultKind[] = allFaultKinds.filter((kind) =>
   !witnessFaultKinds.includes(kind)
 );
 
-/** The kinds that need every connection to be cut into frames. */
+/**
+ * The fault kinds that act on whole messages. They need the simulated network to split every
+ * connection's byte stream into frames.
+ */
 export const frameFaultKinds: readonly FaultKind[] = [
   "frame_loss",
   "frame_reorder",

@@ -1,5 +1,6 @@
 /**
- * Faults of leaders and members: elections, transfers and changes at the wrong moment.
+ * Faults that affect leadership and membership: badly timed elections, leadership transfers and
+ * membership changes.
  *
  * @module
  */
@@ -21,8 +22,9 @@ import {
 } from "./fault_scene.ts";
 
 /**
- * Leadership is to go to a node, to a voter or not, or to the one that is furthest. It is read at
- * the leader meanwhile, which may be cut off before it hears that another one leads.
+ * Requests a leadership transfer to a random node, which may not be a voter, or to the most
+ * up-to-date node. Meanwhile it sends reads to the old leader, and sometimes isolates that leader
+ * before it learns of its successor.
  */
 export function leadershipTransfer(scene: FaultScene): void {
   const { cluster, prng } = scene;
@@ -41,7 +43,7 @@ export function leadershipTransfer(scene: FaultScene): void {
   if (prng.chance(0.5)) scene.after(drawMomentMs(prng), () => isolate(scene, leader));
 }
 
-/** A node is asked to stop: a leader hands over first. */
+/** Stops a node gracefully. A leader first transfers leadership. */
 export function gracefulStop(scene: FaultScene): void {
   const node = drawNode(scene);
   const { running } = node;
@@ -51,10 +53,10 @@ export function gracefulStop(scene: FaultScene): void {
 }
 
 /**
- * Deposes the leader in one of the ways in which it learns of it late.
+ * Deposes the leader in such a way that it learns of this late.
  *
- * A leader that does not hear that it leads no longer, while an application in its process reads:
- * whatever it serves must be as fresh as what the next leader has committed.
+ * Meanwhile an application in the old leader's process keeps reading. Every read that succeeds must
+ * include all writes that the new leader had committed before the read.
  */
 export function deposedLeader(scene: FaultScene): void {
   const { cluster, prng } = scene;
@@ -65,7 +67,9 @@ export function deposedLeader(scene: FaultScene): void {
   prng.pick(ways)(scene, leader);
 }
 
-/** It stands still, and its first act afterwards may be to answer a read. */
+/**
+ * Pauses the leader. After it resumes, it may serve a read before it learns that it was deposed.
+ */
 function freeze(scene: FaultScene, leader: SimulatedNode): void {
   scene.note(`leader ${leader.id} is paused for ${scene.lastsMs} ms`);
   const frozen = leader.machine.runtime?.process;
@@ -73,18 +77,24 @@ function freeze(scene: FaultScene, leader: SimulatedNode): void {
   scene.mend(() => frozen?.resume());
 }
 
-/** One node does not hear it, and those that do start anew: they must know what they promised. */
+/**
+ * Cuts one node off from the leader, so that the node starts an election, and restarts the other
+ * voters. After the restart, they must still honor their lease promise not to vote for another
+ * candidate.
+ */
 function forgetfulVoters(scene: FaultScene, leader: SimulatedNode): void {
   const { cluster, prng, world } = scene;
   const [deaf, ...voters] = prng.shuffle(cluster.nodes.filter((node) => node !== leader));
-  // Without clients nothing is written that would make the deaf node's log too old to win.
+  // Usually cut off the clients too. New writes would make the disconnected node's log too old to
+  // win an election.
   const nodes = new Set(cluster.nodes.map(({ id }) => machineName(id)));
   const clients = world.machines.map(({ name }) => name).filter((name) => !nodes.has(name));
   const to = [machineName(deaf!.id), ...(prng.chance(0.7) ? clients : [])];
   const selection = { from: [machineName(leader.id)], to, bothWays: prng.chance(0.5) };
   scene.note(`leader ${leader.id} cannot reach node ${deaf!.id}, and the other nodes restart`);
   cutUntilMended(scene, selection);
-  // It stands again after about as long as it took it to stand: the others are back by then.
+  // The node's next election attempt comes after about the same delay as its first. Restart the
+  // other voters within that time.
   const sinceMs = world.scheduler.nowMs;
   const tap = {
     roleChanged: (node: SimulatedNode, { role }: { readonly role: Role }): void => {
@@ -92,7 +102,8 @@ function forgetfulVoters(scene: FaultScene, leader: SimulatedNode): void {
       cluster.taps.delete(tap);
       const patienceMs = world.scheduler.nowMs - sinceMs;
       scene.after(patienceMs * prng.fraction(), () => {
-        // Else they hear it again at once, and refuse others for that.
+        // Usually isolate the leader. Otherwise the restarted voters would immediately receive its
+        // heartbeats, and reject the candidate for that reason alone.
         if (prng.chance(0.8)) isolate(scene, leader);
         for (const node of voters) {
           const kind = prng.pick(["kill", "power_loss"] as const);
@@ -105,10 +116,11 @@ function forgetfulVoters(scene: FaultScene, leader: SimulatedNode): void {
 }
 
 /**
- * Slows the leader's reads, cuts it off a while later, and has it back once another one leads.
+ * Slows the leader's disk reads, later isolates the leader, and reconnects it after a new leader is
+ * elected.
  *
- * A leader that reads what it sends from a slow disk, and is deposed meanwhile: what it read may be
- * what a later leader wrote.
+ * The old leader is then deposed while it is still reading entries to replicate. The read may
+ * return entries that the new leader wrote, and these must not be sent with the old term.
  */
 export function lateEntries(scene: FaultScene): void {
   const { cluster, prng } = scene;
@@ -140,11 +152,10 @@ export function lateEntries(scene: FaultScene): void {
 }
 
 /**
- * Starts with the fall of the leader, and goes on for as long as the fault lasts.
+ * Isolates the leader, and then causes repeated elections until the fault ends.
  *
- * Elections without end, among voters that come and go: messages take about as long as an election
- * timeout, so that several nodes stand at the same time, whoever wins is cut off, and voters start
- * anew between two requests for their vote.
+ * Messages are delayed so that several nodes campaign at the same time. Most winners are isolated
+ * immediately, and voters are restarted between two vote requests.
  */
 export function electionStorm(scene: FaultScene): void {
   const { cluster, prng, world } = scene;
@@ -171,7 +182,10 @@ export function electionStorm(scene: FaultScene): void {
   if (leader !== null) isolateForAWhile(scene, leader);
 }
 
-/** Somebody who may just have voted forgets what is not on its disk. */
+/**
+ * Cuts the power to a node that may have just voted, so that the node loses any vote that is not
+ * durable.
+ */
 function shake(scene: FaultScene, candidate: SimulatedNode): void {
   const { cluster, prng } = scene;
   const voter = prng.pick(cluster.nodes.filter((node) => node !== candidate));
@@ -187,12 +201,12 @@ function isolateForAWhile(scene: FaultScene, node: SimulatedNode): void {
   scene.mend(mendAll);
 }
 
-/** Voters are removed; they come back with empty directories. */
+/** Removes one or two members. They later join again with empty data directories. */
 export function memberRemoval(scene: FaultScene): void {
   takeOut(scene, "remove");
 }
 
-/** Voters become learners for a while. */
+/** Temporarily demotes one or two voters to learners. */
 export function memberDemotion(scene: FaultScene): void {
   takeOut(scene, "demote");
 }

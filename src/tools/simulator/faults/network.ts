@@ -1,5 +1,5 @@
 /**
- * Faults of messages, and of the wires between machines.
+ * Network faults that affect single messages, connections, or the links between hosts.
  *
  * @module
  */
@@ -8,12 +8,12 @@ import { calmNetwork, type FrameVerdict, type ObservedFrame } from "../world/sim
 import type { LinkSelection } from "../world/simulated_network.ts";
 import { cutUntilMended, drawNode, type FaultScene, othersThan } from "./fault_scene.ts";
 
-/** Whole messages disappear from connections that stand. */
+/** Drops random messages while their connections stay open. */
 export function frameLoss(scene: FaultScene): void {
   disturb(scene, "frames are lost", () => ({ kind: "drop" }));
 }
 
-/** Whole messages are overtaken by later ones. */
+/** Delays random messages, so that later messages overtake them. */
 export function frameReorder(scene: FaultScene): void {
   const { prng } = scene;
   const delayMsMax = prng.pick([2, 30, 300, 2_000]);
@@ -24,8 +24,11 @@ export function frameReorder(scene: FaultScene): void {
 }
 
 /**
- * Whole messages arrive twice. Not requests of clients: a stream brings each once, and "not
- * applied" is said of the one that it answers, so nobody could say it if another came later.
+ * Duplicates random messages that nodes send.
+ *
+ * Client requests are never duplicated, because the protocol relies on the stream to deliver each
+ * request once. A "not applied" response would be wrong if a duplicate of the request could still
+ * be applied later.
  */
 export function frameDuplication(scene: FaultScene): void {
   disturb(
@@ -35,7 +38,7 @@ export function frameDuplication(scene: FaultScene): void {
   );
 }
 
-/** Everything takes long. */
+/** Increases the latency of the whole network. */
 export function slowNetwork(scene: FaultScene): void {
   const { faults } = scene.world.network;
   const typicalMs = scene.prng.range(5, 80);
@@ -66,21 +69,21 @@ function disturb(
   }));
 }
 
-/** The nodes fall into two parts, clients on either side. */
+/** Splits the nodes into two groups that cannot reach each other. Clients may be split too. */
 export function partition(scene: FaultScene): void {
   const selection = divide(scene, true);
   scene.note(`partition of ${describe(selection)}`);
   cutUntilMended(scene, selection);
 }
 
-/** One part hears the other and is not heard. */
+/** Splits the nodes into two groups, and blocks the traffic between them in one direction only. */
 export function oneWayPartition(scene: FaultScene): void {
   const selection = divide(scene, false);
   scene.note(`one-way partition of ${describe(selection)}`);
   cutUntilMended(scene, selection);
 }
 
-/** A wire that is cut and mended again and again. */
+/** Repeatedly creates and heals the same partition. */
 export function flappingPartition(scene: FaultScene): void {
   const { prng, world } = scene;
   const selection = divide(scene, prng.chance(0.7));
@@ -102,7 +105,10 @@ export function flappingPartition(scene: FaultScene): void {
   });
 }
 
-/** Some pairs of nodes do not reach each other, others do: no two nodes see the same cluster. */
+/**
+ * Cuts random one-way links between nodes, so that each node can reach a different subset of the
+ * cluster.
+ */
 export function raggedPartition(scene: FaultScene): void {
   const { cluster, prng, world } = scene;
   const names = cluster.nodes.map(({ id }) => machineName(id));
@@ -118,17 +124,20 @@ export function raggedPartition(scene: FaultScene): void {
   scene.mend(() => selections.forEach((selection) => world.network.mend(selection)));
 }
 
-/** Connections of one machine are reset. */
+/** Resets all connections of one node. */
 export function resets(scene: FaultScene): void {
   reset(scene, false);
 }
 
-/** Connections of one machine are reset, and one side does not learn of it. */
+/**
+ * Resets all connections of one node without notifying one end, which leaves the connections
+ * half-open.
+ */
 export function halfOpenResets(scene: FaultScene): void {
   reset(scene, true);
 }
 
-/** The network forgets the connections of one machine, or of all, without a word. */
+/** Silently drops the connections of one node, or of all hosts. Neither end is notified. */
 export function forgottenConnections(scene: FaultScene): void {
   const { prng, world } = scene;
   if (prng.chance(0.3)) {
@@ -141,7 +150,7 @@ export function forgottenConnections(scene: FaultScene): void {
   world.network.forget({ hosts: [machineName(node.id)] });
 }
 
-/** One machine is far away in one direction. */
+/** Adds latency to either the outgoing or the incoming links of one node. */
 export function slowLink(scene: FaultScene): void {
   const { prng, world } = scene;
   const node = drawNode(scene);
@@ -159,7 +168,9 @@ export function slowLink(scene: FaultScene): void {
   });
 }
 
-/** Little passes on the lines of one machine: what is large holds up what comes behind it. */
+/**
+ * Limits the bandwidth of one node's links, so that a large message delays the messages after it.
+ */
 export function narrowLink(scene: FaultScene): void {
   const { prng, world } = scene;
   const node = drawNode(scene);
@@ -181,7 +192,8 @@ function divide({ cluster, prng, world }: FaultScene, bothWays: boolean): LinkSe
   const size = prng.range(Math.min(1, nodes.length - 1), Math.max(0, nodes.length - 1));
   const from = nodes.slice(0, size);
   const to = nodes.slice(size);
-  // Clients that reach both sides see what a deposed leader says; others see one side alone.
+  // In half of the cases, put each client on one side. Otherwise the clients reach both sides, so
+  // they can observe responses from a deposed leader.
   if (prng.chance(0.5)) {
     for (const { name } of world.machines) {
       if (!nodes.includes(name)) (prng.chance(0.5) ? from : to).push(name);

@@ -1,7 +1,8 @@
 /**
- * The schedule of faults in a simulated cluster: a row of faults, numbered from 1, each with
- * randomness of its own. A fault that is left out therefore changes no other: neither when it
- * comes, nor what it draws. That is what makes a failing run shrink.
+ * Schedules the faults in a simulated cluster. Faults are numbered from 1, and each has its own
+ * random number generator. Omitting one fault therefore changes neither the timing nor the random
+ * choices of the others. This makes it possible to shrink a failing run to the few faults that
+ * cause the failure.
  *
  * @module
  */
@@ -13,45 +14,46 @@ import type { SimulatedWorld } from "../world/simulated_runtime.ts";
 import { type FaultScene, FrameFaults } from "./fault_scene.ts";
 import { faultActions, type FaultKind, frameFaultKinds } from "./fault_table.ts";
 
-/** A fault that happened. */
+/** A fault that was injected. */
 export interface FaultEvent {
-  /** Its place in the row: the name by which it is left out. */
+  /**
+   * The fault's sequence number in the run, starting at 1. Use it to select the faults for a rerun.
+   */
   readonly number: number;
-  /** What happened. */
+  /** The kind of fault. */
   readonly kind: FaultKind;
-  /** When, in virtual milliseconds. */
+  /** Time of the injection, in virtual milliseconds. */
   readonly atMs: number;
 }
 
-/** How often what happens, and for how long. */
+/** The kinds, frequency and duration of the faults to inject. */
 export interface FaultPlan {
-  /** What may happen; nothing does where it is empty. */
+  /** The fault kinds to pick from. If the list is empty, no faults are injected. */
   readonly kinds: readonly FaultKind[];
-  /** The mean pause between two faults, in milliseconds. */
+  /** Mean interval between two faults, in milliseconds. */
   readonly everyMs: number;
   readonly lastsMsMin: number;
   readonly lastsMsMax: number;
 }
 
-/** What {@linkcode SimulatedFaults} is made of. */
 export interface SimulatedFaultsOptions extends FaultPlan {
   readonly world: SimulatedWorld;
   readonly cluster: SimulatedCluster;
   readonly timeline: Timeline;
-  /** The faults that happen, by their numbers; all where null. */
+  /** The sequence numbers of the faults to inject, or null to inject all faults. */
   readonly only: ReadonlySet<number> | null;
 }
 
-/** Does harm until it is told to stop. */
+/** Injects faults until `stop` is called. */
 export class SimulatedFaults {
-  /** What was done, in order. */
+  /** The faults injected so far, in order. */
   readonly events: FaultEvent[] = [];
   readonly #options: SimulatedFaultsOptions;
   readonly #frames = new FrameFaults();
   readonly #mends = new Set<() => void>();
   #stopped = false;
 
-  /** Plans the first fault. */
+  /** Schedules the first fault. */
   constructor(options: SimulatedFaultsOptions) {
     this.#options = options;
     const { kinds, world } = options;
@@ -61,12 +63,12 @@ export class SimulatedFaults {
     if (kinds.length > 0) this.#plan(1);
   }
 
-  /** Whether the time of faults is over. */
+  /** True if fault injection has stopped. */
   get isStopped(): boolean {
     return this.#stopped;
   }
 
-  /** Mends everything, and does no more harm. */
+  /** Stops injecting faults, undoes all active faults, and restarts the crashed nodes. */
   stop(): void {
     this.#stopped = true;
     this.#options.timeline.add("faults end");

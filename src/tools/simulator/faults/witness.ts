@@ -1,6 +1,7 @@
 /**
- * Faults at the moments of a witness: it is called, stores a base, is sent to rest, gets or loses
- * its vote, is full, or leads. Each brings its moment about, by taking servers away.
+ * Faults timed to hit a witness's state transitions: when it becomes active or idle, stores a base
+ * (a snapshot without data), gains or loses its vote, runs out of space, or becomes the leader.
+ * Each fault triggers its transition by making servers unavailable.
  *
  * @module
  */
@@ -22,22 +23,28 @@ import {
 } from "./fault_scene.ts";
 import { memberDemotion, memberRemoval } from "./leadership.ts";
 
-/** How long a fault waits for its moment at most, in milliseconds. */
+/** Maximum time that a fault waits for its trigger event. */
 const PATIENCE_MS = 4_000;
 
-/** A fault in a cluster that has a witness and a server that leads. */
+/** The context of a fault in a cluster that has a witness, and whose leader is a server. */
 interface WitnessScene extends FaultScene {
   readonly witness: SimulatedNode;
   readonly leader: SimulatedNode;
 }
 
-/** The witness is called, and it or the leader is struck among the first entries. */
+/**
+ * Activates the witness. Crashes or isolates a node, usually the witness or the leader, while the
+ * witness stores its first entries.
+ */
 export const witnessCall: FaultAction = withWitness((scene) => {
   sendAway(scene, scene.lastsMs);
   afterAppends(scene, () => strike(scene, scene.prng.pick([scene.witness, scene.leader])));
 });
 
-/** The witness is called, and its power fails while it stores the base or starts its log anew. */
+/**
+ * Activates the witness, and cuts its power while it stores the base (a snapshot without data) or
+ * resets its log.
+ */
 export const witnessBase: FaultAction = withWitness((scene) => {
   const { prng, witness } = scene;
   let left = prng.range(0, 20);
@@ -50,7 +57,10 @@ export const witnessBase: FaultAction = withWitness((scene) => {
   sendAway(scene, scene.lastsMs);
 });
 
-/** Servers go again just as the witness is sent to rest, whose last answers may have been lost. */
+/**
+ * Makes servers unavailable again just as the leader makes the witness idle. The witness's last
+ * responses may also be lost.
+ */
 export const witnessRest: FaultAction = withWitness((scene) => {
   const { prng, witness, leader, world } = scene;
   const bringBack = sendAway(scene, scene.lastsMs);
@@ -75,19 +85,29 @@ export const witnessRest: FaultAction = withWitness((scene) => {
   });
 });
 
-/** A member is taken out and comes back: somebody is struck as the witness's vote changes. */
+/**
+ * Removes or demotes a member, which later returns. Crashes or isolates a node during one of the
+ * resulting configuration changes, which alter the witness's vote.
+ */
 export const witnessPromotion: FaultAction = withWitness((scene) => {
   strikeInChange(scene);
   scene.prng.pick([memberDemotion, memberRemoval])(scene);
 });
 
-/** Servers stay away for long: somebody is struck if that costs them their votes. */
+/**
+ * Keeps servers unavailable for long enough that the witness may fill up. If the leader then
+ * demotes those servers, crashes or isolates a node during that change.
+ */
 export const witnessFull: FaultAction = withWitness((scene) => {
   strikeInChange(scene);
   sendAway(scene, scene.prng.range(PATIENCE_MS / 4, PATIENCE_MS));
 });
 
-/** The leader goes as those come back who lack what the witness has: that may be struck in turn. */
+/**
+ * Crashes the leader just as the unavailable servers return. They lack entries that the witness
+ * has, so the witness can become the leader. Sometimes crashes or isolates a node at that point
+ * too.
+ */
 export const witnessLeads: FaultAction = withWitness((scene) => {
   const { prng, witness, leader } = scene;
   const bringBack = sendAway(scene, PATIENCE_MS);
@@ -101,7 +121,10 @@ export const witnessLeads: FaultAction = withWitness((scene) => {
   });
 });
 
-/** So many servers that the others need the witness; the leader is none of them. */
+/**
+ * Picks enough random servers, excluding the leader, that the remaining servers need the witness
+ * for a quorum.
+ */
 export function drawMissed({ servers, leader }: SimulatedCluster, prng: Prng): SimulatedNode[] {
   return prng.shuffle(servers.filter((node) => node !== leader)).slice(0, servers.length / 2);
 }
@@ -114,7 +137,10 @@ function withWitness(action: (scene: WitnessScene) => void): FaultAction {
   };
 }
 
-/** Has servers away for so long, or until what is returned is called. */
+/**
+ * Crashes or isolates enough servers to activate the witness. They return after `awayMs`, or
+ * earlier if the returned function is called.
+ */
 function sendAway(scene: WitnessScene, awayMs: number): () => void {
   const { cluster, prng } = scene;
   const mends: (() => void)[] = [];
@@ -150,7 +176,10 @@ function strikeInChange(scene: WitnessScene): void {
   });
 }
 
-/** Acts a moment after the first append or change of role of which `isMoment` says so. */
+/**
+ * Runs `action` shortly after the first append or role change on a node for which `isMoment`
+ * returns true. Stops waiting after `PATIENCE_MS`.
+ */
 function when(
   scene: WitnessScene,
   isMoment: (node: SimulatedNode) => boolean,

@@ -1,11 +1,14 @@
 /**
- * One deployment from one seed: machines with the same command found a cluster, and each is
- * replaced by an empty one while clients write and faults happen. Nobody types anything.
+ * Simulates one deployment from a seed. Hosts with identical start options bootstrap a cluster.
+ * Each host is then replaced by an empty one, while clients write and faults are injected. No
+ * operator intervenes.
  *
- * A rolling one takes the next machine away when all votes are on machines that are there. No write
- * may be lost, and in the end the cluster must be healthy. A hasty one does not wait, and destroys
- * a majority of the disks: then nothing may be written or founded, and every machine must say what
- * would bring the cluster back.
+ * A rolling deployment removes the next host only after all voters are on existing hosts. No write
+ * may be lost, and the cluster must be healthy at the end.
+ *
+ * A hasty deployment does not wait, and destroys a majority of the disks. After that, no write may
+ * succeed, no new cluster may be bootstrapped, and every node must report how to recover the
+ * cluster.
  *
  * @module
  */
@@ -20,45 +23,59 @@ import { addressOn, type FleetMachine } from "./fleet_machine.ts";
 import { hostName, SimulatedFleet } from "./simulated_fleet.ts";
 import { type FleetOutcome, fleetOutcome } from "./fleet_outcome.ts";
 
-/** Which deployment is run. */
 export interface DeploymentOptions {
-  /** Everything that happens follows from it. */
+  /** The seed that determines the entire run. */
   readonly seed: number;
-  /** Whether machines are replaced without waiting for their successors. */
+  /** If true, hosts are replaced without waiting for the new hosts to catch up. */
   readonly isHasty: boolean;
 }
 
-/** What a seed decides before the run. */
+/** The settings of one run, chosen from the seed before the run starts. */
 interface DeploymentPlan extends FleetFaultPlan {
   readonly machineCount: number;
   readonly replaceAfterMs: number;
   readonly snapshotEvery: number;
   /**
-   * Whether all new machines come before the first old one goes, and what keeps them from the old
-   * ones at first: enough to found a cluster of their own.
+   * If not null, all new hosts start before any old host is removed, so there are enough of them to
+   * bootstrap a second cluster. The value selects what hides the old hosts from them at first: a
+   * network partition or incomplete DNS results.
    */
   readonly surge: "partition" | "name" | null;
 }
 
-/** Slow heartbeats make a run cheap: the autopilot takes its seconds whatever they are. */
+/**
+ * A long heartbeat interval means fewer events to simulate. The autopilot's delays take several
+ * seconds regardless of the heartbeat interval.
+ */
 const TIMING = { heartbeatMs: 200, electionTimeoutMs: 600 } as const;
 
-/** Well within the patience of founders, or nothing could keep them from a second cluster. */
+/**
+ * Maximum delay before a DNS resolver sees a change. It must be well below the time that new nodes
+ * wait before they bootstrap. Otherwise nothing could prevent a second cluster.
+ */
 const NAME_LATE_MS_MAX = FOUNDING_PATIENCE_MS / 3;
 
-/** Long enough for newcomers to found a cluster, if they were to. */
+/**
+ * A wait that is long enough for uninitialized nodes to bootstrap a cluster, if they are going to.
+ */
 const TEMPTATION_MS = 2 * FOUNDING_PATIENCE_MS + NAME_LATE_MS_MAX;
 
-/** The same where each of their looks waits for an address that is silent. */
+/**
+ * Duration of the partition between the new and the old hosts. It exceeds `TEMPTATION_MS` because
+ * each discovery round waits for unreachable addresses to time out.
+ */
 const PARTITION_MS = 2 * TEMPTATION_MS;
 
-/** Founders need seconds in which all answer: faults that have left them none for so long pause. */
+/**
+ * Faults are suspended if no cluster exists after this time. Bootstrapping needs several seconds in
+ * which all nodes respond.
+ */
 const FOUNDING_FAULTS_MS = 90_000;
 
-/** The ways back from a lost majority. */
+/** Matches the commands that recover a cluster after it has lost its majority. */
 const WAY_BACK = /raft recover plan|--restore latest/;
 
-/** Runs one; null where it was stopped. */
+/** Runs one deployment. Returns null if the simulation was stopped early. */
 export async function runDeployment(
   options: DeploymentOptions,
   hooks: Pick<SimulationHooks, "drain" | "breathe"> = {},
@@ -153,7 +170,9 @@ class Deployment {
     });
   }
 
-  /** Clients that know every address that a machine may get. */
+  /**
+   * Creates clients whose endpoint list contains every address that a host can get during the run.
+   */
   #hire(): SimulatedClients {
     const { world, checkers: observations, found } = this.#fleet;
     const length = 2 * this.#plan.machineCount + 1;
@@ -171,7 +190,7 @@ class Deployment {
     });
   }
 
-  /** Waits until all machines are members, and all votes are theirs. */
+  /** Waits until every host is a member, and all voters are on existing hosts. */
   #settle(what: string): Promise<void> {
     const fleet = this.#fleet;
     return fleet.until(
@@ -216,7 +235,7 @@ class Deployment {
     fleet.checkers.checkAtRest(new Map(logs));
   }
 
-  /** Replaces one machine: the old one goes first, or the new one comes first. */
+  /** Replaces one host. The new host starts either before or after the old host is removed. */
   async #replace(old: FleetMachine): Promise<void> {
     const [fleet, faults, prng] = [this.#fleet, this.#faults, this.#prng];
     const order = this.#plan.surge ? "come" : prng.pick(["same_address", "old_first", "new_first"]);
@@ -224,7 +243,8 @@ class Deployment {
     await this.#settle(`${old.name} is safe to remove`);
     faults.count(order === "come" ? "replaced_new_first" : `replaced_${order}`);
     fleet.retire(old);
-    // Where five vote, a leader is left that could replace one of two.
+    // With five voters, also pause a node. A quorum remains, so the leader has two unreachable
+    // voters that it could replace.
     if (this.#plan.voters > 3 && prng.chance(0.3)) {
       faults.pause(prng.pick(fleet.machines), 2 * this.#plan.replaceAfterMs);
     }
@@ -235,10 +255,11 @@ class Deployment {
     await this.#settle(`${old.name} is replaced`);
   }
 
-  /** All new machines come at once, and at first reach or see only each other. */
+  /** Starts all new hosts at the same time. At first they can reach or resolve only each other. */
   async #surge(olds: readonly FleetMachine[]): Promise<void> {
     const [fleet, faults] = [this.#fleet, this.#faults];
-    // Those that neither see a cluster nor are greeted by it cannot know of it.
+    // Stop the faults first. A new node can detect the existing cluster only if it resolves a
+    // member's address or a member connects to it.
     await this.#calm();
     await this.#settle("the old machines are running");
     const news = olds.map(() => fleet.add());
@@ -254,10 +275,11 @@ class Deployment {
       await fleet.pass(NAME_LATE_MS_MAX);
     }
     for (const machine of news) faults.supervise(machine);
-    // A single member comes to see them, and as late as may be.
+    // Let only one member resolve the new hosts, and as late as the DNS delay allows.
     await fleet.pass(NAME_LATE_MS_MAX);
     olds[0]!.resolver.hidden.clear();
-    // A node does not join a cluster that merely dials it, but it must not create another one.
+    // A node does not join a cluster that only connects to it, but the node must not bootstrap
+    // another cluster either.
     if (this.#plan.surge === "name") await fleet.pass(TEMPTATION_MS);
     for (const { resolver } of fleet.machines) resolver.hidden.clear();
     await this.#settle("the new machines have joined");
@@ -277,7 +299,8 @@ class Deployment {
     const gapMsMax = prng.pick([0, 300, 1_500]);
     while (!isLost()) {
       replace(prng.pick(voting()));
-      // A change of the voters may be committed, and nobody know it yet.
+      // Wait before the final check, because a voter change may already be committed although no
+      // node has reported it yet.
       await fleet.pass(isLost() ? TIMING.electionTimeoutMs : prng.range(0, gapMsMax));
     }
     fleet.timeline.add("a majority of the disks is destroyed");
@@ -291,13 +314,14 @@ class Deployment {
     const tell = () =>
       fleet.until(() => fleet.machines.every(isTold), "all nodes report the recovery procedure");
     await tell();
-    // The new machines alone remember the cluster now.
+    // Replace the remaining old hosts, so that only the new hosts have a record that the cluster
+    // existed.
     for (const old of fleet.machines) if (olds.has(old)) replace(old);
     await fleet.pass(TEMPTATION_MS);
     await tell();
   }
 
-  /** Lets the faults pass, and no new one begin. */
+  /** Stops injecting faults, and waits until the active faults have ended. */
   #calm(): Promise<void> {
     this.#faults.isCalm = true;
     for (const machine of this.#fleet.machines) machine.crashAtCall = 0;

@@ -1,7 +1,9 @@
 /**
- * The faults of a fleet besides its deployment, and the service manager that starts again what
- * has crashed. Each passes, or is mended by the nodes: no more disks are damaged or destroyed
- * at a time than a quorum can spare.
+ * Injects background faults into a fleet of simulated hosts, and restarts crashed processes as a
+ * service manager would.
+ *
+ * Every fault either ends by itself or can be repaired by the nodes. No more disks are corrupted or
+ * destroyed at the same time than the quorum can tolerate.
  *
  * @module
  */
@@ -11,18 +13,24 @@ import type { CrashKind } from "../world/simulated_process.ts";
 import type { FleetMachine, Step } from "./fleet_machine.ts";
 import type { SimulatedFleet } from "./simulated_fleet.ts";
 
-/** How the faults of a run go. */
+/** Fault settings for one run. */
 export interface FleetFaultPlan {
   readonly voters: number;
-  /** The longest time between two faults, in milliseconds. */
+  /** Maximum interval between two faults, in milliseconds. */
   readonly gapMsMax: number;
-  /** The longest that one lasts, in milliseconds. */
+  /** Maximum duration of a fault, in milliseconds. */
   readonly lastsMsMax: number;
-  /** Called when a process exits by itself. Every exit is a violation unless this is given. */
+  /**
+   * Called when a process exits by itself. If this callback is not set, every such exit is a
+   * violation.
+   */
   readonly onExit?: (machine: FleetMachine) => void;
 }
 
-/** How likely the power fails within a step of the autopilot, and within how many calls. */
+/**
+ * Probability of a power loss during an autopilot step. The power loss happens within the number of
+ * disk calls that `STEP_CALLS_MAX` gives for that step.
+ */
 const STEP_CRASH_CHANCE = 0.35;
 const STEP_CALLS_MAX: Readonly<Record<Step | "start", number>> = {
   start: 40,
@@ -30,25 +38,31 @@ const STEP_CALLS_MAX: Readonly<Record<Step | "start", number>> = {
   aside: 90,
 };
 
-/** How likely a newcomer that crashes with an id that it has not stored loses its disk. */
+/**
+ * Probability that a new node also loses its disk if it crashes after it was assigned an id but
+ * before it stored the id.
+ */
 const WIPE_CHANCE = 0.4;
 
 export class FleetFaults {
-  /** How often each kind has happened. */
+  /** Number of faults injected so far, by kind. */
   readonly counts: Record<string, number> = {};
-  /** No fault begins while this is set. */
+  /** While this is true, no new random faults start. */
   isCalm = false;
-  /** Whether bytes may rot. */
+  /** True if disk corruption may be injected. */
   mayRot = false;
   readonly #fleet: SimulatedFleet;
   readonly #plan: FleetFaultPlan;
   readonly #prng: Prng;
-  /** A node repairs itself once a day. */
+  /**
+   * Hosts that were already corrupted. None is corrupted twice, because a node repairs itself at
+   * most once a day.
+   */
   readonly #rotten = new Set<FleetMachine>();
-  /** How many faults have not passed. */
+  /** Number of faults that are still active. */
   #openCount = 0;
 
-  /** Faults happen from now on. */
+  /** Starts injecting faults. */
   constructor(fleet: SimulatedFleet, plan: FleetFaultPlan) {
     this.#fleet = fleet;
     this.#plan = plan;
@@ -56,12 +70,12 @@ export class FleetFaults {
     this.#next();
   }
 
-  /** Whether all have passed. */
+  /** True if no fault is active. */
   get areOver(): boolean {
     return this.#openCount === 0;
   }
 
-  /** Starts a machine, and again whenever it has crashed. */
+  /** Starts the node on a host, and restarts it after every crash. */
   supervise(machine: FleetMachine): FleetMachine {
     let last: Step | "start" | null = null;
     const arm = (step: Step | "start"): void => {
@@ -91,19 +105,18 @@ export class FleetFaults {
     return machine;
   }
 
-  /** Notes that something of this kind has happened. */
   count(kind: string): void {
     this.counts[kind] = (this.counts[kind] ?? 0) + 1;
   }
 
-  /** Ends the process of a machine, which is started again after a time. */
+  /** Crashes the process on a host. `supervise` restarts it after a delay. */
   crash(machine: FleetMachine, kind: CrashKind): void {
     if (!machine.isUp) return;
     this.#begin(kind, `${machine.name} crashes: ${kind}`);
     machine.crash(kind);
   }
 
-  /** Stops a machine for a time, as SIGSTOP does. */
+  /** Temporarily pauses the process on a host, as SIGSTOP does. */
   pause({ name, machine: { runtime } }: FleetMachine, durationMs?: number): void {
     if (runtime === null || runtime.process.paused) return;
     this.#begin("pause", `${name} is paused`);
@@ -114,7 +127,7 @@ export class FleetFaults {
     }, durationMs);
   }
 
-  /** Cuts some machines off from the others for a time. */
+  /** Temporarily cuts the given hosts off from all other hosts. */
   partition(some: readonly FleetMachine[], durationMs?: number): void {
     const { machines, world: { network }, timeline } = this.#fleet;
     const from = some.map(({ host }) => host);
@@ -127,7 +140,10 @@ export class FleetFaults {
     }, durationMs);
   }
 
-  /** Damages a machine, if all votes are on sound disks: a second loss may take a person. */
+  /**
+   * Corrupts a host's log or identity file. Does nothing unless all voters have intact disks,
+   * because a second loss could need an operator.
+   */
   rot(victim: FleetMachine): void {
     const fleet = this.#fleet;
     const { watch } = victim;
@@ -168,7 +184,10 @@ export class FleetFaults {
     if (!machine.isUp && this.#fleet.machines.includes(machine)) machine.start();
   }
 
-  /** Its successor is at its address at once, while its id is that of a member. */
+  /**
+   * Replaces the host with an empty one at the same address, while the old node's id is still in
+   * the configuration.
+   */
   #wipe(machine: FleetMachine): void {
     const fleet = this.#fleet;
     if (machine.isUp || !fleet.machines.includes(machine)) return;
@@ -182,7 +201,10 @@ export class FleetFaults {
     this.#fleet.timeline.add(text);
   }
 
-  /** Most faults are short; some outlast the patience of a leader. */
+  /**
+   * Schedules the end of a fault. Most random durations are short, but some exceed the time after
+   * which the leader replaces an unreachable voter.
+   */
   #later(mend: () => void, durationMs?: number): void {
     const { lastsMsMax } = this.#plan;
     this.#openCount += 1;

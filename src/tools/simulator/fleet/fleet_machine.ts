@@ -1,6 +1,7 @@
 /**
- * One machine of a simulated fleet: it runs the autopilot and its nodes as `raft start` does, and
- * tells the checkers what those do. Its disk stays with it; its address may change.
+ * One host of a simulated fleet. It runs the autopilot and its node as `raft start` does, and
+ * reports their activity to the checkers. The host keeps its disk across restarts, but its address
+ * may change.
  *
  * @module
  */
@@ -34,29 +35,31 @@ import { lateObserver } from "./late_observer.ts";
 import type { StoreMount } from "./simulated_backup_store.ts";
 import type { Resolver, SimulatedName } from "./simulated_name.ts";
 
-/** Where each machine keeps its data. */
+/** Path of the data directory on every host. */
 export const FLEET_DATA_PATH = "data";
 
 const PORT = 7238;
 const SEGMENT_BYTES = 64 * 1024;
 
-/** A leader knows after so many election timeouts that a member is silent. */
+/**
+ * Number of election timeouts after which a leader must have detected that a member is unreachable.
+ */
 const SILENCE_ELECTION_TIMEOUTS = 3;
 
-/** Where a node listens that runs on this host. */
+/** Returns the listen address of a node on this host. */
 export function addressOn(host: string): Address {
   return `${host}:${PORT}`;
 }
 
-/** What a machine is started with: its command line. */
+/** A host's start options. They correspond to the flags of `raft start`. */
 export interface FleetCommand {
-  /** Null for a node that is told its id, in `node`. */
+  /** The discovery options (`--find`). Null for a node that has a fixed id. */
   readonly finding: Omit<Finding, "discovery"> | null;
   readonly repairs: boolean;
   readonly node: Partial<NodeOptions> & { readonly electionTimeoutMs: number };
-  /** `--id` and the formation flag. */
+  /** For a node with a fixed id: `--id`, and one of `--peers`, `--bootstrap` and `--join`. */
   readonly named?: { readonly nodeId: NodeId; readonly formation: NodeOptions["formation"] };
-  /** The backup flags. The machine's mount is the destination. */
+  /** The backup flags. The backup destination is the host's `mount`. */
   readonly backups?: {
     readonly everyMs: number;
     readonly keep: KeepRule | null;
@@ -72,30 +75,36 @@ export interface ClusterCheckers {
   readonly rules: FleetRules;
 }
 
-/** What the machines of a fleet share. */
+/** The state that all hosts of a fleet share. */
 export interface FleetScene {
   readonly world: SimulatedWorld;
   readonly timeline: Timeline;
-  /** The checkers for the node of an identity; null if that node is not to be watched yet. */
+  /**
+   * Returns the checkers for the node with this identity, or null if the node should not be
+   * observed yet.
+   */
   checkersOf(identity: Identity, machine: FleetMachine): ClusterCheckers | null;
-  /** The checkers of the newest cluster with this id. */
+  /** Returns the checkers of the newest cluster with this id. */
   checkersOfId(clusterId: string): ClusterCheckers | undefined;
   readonly machines: readonly FleetMachine[];
-  /** Takes what was found wrong. */
+  /** Records a defect, such as a property violation. */
   readonly found: (error: unknown) => void;
 }
 
-/** A line of the log. */
+/** A message that the node or the autopilot logged. */
 export interface SaidLine {
   readonly level: LogLevel;
   readonly message: string;
   readonly fields: LogFields;
 }
 
-/** A step at which a crash is worth trying. */
+/**
+ * An autopilot step during which a crash may be injected. "given": the node was assigned an id.
+ * "aside": the node starts to quarantine its old files.
+ */
 export type Step = "given" | "aside";
 
-/** What is known of the node of one data directory. */
+/** The observer and the checkers for one data directory. */
 interface Watched {
   readonly identity: Identity;
   readonly watch: NodeWatch;
@@ -106,36 +115,41 @@ interface Watched {
 export class FleetMachine {
   readonly machine: SimulatedMachine;
   readonly resolver: Resolver;
-  /** The name that leads to this machine. */
+  /** The DNS name that resolves to this host. */
   readonly dns: SimulatedName;
-  /** Its access to the backup store; null if it has none. */
+  /** The host's mount of the backup store, or null if it has none. */
   mount: StoreMount | null = null;
-  /** The name of the host that it is started on next. */
+  /** The host name to use for the next start. */
   host: string;
   command: FleetCommand;
-  /** The node that runs. */
+  /** The running node, or null. */
   node: Raft | null = null;
-  /** Why none does, by the word of the autopilot. */
+  /** The autopilot's reason for not starting a node yet, or null. */
   waits: string | null = null;
-  /** What has ended the autopilot of this life; null while it runs, and after a crash. */
+  /**
+   * The error with which the autopilot exited, or "stopped" after a clean exit. Null while it runs,
+   * and after a crash.
+   */
   outcome: Error | "stopped" | null = null;
-  /** The log of this life. */
+  /** The messages logged since the process started. */
   said: SaidLine[] = [];
-  /** It was damaged on purpose, and no node has started since. */
+  /** The file that was deliberately corrupted. Reset to null when a node starts successfully. */
   damage: "log" | "identity" | null = null;
-  /** The power fails at the call of this number to its disk. */
+  /** Sequence number of the disk call at which the host loses power, or 0 for none. */
   crashAtCall = 0;
-  /** Is told of a step before it is taken; acts by `crashAtCall` or by events of the world. */
+  /**
+   * Called at an autopilot step. The callback must not crash the host synchronously. It must set
+   * `crashAtCall` or schedule an event instead.
+   */
   onStep: (step: Step) => void = () => {};
-  /** Is told when its process has ended, whoever ended it. */
+  /** Called after the host's process ends, for any reason. */
   onEnd: () => void = () => {};
   readonly #scene: FleetScene;
   #watched: Watched | null = null;
-  /** The id that it was given and has not started with. */
+  /** The id that the node was assigned but has not started with yet, or null. */
   #givenId: NodeId | null = null;
   #stopping = new AbortController();
 
-  /** Runs nothing yet, and has an empty disk. */
   constructor(
     scene: FleetScene,
     parts: Pick<FleetMachine, "machine" | "resolver" | "host" | "command" | "dns">,
@@ -161,29 +175,29 @@ export class FleetMachine {
     return this.machine.runtime !== null;
   }
 
-  /** Whether a node runs that knows its leader. */
+  /** True if a node is running and has a known leader. */
   get isLed(): boolean {
     return this.node !== null && this.node.leader !== null;
   }
 
-  /** What its last node has started with; null before the first. */
+  /** The identity with which the node last started. Null before the first start. */
   get identity(): Identity | null {
     return this.#watched?.identity ?? null;
   }
 
-  /** The identity that is on its disk now; null if there is none, or it is damaged. */
+  /** The identity that is currently on disk. Null if the file is missing or corrupt. */
   get storedIdentity(): Identity | null {
     const bytes = this.machine.disk.content(identityPath(FLEET_DATA_PATH));
     const checked = bytes && decodeChecked("identity", bytes);
     return checked === null || typeof checked === "string" ? null : decodeIdentity(checked.message);
   }
 
-  /** The log of its last node; null before the first. */
+  /** The observer that tracks the log of the most recent node. Null before the first start. */
   get watch(): NodeWatch | null {
     return this.#watched?.watch ?? null;
   }
 
-  /** Starts the autopilot on what the disk holds. */
+  /** Boots the host and starts the autopilot with the data on its disk. */
   start(): void {
     const runtime = this.machine.boot(this.host);
     const { finding, repairs, node, named, backups } = this.command;
@@ -217,18 +231,18 @@ export class FleetMachine {
     }).then(() => end("stopped"), end);
   }
 
-  /** Asks it to end, as SIGTERM does. */
+  /** Requests a graceful shutdown, as SIGTERM does. */
   stop(): void {
     this.#stopping.abort();
     void this.node?.stop();
   }
 
-  /** Ends its process without a word. */
+  /** Crashes the process without a graceful shutdown. */
   crash(kind: CrashKind): void {
     this.machine.crash(kind);
   }
 
-  /** What the autopilot and its nodes are both told. */
+  /** Returns the options that the autopilot and the node have in common. */
   #placeOf(runtime: SimulatedRuntime) {
     const hear = (level: LogLevel) => (message: string, fields: LogFields = {}): void => {
       if (runtime.process.alive) this.#hear({ level, message, fields });
@@ -252,7 +266,7 @@ export class FleetMachine {
     runtime: SimulatedRuntime,
     { place, started }: { readonly place: Place; readonly started: (node: PilotedNode) => void },
   ): Promise<void> {
-    // The node says what is wrong with it.
+    // Ignore a read error here, because the node reports it when it starts.
     const identity = await readIdentity(runtime, FLEET_DATA_PATH).catch(() => null);
     let watched = identity && this.#watch(identity);
     const observer = lateObserver(() => {
@@ -284,7 +298,8 @@ export class FleetMachine {
     if (cluster === null) return null;
     const { checkers } = cluster;
     const { nodeId, instanceId } = identity;
-    // One that had forgotten its id must have taken its own again.
+    // A node that lost its identity file replaces `ANY_INSTANCE`. Substitute its previous instance
+    // id, to check that the node took back its own node id.
     const replaces = identity.replaces.map((one) =>
       one === ANY_INSTANCE ? this.identity?.instanceId ?? "" : one
     );
@@ -352,7 +367,8 @@ export class FleetMachine {
     this.said.push(line);
     const { reason, nodeId } = fields;
     const isGiven = fields["code"] === "id_assigned";
-    // Of a node, only what it does about the members: `nodes` are those that it changes.
+    // Add to the timeline all errors and all messages logged while no node runs. From a running
+    // node, add only membership changes, which have a `nodes` field.
     if (level === "error" || this.node === null || "nodes" in fields) {
       this.#note(`says: ${[message, reason ?? nodeId].filter(Boolean).join(": ")}`);
     }
@@ -369,7 +385,8 @@ export class FleetMachine {
   #onCall({ kind, path, number }: DiskCall): DiskVerdict {
     const isAside = kind === "makeDirectory" && /^[^/]+\/replaced-[^/]+$/.test(path);
     if (isAside) {
-      // A leader answers before an observer hears of the commit, which waits for its own disk.
+      // Report the current commit indexes first. A leader responds as soon as a change is
+      // committed, but its observer is notified only after the leader's own fsync.
       for (const one of this.#scene.machines) {
         one.#tellCommitted(one.node?.status().commitIndex ?? 0);
       }
@@ -382,7 +399,10 @@ export class FleetMachine {
     return number % 2 === 0 ? "crash-before" : "crash-after";
   }
 
-  /** True for a witness whose voting servers' addresses have all passed to another cluster. */
+  /**
+   * True if this node is a witness, and the addresses of all its voting servers are now used by
+   * nodes of another cluster.
+   */
   get isOrphanedWitness(): boolean {
     const { identity } = this;
     const configuration = this.#watched?.cluster.rules.committed?.configuration;

@@ -1,8 +1,9 @@
 /**
- * A backup destination in memory, shared by the machines of a simulated fleet.
+ * An in-memory backup destination that the hosts of a simulated fleet share. Each host has its own
+ * mount of the store.
  *
- * Model: a file appears completely or not at all. Each call takes time in the calling process, so a
- * crash can separate any two calls. Each machine has its own mount of the store.
+ * File writes are atomic. Each call takes virtual time in the calling process, so a crash can
+ * happen between any two calls.
  *
  * @module
  */
@@ -12,7 +13,7 @@ import type { SimulatedRuntime } from "../world/simulated_runtime.ts";
 
 const STORE_NAME = "/backups";
 
-/** The files of a store, and its observers. */
+/** The files in a backup store, with callbacks for writes and removals. */
 export class SimulatedBackupStore {
   readonly files: Map<string, Uint8Array> = new Map();
   /** Called after a file was written. */
@@ -21,9 +22,12 @@ export class SimulatedBackupStore {
   onRemove: (name: string, remover: SimulatedRuntime) => void = () => {};
 }
 
-/** How one machine reaches a store. */
+/** One host's mount of a backup store. */
 export class StoreMount {
-  /** An unmounted store appears as a local folder, which the mount hides again. */
+  /**
+   * While the store is unmounted, calls go to a local directory at the mount point. Mounting the
+   * store hides that directory again.
+   */
   state: "mounted" | "unmounted" | "unreachable" = "mounted";
   /** How long each call takes, in milliseconds. */
   latencyMs = 5;
@@ -34,7 +38,7 @@ export class StoreMount {
     this.store = store;
   }
 
-  /** The destination as one process sees it. */
+  /** Returns the backup destination for one process to use. */
   placeFor(runtime: SimulatedRuntime): BackupPlace {
     const visit: BackupPlace["visit"] = (signal) => ({
       list: async (prefix) =>

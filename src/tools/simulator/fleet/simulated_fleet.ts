@@ -1,6 +1,7 @@
 /**
- * A fleet of machines in a simulated world, which are all started with the same command, find each
- * other by a name, and come and go. Nobody tells any of them an id.
+ * A fleet of simulated hosts that can be added and removed during a run. By default all hosts start
+ * with the same options, discover each other through a DNS name, and get their node ids
+ * automatically.
  *
  * @module
  */
@@ -22,27 +23,29 @@ import {
 } from "./fleet_machine.ts";
 import { SimulatedName } from "./simulated_name.ts";
 
-/** How much virtual time passes between two looks at what is waited for, in milliseconds. */
+/** Virtual time between two checks of a condition that the simulation is waiting for. */
 const LOOK_EVERY_MS = 100;
 
-/** After so many of those the real world gets its turn. */
+/** Number of checks after which the simulation yields to the real event loop. */
 const LOOKS_PER_BREATH = 50;
 
-/** How long anything may take that is waited for, in milliseconds. */
+/** Maximum virtual time that `until` waits for a condition. */
 const PATIENCE_MS = 120_000;
 
-/** Promise chains in a fleet can be longer than the default allows: 231 hops were measured. */
+/**
+ * Number of microtask hops that the scheduler waits for a promise chain to finish. The default is
+ * too low for a fleet, in which chains of 231 hops were measured.
+ */
 const QUIET_HOPS = 1_024;
 
-/** What a fleet is made of. */
 export interface FleetOptions extends Pick<SimulationHooks, "drain" | "breathe"> {
   readonly seed: number | string;
   readonly command: FleetCommand;
-  /** How late a machine may learn that the name has changed, in milliseconds. */
+  /** Maximum delay before a host sees a DNS change, in milliseconds. */
   readonly nameLateMsMax: number;
 }
 
-/** The name of the host with this number, from 1 on. */
+/** Returns the name of the host with this number. Numbers start at 1. */
 export function hostName(number: number): string {
   return `host-${number}`;
 }
@@ -53,11 +56,11 @@ export class SimulatedFleet {
   readonly name: SimulatedName;
   readonly checkers: SafetyCheckers = new SafetyCheckers();
   readonly rules: FleetRules = new FleetRules();
-  /** Those that belong to it now, whether they are up or not. */
+  /** The hosts that currently belong to the fleet, including those that are down. */
   machines: FleetMachine[] = [];
-  /** What was found wrong. */
+  /** The bugs found so far, such as property violations. */
   readonly defects: unknown[] = [];
-  /** Takes what is found wrong. */
+  /** Records an error as a defect, unless a simulated crash caused it. */
   readonly found = (error: unknown): void => {
     if (!(error instanceof SimulatedCrashError)) this.defects.push(error);
   };
@@ -66,7 +69,6 @@ export class SimulatedFleet {
   #hostCount = 0;
   #lookCount = 0;
 
-  /** Has no machine yet. */
   constructor(options: FleetOptions) {
     const { seed, drain, nameLateMsMax } = options;
     this.#options = options;
@@ -79,17 +81,17 @@ export class SimulatedFleet {
     return this.world.scheduler.nowMs;
   }
 
-  /** The members, as far as that is committed; null before the cluster is founded. */
+  /** The committed configuration, or null before the cluster is bootstrapped. */
   get configuration(): Configuration | null {
     return this.rules.committed?.configuration ?? null;
   }
 
-  /** A host on which no machine has been. */
+  /** Returns an unused host name. */
   newHost(): string {
     return hostName(this.#hostCount += 1);
   }
 
-  /** Makes a machine with an empty disk, to which the name leads; it is not started. */
+  /** Creates a host with an empty disk, and adds it to the fleet and to DNS. Does not start it. */
   add(
     { host = this.newHost(), command = this.#options.command, dns = this.name }: Partial<
       Pick<FleetMachine, "host" | "command" | "dns">
@@ -102,13 +104,13 @@ export class SimulatedFleet {
     return added;
   }
 
-  /** A machine belongs to the fleet from now on, at its host. */
+  /** Adds an existing host to the fleet and to DNS. */
   enlist(machine: FleetMachine): void {
     this.machines = [...this.machines, machine];
     machine.dns.set(machine.address, true);
   }
 
-  /** Switches a machine off, and takes it out of the fleet and the name. */
+  /** Powers off a host, and removes it from the fleet and from DNS. */
   retire(machine: FleetMachine): void {
     this.timeline.add(`${machine.name} is removed`);
     this.machines = this.machines.filter((other) => other !== machine);
@@ -116,7 +118,7 @@ export class SimulatedFleet {
     machine.dns.set(machine.address, false);
   }
 
-  /** Replaces a machine with one that has the same address and command, and an empty disk. */
+  /** Replaces a host with one that has the same address and start options, but an empty disk. */
   wipe(machine: FleetMachine): FleetMachine {
     this.retire(machine);
     const empty = this.add({ host: machine.host, command: machine.command, dns: machine.dns });
@@ -125,17 +127,22 @@ export class SimulatedFleet {
     return empty;
   }
 
-  /** This fleet has one cluster, so all nodes share the checkers. */
+  /**
+   * Returns the checkers for a node. This fleet has only one cluster, so all nodes share the same
+   * checkers.
+   */
   checkersOf(_identity: Identity, _machine: FleetMachine): ClusterCheckers | null {
     return this;
   }
 
-  /** The same, by the cluster id. */
+  /**
+   * Returns the checkers for a cluster id. This fleet has only one cluster, so the id is ignored.
+   */
   checkersOfId(_clusterId: string): ClusterCheckers | undefined {
     return this;
   }
 
-  /** Changes a byte that a machine has stored, while that is down. */
+  /** Corrupts one byte of a host's log or identity file. The host must be down. */
   damage(machine: FleetMachine, what: "log" | "identity"): void {
     const { disk } = machine.machine;
     const folder = `${FLEET_DATA_PATH}/log`;
@@ -143,7 +150,7 @@ export class SimulatedFleet {
       ? `${folder}/${disk.list(folder).sort((a, b) => a < b ? -1 : 1).at(0)}`
       : `${FLEET_DATA_PATH}/identity`;
     const content = disk.content(path)!;
-    // What is last in a log may be taken for a write that was cut short.
+    // Avoid the end of the file, because the node could mistake corruption there for a torn write.
     const half = content.findLastIndex((byte) => byte !== 0) >> 1;
     const offset = this.world.prng.fork(`damage ${this.nowMs}`).range(half >> 1, half);
     this.timeline.add(`a byte on the disk of ${machine.name} is corrupted: ${path} at ${offset}`);
@@ -151,28 +158,40 @@ export class SimulatedFleet {
     machine.damage = what;
   }
 
-  /** The machine of the fleet whose sound data directory is this member. */
+  /**
+   * Returns the host that has this member's data directory, or undefined if the directory is lost
+   * or corrupt.
+   */
   machineOf({ instanceId }: Member): FleetMachine | undefined {
     return this.machines.find(({ identity, damage }) =>
       damage === null && identity?.instanceId === instanceId
     );
   }
 
-  /** Whether the committed configuration has the sound data directory of a machine. */
+  /**
+   * Returns true if the host's data directory is intact and is a member in the committed
+   * configuration.
+   */
   isMember(machine: FleetMachine): boolean {
     const { configuration } = this;
     return configuration !== null &&
       allMembers(configuration).some((member) => this.machineOf(member) === machine);
   }
 
-  /** Whether so many voters are committed, each on a machine of the fleet. */
+  /**
+   * Returns true if the committed configuration is not joint and has exactly `count` voters, each
+   * with an intact data directory in the fleet.
+   */
   hasVoters(count: number): boolean {
     const { voters = [], votersOld = [] } = this.configuration ?? {};
     return voters.length === count && votersOld.length === 0 &&
       voters.every((voter) => this.machineOf(voter) !== undefined);
   }
 
-  /** Whether it has so many voters, its members are its machines, and all have applied all. */
+  /**
+   * Returns true if the cluster has `voterCount` voters, its members are exactly the fleet's hosts,
+   * and every node has applied the whole log.
+   */
   isHealthy(voterCount: number): boolean {
     if (!this.hasVoters(voterCount)) return false;
     const members = allMembers(this.configuration!);
@@ -184,17 +203,20 @@ export class SimulatedFleet {
     });
   }
 
-  /** Lets time pass; throws what is found meanwhile. */
+  /**
+   * Runs the simulation for `durationMs` of virtual time. Throws the first defect that is found.
+   */
   async pass(durationMs: number): Promise<void> {
     const untilMs = this.nowMs + durationMs;
     do await this.#run(Math.min(untilMs, this.nowMs + LOOK_EVERY_MS)); while (this.nowMs < untilMs);
   }
 
   /**
-   * Lets time pass until something holds.
+   * Runs the simulation until a condition is true.
    *
-   * @param what That, as in "the cluster is founded".
-   * @throws {PropertyViolation} Where it does not come to be.
+   * @param what Describes the condition for the timeout message, for example "the cluster is
+   *   bootstrapped".
+   * @throws {PropertyViolation} If the condition is still false after `PATIENCE_MS`.
    */
   async until(
     holds: () => boolean,

@@ -1,8 +1,9 @@
 /**
- * The name by which the machines of a simulated fleet find each other.
+ * The simulated DNS name through which the hosts of a fleet discover each other.
  *
- * Model: each machine has a resolver of its own. It learns of each address that comes or goes after
- * a while of its own, so no two need to see the same. For a time it may fail, or lack addresses.
+ * Each host has its own resolver. A resolver sees each added or removed address after a random
+ * delay, so hosts can get different results. A resolver can also temporarily fail or omit
+ * addresses.
  *
  * @module
  */
@@ -11,16 +12,19 @@ import type { Address } from "../../../base/types.ts";
 import type { Prng } from "../prng.ts";
 import type { SimulatedWorld } from "../world/simulated_runtime.ts";
 
-/** What one machine makes of the name. */
+/** One host's view of the DNS name. */
 export class Resolver {
-  /** It gives no answer while this is set. */
+  /** While this is true, lookups fail. */
   fails = false;
-  /** Addresses that it keeps from its machine. */
+  /** Addresses to omit from lookup results. */
   readonly hidden: Set<Address> = new Set();
-  /** What it has learned; of each address the number of the last change, and what that said. */
+  /**
+   * For each address, the latest change that this resolver has seen: its sequence number, and
+   * whether the address is listed.
+   */
   readonly known: Map<Address, { readonly change: number; readonly isListed: boolean }> = new Map();
 
-  /** The entries of a `--find` list, which replace the name; null for a name. */
+  /** A static `--find` address list that is used instead of DNS. Null if the host uses DNS. */
   list: readonly Address[] | null = null;
 
   /** The addresses that a lookup returns now. */
@@ -31,9 +35,12 @@ export class Resolver {
       ).sort((a, b) => a < b ? -1 : 1);
   }
 
-  /** The discovery of a node that listens at `own`, and knows that only from the name. */
+  /**
+   * Returns the `Discovery` for a node that listens at `own`. A new node learns its own address
+   * only after that address appears in the DNS results.
+   */
   discovery(own: Address): Discovery {
-    // A node with a list also has `--advertise`.
+    // A node with a static list gets its own address from `--advertise`.
     const knowsOwn = (): boolean =>
       this.list !== null || (!this.fails && this.addresses.includes(own));
     return {
@@ -47,7 +54,7 @@ export class Resolver {
   }
 }
 
-/** The addresses of a name, and who resolves it. */
+/** A DNS name with its current addresses and its resolvers. */
 export class SimulatedName {
   readonly #world: SimulatedWorld;
   readonly #prng: Prng;
@@ -56,14 +63,17 @@ export class SimulatedName {
   readonly #resolvers: Resolver[] = [];
   #changeCount = 0;
 
-  /** Leads nowhere yet; a resolver learns of a change after at most `lateMsMax`. */
+  /** Creates a name without addresses. A resolver sees each change after at most `lateMsMax`. */
   constructor(world: SimulatedWorld, lateMsMax: number) {
     this.#world = world;
     this.#prng = world.prng.fork("name");
     this.#lateMsMax = lateMsMax;
   }
 
-  /** That of a new machine, which knows nothing at first. */
+  /**
+   * Creates a resolver for a new host. It starts empty, and sees the current addresses after a
+   * delay.
+   */
   addResolver(): Resolver {
     const resolver = new Resolver();
     this.#resolvers.push(resolver);
@@ -71,7 +81,7 @@ export class SimulatedName {
     return resolver;
   }
 
-  /** The name leads to an address from now on, or no more. */
+  /** Adds an address to the DNS name, or removes it. */
   set(address: Address, isListed: boolean): void {
     if (isListed) this.#listed.add(address);
     else this.#listed.delete(address);

@@ -1,17 +1,20 @@
 /**
- * The cluster that one seed of the health simulation draws.
+ * Chooses the cluster layout for one seed of the health simulation.
  *
  * @module
  */
 import type { DisasterPlan, Role } from "../disasters/disaster_plan.ts";
 import { Prng } from "../prng.ts";
 
-/** A cluster of one of three kinds, without backups. */
+/** The layout of the cluster under test. Backups are always disabled. */
 export interface HealthPlan extends DisasterPlan {
   readonly kind: "plain" | "witness" | "autopilot";
 }
 
-/** Draws the cluster of a seed. Consecutive seeds alternate between the three kinds. */
+/**
+ * Chooses the cluster layout for a seed. Consecutive seeds cycle through the three values of
+ * `kind`.
+ */
 export function drawHealthPlan(seed: number): HealthPlan {
   const prng = new Prng(seed).fork("health");
   const kind = (["plain", "witness", "autopilot"] as const)[seed % 3]!;

@@ -1,6 +1,7 @@
 /**
- * The cluster of one run of the health simulation, and the ground truth about it. Nothing here
- * uses the verdict, and no stopped node restarts by itself.
+ * The cluster of one health simulation run, and the ground truth about it. This module never uses
+ * the health verdict, because the verdict is what the run tests. Crashed nodes are not restarted
+ * automatically.
  *
  * @module
  */
@@ -17,7 +18,9 @@ import type { CrashKind } from "../world/simulated_process.ts";
 import { drawHealthPlan, type HealthPlan } from "./health_plan.ts";
 import { SteadyWriter } from "./steady_writer.ts";
 
-/** The time limit for a write: 30 election timeouts, because a survivor can have a slow disk. */
+/**
+ * Timeout for a write. It is 30 election timeouts, because a surviving node can have a slow disk.
+ */
 export const WRITE_MS_MAX = 45_000;
 
 const SETTLE_MS_MAX = 120_000;
@@ -28,11 +31,10 @@ export class HealthScene {
   readonly prng: Prng;
   /** The hosts on the smaller side of each partition. */
   readonly partitions: (readonly string[])[] = [];
-  /** When a node last crashed. */
+  /** Virtual time of the most recent node crash. */
   crashedAtMs = -Infinity;
   writer: SteadyWriter | null = null;
 
-  /** Has no machine yet. */
   constructor(seed: number, { drain }: Pick<SimulationHooks, "drain">) {
     this.plan = drawHealthPlan(seed);
     const command = commandOf(this.plan, { at: 0, addresses: [] });
@@ -46,24 +48,24 @@ export class HealthScene {
       .sort((a, b) => b.watch!.leadingTerm - a.watch!.leadingTerm)[0];
   }
 
-  /** The running machines that have a vote in the committed configuration. */
+  /** The running hosts that are voters in the committed configuration. */
   get voters(): FleetMachine[] {
     return this.machinesOf(this.fleet.configuration?.voters ?? []).filter(isRunning);
   }
 
-  /** The same without the witness. */
+  /** The running voters, excluding the witness. */
   get servers(): FleetMachine[] {
     return this.voters.filter(({ identity }) => identity?.isWitness !== true);
   }
 
-  /** The machines of these members, including destroyed machines. */
+  /** Returns the hosts of these members, including hosts that are down. */
   machinesOf(members: readonly Member[]): FleetMachine[] {
     return this.fleet.machines.filter(({ identity }) =>
       members.some(({ id }) => id === identity?.nodeId)
     );
   }
 
-  /** Starts the planned machines and the writer, and waits until the cluster has settled. */
+  /** Starts the planned hosts and the writing client, and waits until the cluster is stable. */
   async install(): Promise<void> {
     const { plan, fleet } = this;
     for (const role of plan.roles) this.add(role, plan.formation);
@@ -74,7 +76,7 @@ export class HealthScene {
     await this.settle();
   }
 
-  /** Starts an empty machine. By default it joins the cluster. */
+  /** Starts a new host with an empty disk. By default its node joins the existing cluster. */
   add(role: Role, formation: HealthPlan["formation"] = "bootstrap"): FleetMachine {
     const { plan, fleet } = this;
     const at = fleet.machines.length;
@@ -89,7 +91,9 @@ export class HealthScene {
     return machine;
   }
 
-  /** Waits until no change is pending, and every member runs and follows a leader. */
+  /**
+   * Waits until no membership change is in progress, and every member is running and has a leader.
+   */
   async settle(): Promise<void> {
     await this.#require(() => this.isSettled, "the cluster settles");
   }
@@ -105,20 +109,26 @@ export class HealthScene {
       machines.every(({ isLed, watch }) => isLed && watch!.configurationIndex >= index);
   }
 
-  /** Ends the process of a machine. It stays down until a caller starts it. */
+  /** Crashes the process on a host. The host stays down until a caller starts it. */
   crash(machine: FleetMachine, kind: CrashKind): void {
     this.note(`${machine.name} goes down: ${kind}`);
     this.crashedAtMs = this.fleet.nowMs;
     machine.crash(kind);
   }
 
-  /** True if a write that is sent from now on is acknowledged within the time limit. */
+  /**
+   * Resolves with true if a write that is sent after this call is acknowledged within
+   * `WRITE_MS_MAX`.
+   */
   commitsWrite(): Promise<boolean> {
     const fromMs = this.fleet.nowMs;
     return this.waitFor(() => this.writer!.lastSentAtMs > fromMs, WRITE_MS_MAX);
   }
 
-  /** Runs up to the first event after which `holds` is true. Returns false after `limitMs`. */
+  /**
+   * Runs the simulation until the first event after which `holds` returns true. Returns false if
+   * that does not happen within `limitMs`.
+   */
   async waitFor(holds: () => boolean, limitMs: number): Promise<boolean> {
     const { world, defects, nowMs } = this.fleet;
     if (holds()) return true;

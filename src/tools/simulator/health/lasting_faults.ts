@@ -1,5 +1,6 @@
 /**
- * The faults that begin before the verdict is taken, and that last through the replays.
+ * Long-lasting faults for the health simulation. They start before the health verdict is computed,
+ * and stay active while the replays test that verdict (see run_health.ts).
  *
  * @module
  */
@@ -9,10 +10,13 @@ import type { FleetMachine } from "../fleet/fleet_machine.ts";
 import { calmDisk, type DiskCallKind } from "../world/simulated_disk.ts";
 import type { HealthScene } from "./health_scene.ts";
 
-/** A node closes a connection after three election timeouts without a keepalive. This is five. */
+/**
+ * Time that nodes get to detect a fault: five election timeouts. A node closes a connection after
+ * three election timeouts without a keepalive.
+ */
 export const DETECTION_MS = 7_500;
 
-/** Longer than any run. */
+/** A duration that is longer than any run. */
 const FOREVER_MS = 3_600_000;
 
 /** Two values of this size fill a log segment, so that the node needs more disk space. */
@@ -20,23 +24,26 @@ const LARGE_VALUE_BYTES = 40_000;
 
 const WRITING_CALLS: readonly DiskCallKind[] = ["open", "write", "truncate", "reserve", "rename"];
 
-/** One kind of lasting fault. */
 export interface LastingFault {
   readonly name: string;
   /** True if the leader's own status cannot show the fault. */
   readonly isHiddenFromLeader: boolean;
-  /** False if the cluster has no node that the fault applies to. */
+  /** Returns false if the cluster has no node to which the fault applies. */
   readonly fits: (scene: HealthScene) => boolean;
   /**
-   * Begins the fault, and waits for as long as the nodes need to detect it: no status can show a
-   * fault before that. Returns the repair, or null if the simulator cannot undo the fault.
+   * Starts the fault, and waits long enough for the nodes to detect it, because no status can show
+   * the fault earlier. Resolves with a function that undoes the fault, or with null if the
+   * simulator cannot undo it.
    */
   readonly begin: (scene: HealthScene) => Promise<(() => void) | null>;
 }
 
 const hasVoter = ({ voters }: HealthScene): boolean => voters.length > 0;
 
-/** Makes every sync slow, but not so slow that the node reports a stalled disk. */
+/**
+ * Makes every fsync on the host slow, but not so slow that the node reports a stalled disk. Returns
+ * a function that undoes this.
+ */
 export function slowDown(scene: HealthScene, { name, machine }: FleetMachine): () => void {
   const typicalMs = scene.prng.pick([100, 400, 1_200]);
   scene.note(`a sync on ${name} takes up to ${typicalMs} ms`);
@@ -75,7 +82,7 @@ export const lastingFaults: readonly LastingFault[] = [
       const victim = scene.prng.pick(scene.voters);
       const kind = scene.prng.pick(["kill", "power_loss"] as const);
       scene.crash(victim, kind);
-      // The peers of a killed process see their connections close.
+      // A killed process needs no detection time, because its peers see their connections close.
       if (kind === "power_loss") await scene.pass(DETECTION_MS);
       return () => victim.start();
     },

@@ -1,6 +1,9 @@
 /**
- * The moments at which the verdict is taken. Most last only milliseconds, so a uniformly drawn
- * instant would miss them. A lasting fault can prevent a moment; the wait for it then times out.
+ * The situations in which the health simulation computes the health verdict, such as during an
+ * election or a membership change.
+ *
+ * Most of them last only milliseconds, so sampling at a random time would miss them. An active
+ * fault can prevent a situation from occurring. In that case the wait for it times out.
  *
  * @module
  */
@@ -13,11 +16,14 @@ import { slowDown } from "./lasting_faults.ts";
 
 const WAIT_MS_MAX = 12_000;
 
-/** One kind of moment. */
+/** A situation in which the health verdict is computed. */
 export interface Moment {
   readonly name: string;
   readonly fits: (plan: HealthPlan) => boolean;
-  /** Causes the moment, and runs the cluster up to it. At least one server is running. */
+  /**
+   * Triggers the situation, and runs the cluster until it occurs. Called only if at least one
+   * server is running.
+   */
   readonly reach: (scene: HealthScene) => Promise<unknown>;
 }
 
@@ -25,7 +31,10 @@ function isJoint({ watch }: FleetMachine): boolean {
   return (watch?.configuration?.votersOld.length ?? 0) > 0;
 }
 
-/** Runs until a node has appended the joint entry, or the final entry after it. */
+/**
+ * Runs until a node has appended the joint configuration of a membership change or, in half of the
+ * cases, the final configuration.
+ */
 async function reachChange(scene: HealthScene): Promise<void> {
   const { fleet, prng } = scene;
   if (!await scene.waitFor(() => fleet.machines.some(isJoint), WAIT_MS_MAX)) return;
@@ -33,7 +42,7 @@ async function reachChange(scene: HealthScene): Promise<void> {
   if (prng.chance(0.5)) await scene.waitFor(() => !isJoint(leader), WAIT_MS_MAX);
 }
 
-/** A slow disk prolongs both phases of the change. */
+/** Sometimes slows one server's disk, which prolongs both phases of a membership change. */
 function maybeSlowDown(scene: HealthScene): void {
   if (scene.prng.chance(0.6)) slowDown(scene, scene.prng.pick(scene.servers));
 }

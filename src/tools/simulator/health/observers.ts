@@ -1,5 +1,6 @@
 /**
- * The verdicts that observers at different positions in the network get at one instant.
+ * Computes the health verdicts that observers at different positions in the network would get at
+ * the same instant.
  *
  * @module
  */
@@ -11,28 +12,31 @@ import { isRunning } from "../disasters/disaster_fleet.ts";
 import type { FleetMachine } from "../fleet/fleet_machine.ts";
 import type { HealthScene } from "./health_scene.ts";
 
-/** What one observer concludes. */
+/** The health verdict of one observer. */
 export interface Observation {
-  /** Describes the observer. */
+  /** Description of the observer, for messages. */
   readonly observer: string;
   readonly verdict: HealthVerdict;
-  /** The names of the machines that the observer considers safe to stop. */
+  /** Names of the hosts that are safe to stop according to this verdict. */
   readonly safeToStop: readonly string[];
 }
 
-/** The observations of one instant. */
+/** The verdicts of all observers at one instant. */
 export interface Observations {
-  /** Of a client that reaches every host. */
+  /** The verdict of a client that can reach every host. */
   readonly complete: Observation;
-  /** Of clients that reach one host, all hosts but one, or one side of a partition. */
+  /**
+   * The verdicts of clients that can reach only one host, all hosts except one, or one side of a
+   * partition.
+   */
   readonly partial: readonly Observation[];
-  /** Of each node from its own status, as on `/health`. */
+  /** The verdict that each node computes from its own status, as `/health` does. */
   readonly local: readonly Observation[];
   /** The leader's element of `local`. */
   readonly atLeader: Observation | undefined;
 }
 
-/** Does not affect the run. */
+/** Returns the current verdicts of all observers. Has no side effects on the simulation. */
 export function observe({ fleet: { machines }, partitions, leader }: HealthScene): Observations {
   const probes = machines.map(probe);
   const hosts = machines.map(({ host }) => host);
@@ -54,12 +58,12 @@ export function observe({ fleet: { machines }, partitions, leader }: HealthScene
   };
 }
 
-/** The observation of a client that reaches every host. */
+/** Returns the verdict of a client that can reach every host. */
 export function observeCompletely({ fleet: { machines } }: HealthScene): Observation {
   return conclude(machines, { observer: "a client", probes: machines.map(probe) });
 }
 
-/** One line for a timeline or a violation. */
+/** Formats an observation as one line, for the timeline or a violation message. */
 export function describeObservation({ observer, verdict, safeToStop }: Observation): string {
   const findings = verdict.findings.map(({ code, nodes }) => [code, ...nodes].join(" "));
   return `${observer} reports ${verdict.status}, canWrite ${verdict.canWrite}, ` +

@@ -1,6 +1,9 @@
 /**
- * One seed of the health simulation. The first run takes the verdict at one instant. For each
- * failure that the verdict claims to survive, a replay runs to the same instant and causes it.
+ * Runs one seed of the health simulation, which checks that the health verdict is accurate.
+ *
+ * The first run computes the verdict at one instant. Then, for each failure that the verdict claims
+ * the cluster can survive, the seed is replayed up to the same instant and that failure is
+ * injected.
  *
  * @module
  */
@@ -20,23 +23,23 @@ import {
 } from "./verdict_rules.ts";
 import { type FleetOutcome, fleetOutcome } from "../fleet/fleet_outcome.ts";
 
-/** The leader has seen the connections of a killed process close after this time. */
+/** Maximum time until the leader sees the connections of a killed process close. */
 const CLOSE_MS_MAX = 500;
 
 /** The result of one seed. */
 export interface HealthOutcome extends FleetOutcome {
-  /** What the seed checked. Each key has the form "group: item". */
+  /** Counts of the cases that the seed covered. Each key has the form "group: item". */
   readonly coverage: Readonly<Record<string, number>>;
 }
 
-/** How a run reached the instant of the verdict. */
+/** The situation and the active faults at the instant when the health verdict is computed. */
 interface Instant {
   readonly moment: string;
   readonly faults: readonly LastingFault[];
   readonly repairs: readonly ((() => void) | null)[];
 }
 
-/** Runs one seed with its replays. */
+/** Runs one seed, including its replays. */
 export async function runHealth(
   seed: number,
   hooks: Pick<SimulationHooks, "drain"> = {},
@@ -88,7 +91,7 @@ export async function runHealth(
   return { ...outcome, coverage };
 }
 
-/** Sums the coverage of several seeds, in one line for each group. */
+/** Sums the coverage counts of several seeds. Returns one line for each group. */
 export function describeCoverage(coverages: readonly HealthOutcome["coverage"][]): string[] {
   const groups = new Map<string, string[]>();
   const keys = [...new Set(coverages.flatMap(Object.keys))].sort((a, b) => a < b ? -1 : 1);
@@ -100,7 +103,10 @@ export function describeCoverage(coverages: readonly HealthOutcome["coverage"][]
   return [...groups].map(([group, items]) => `${group}: ${items.join(", ")}`);
 }
 
-/** Forms the cluster, begins up to two lasting faults, and runs to a moment. */
+/**
+ * Bootstraps the cluster, starts up to two long-lasting faults, and runs until a random situation
+ * from moments.ts occurs.
+ */
 async function reachInstant(scene: HealthScene): Promise<Instant> {
   const { plan, prng } = scene;
   await scene.install();
@@ -128,7 +134,10 @@ interface Observed {
   readonly observations: Observations;
 }
 
-/** The claims of all clients. The leader's own verdict counts if its status can show the faults. */
+/**
+ * Collects the fault tolerance claims from the verdicts of all clients. Includes the leader's own
+ * verdict only if the leader's status can show all active faults.
+ */
 function drawClaims(scene: HealthScene, { instant, observations }: Observed): Claim[] {
   const { complete, partial, atLeader } = observations;
   const { fleet, leader, prng } = scene;
@@ -143,7 +152,10 @@ function drawClaims(scene: HealthScene, { instant, observations }: Observed): Cl
   return claimsOf(claimants, { names: fleet.machines.map(({ name }) => name), pairs });
 }
 
-/** In half of the seeds, ends all faults and checks the settled cluster. */
+/**
+ * For half of the seeds, undoes all faults and checks that the cluster reports full fault tolerance
+ * again. Returns true if this check ran.
+ */
 async function repair(scene: HealthScene, { repairs }: Instant): Promise<boolean> {
   if (repairs.includes(null) || scene.prng.chance(0.5)) return false;
   scene.note("all faults end");

@@ -1,5 +1,5 @@
 /**
- * A client that reaches every machine and writes one key at a slow pace.
+ * A client that can reach every host, and repeatedly writes one key at a low rate.
  *
  * @module
  */
@@ -13,13 +13,13 @@ const PAUSE_MS_MAX = 2_000;
 const TIMEOUT_MS = 4_000;
 
 export class SteadyWriter {
-  /** The size of the next values. */
+  /** Size of the values for subsequent writes. */
   valueBytes = 8;
   acknowledgedCount = 0;
-  /** When the last acknowledged write was sent. */
+  /** Virtual time at which the last acknowledged write was sent, or -1 if there is none. */
   lastSentAtMs = -1;
 
-  /** Writes from now on. */
+  /** Starts writing immediately. */
   constructor(fleet: SimulatedFleet) {
     this.#run(fleet).catch(fleet.found);
   }

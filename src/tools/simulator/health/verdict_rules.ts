@@ -1,5 +1,5 @@
 /**
- * The rules that compare health verdicts with the behavior of the simulated cluster.
+ * Checks health verdicts against the actual behavior of the simulated cluster.
  *
  * @module
  */
@@ -17,18 +17,24 @@ import {
   observeCompletely,
 } from "./observers.ts";
 
-/** A node redials a peer within this time after a repair. */
+/** Maximum time that a node needs to reconnect to a peer after a fault ends. */
 const RECONNECT_MS_MAX = 20_000;
 
 const POLL_MS = 500;
 
-/** A verdict's promise that a write commits after these machines are destroyed. */
+/**
+ * A health verdict's claim that the cluster can still commit writes after the hosts in `victims`
+ * fail.
+ */
 export interface Claim {
   readonly victims: readonly string[];
   readonly by: Observation;
 }
 
-/** One claim for each machine that any observer can spare, and one for each of the `pairs`. */
+/**
+ * Returns a claim for each single host, and for each of the `pairs`, whose failure at least one
+ * observer reports as tolerable.
+ */
 export function claimsOf(
   observations: readonly Observation[],
   { names, pairs }: { readonly names: readonly string[]; readonly pairs: readonly string[][] },
@@ -42,7 +48,10 @@ export function claimsOf(
   });
 }
 
-/** Destroys the victims of a claim. A write must commit, and no observer may advise recovery. */
+/**
+ * Crashes the hosts of a claim. Checks that a write still commits, and that no observer recommends
+ * disaster recovery.
+ */
 export async function checkClaim(scene: HealthScene, { victims, by }: Claim): Promise<void> {
   for (const machine of scene.fleet.machines) {
     if (!victims.includes(machine.name)) continue;
@@ -56,18 +65,25 @@ export async function checkClaim(scene: HealthScene, { victims, by }: Claim): Pr
   );
 }
 
-/** If a write commits after the instant of the observations, none of them may advise recovery. */
+/**
+ * Checks that none of the observations recommends disaster recovery if the cluster can still commit
+ * a write.
+ */
 export async function checkServingQuorum(
   scene: HealthScene,
   observations: Observations,
 ): Promise<void> {
-  // A node that is starting refuses connections, and can complete a quorum a moment later.
+  // Skip the check while a node is starting. The node refuses connections now, but can complete a
+  // quorum a moment later.
   const isStarting = scene.fleet.machines.some(({ isUp, node }) => isUp && node === null);
   if (isStarting || recoveryAdviser(observations) === undefined) return;
   if (await scene.commitsWrite()) checkNoRecoveryAdvice(observations);
 }
 
-/** A settled cluster must be healthy, and must report the tolerance of its number of voters. */
+/**
+ * Checks that a stable cluster is reported as healthy, with the full fault tolerance for its number
+ * of voters.
+ */
 export async function checkFullTolerance(scene: HealthScene): Promise<void> {
   const deadlineMs = scene.fleet.nowMs + RECONNECT_MS_MAX;
   for (;;) {
@@ -85,9 +101,9 @@ export async function checkFullTolerance(scene: HealthScene): Promise<void> {
 }
 
 /**
- * Destroys machines until no configuration that a node holds has a quorum. The verdict must then
- * advise recovery, but only after the advice to start the nodes. Returns false if no member is
- * left to report a status.
+ * Crashes hosts until no configuration on any node has a quorum. Checks that the verdict then
+ * recommends starting the nodes first, and disaster recovery only after that. Returns false if no
+ * member is left to report a status.
  */
 export async function checkLostMajority(scene: HealthScene): Promise<boolean> {
   const { fleet, prng } = scene;

@@ -1,36 +1,42 @@
 /**
- * The events of a simulation, in the order of virtual time.
+ * The event queue of a simulation. It replaces the operating system and the hardware in deciding
+ * when each process runs.
  *
- * Model: an operating system and its hardware decide when each process goes on; here one queue
- * does. Events are ordered by time and, within an instant, by the order in which they were added.
- * Events for the present instant, which are the most, go to a plain list beside the heap.
+ * Events are ordered by virtual time. Events with the same time run in the order in which they were
+ * added. Most events are due immediately, so these bypass the heap and go into a plain list.
  *
  * @module
  */
 import { assert } from "../../../base/assert.ts";
 import { wholeSteps } from "./latency.ts";
 
-/** Decides whether an event that is due may run: dead and paused processes say no. */
+/**
+ * The process that an event belongs to. It decides whether a due event may run, because crashed and
+ * paused processes must not run code.
+ */
 export interface EventOwner {
-  /** The number of the owner in the trace. */
+  /** The number that identifies the owner in the trace. */
   readonly number: number;
-  /** Asked when the event is due. An owner that says no may keep the event for later. */
+  /**
+   * Called when the event is due. Returns true if the event may run. An owner that returns false
+   * may keep the event and run it later.
+   */
   admit(event: ScheduledEvent): boolean;
 }
 
-/** One thing to be done at one time. */
+/** A callback that is scheduled for a point in virtual time. */
 export interface ScheduledEvent {
-  /** When, in milliseconds of virtual time. */
+  /** The virtual time at which the event is due, in milliseconds. */
   timeMs: number;
-  /** Orders the events of one instant. */
+  /** The insertion order, which breaks ties between events with the same time. */
   sequence: number;
-  /** What, or null once the event was canceled or has run. */
+  /** The function to call, or null after the event was canceled or has run. */
   callback: (() => void) | null;
-  /** Whose event it is, or null for the world's own. */
+  /** The process that owns the event, or null if the event belongs to the simulation itself. */
   readonly owner: EventOwner | null;
 }
 
-/** A priority queue of events, and the present time. */
+/** A priority queue of events that also tracks the current virtual time. */
 export class EventQueue {
   #nowMs = 0;
   #sequence = 0;
@@ -38,22 +44,25 @@ export class EventQueue {
   #instant: ScheduledEvent[] = [];
   #instantHead = 0;
 
-  /** The present, in milliseconds since the start of the run. */
+  /** The current virtual time, in milliseconds since the start of the run. */
   get nowMs(): number {
     return this.#nowMs;
   }
 
-  /** Grows with each event that is added: a cheap sign that something happened. */
+  /**
+   * The sequence number of the next event. Comparing two readings is a cheap way to detect that an
+   * event was added.
+   */
   get sequence(): number {
     return this.#sequence;
   }
 
-  /** How many events are waiting, canceled ones included. */
+  /** The number of pending events, including canceled ones. */
   get length(): number {
     return this.#heap.length + this.#instant.length - this.#instantHead;
   }
 
-  /** Adds an event `delayMs` from now. */
+  /** Adds an event that is due `delayMs` from now. */
   add(event: { callback: () => void; delayMs: number; owner: EventOwner | null }): ScheduledEvent {
     const delayMs = event.delayMs > 0 ? wholeSteps(event.delayMs) : 0;
     assert(delayMs < Number.MAX_SAFE_INTEGER, () => `delayMs ${event.delayMs} is finite`);
@@ -67,7 +76,7 @@ export class EventQueue {
     return added;
   }
 
-  /** Adds an event that was taken out before, at the present instant. */
+  /** Requeues an event that was taken earlier. The event becomes due at the current time. */
   addAgain(event: ScheduledEvent): void {
     assert(event.timeMs <= this.#nowMs, () => `event of ${event.timeMs} ms is due`);
     event.timeMs = this.#nowMs;
@@ -75,7 +84,10 @@ export class EventQueue {
     this.#insert(event);
   }
 
-  /** Takes out the next event that is not canceled and due by `untilMs`; time advances to it. */
+  /**
+   * Removes and returns the next event, skipping canceled events, and advances the time to it.
+   * Returns null if no event is due by `untilMs`.
+   */
   take(untilMs: number): ScheduledEvent | null {
     for (;;) {
       const event = this.#next();
@@ -88,7 +100,7 @@ export class EventQueue {
     }
   }
 
-  /** Moves the present forward to `timeMs`, where no event waits before it. */
+  /** Advances the current time to `timeMs`. No pending event may be due before that time. */
   advance(timeMs: number): void {
     assert(timeMs >= this.#nowMs, () => `time ${timeMs} ms is not before ${this.#nowMs} ms`);
     assert((this.#next()?.timeMs ?? timeMs) >= timeMs, "no event is skipped");

@@ -1,11 +1,13 @@
 /**
- * A splitter of a stream of bytes into Cap'n Proto frames, for faults that hit whole messages.
+ * Splits a byte stream into Cap'n Proto frames, so that faults can be applied to whole messages.
  *
- * Model: a frame of the standard stream encoding starts with the count of its segments less one and
- * the size of each segment in 8-byte words, all little-endian 32-bit numbers, padded to a whole
- * word; the segments follow. A stream that does not look like this (HTTP, TLS, rubbish) is passed
- * on as it is, and so is a large frame that is written bit by bit: whoever writes it may wait for
- * an answer to what is there.
+ * In the standard stream encoding, a frame starts with a segment table: the number of segments
+ * minus one, and the size of each segment in 8-byte words. These are little-endian 32-bit integers,
+ * and the table is padded to a whole word. The segments follow the table.
+ *
+ * A stream in any other format (HTTP, TLS, garbage) is passed through unchanged. A large frame that
+ * is written in several parts is also passed through, because the writer may wait for a response
+ * before it writes the rest.
  *
  * @module
  */
@@ -15,32 +17,37 @@ import { FRAME_BYTES_MAX } from "../../../base/limits.ts";
 
 const NOTHING = new Uint8Array(0);
 
-/** More segments than this are no frame of ours. */
+/** A header with more segments than this is not a frame of our protocol. */
 const SEGMENTS_MAX = 512;
 
-/** So much of a frame that is not whole goes on its way. */
+/**
+ * After this many bytes of an incomplete frame are buffered, the frame is passed through instead.
+ */
 const HELD_BYTES_MAX = 16 * 1024;
 
-/** What goes on: a frame, or bytes that are none. */
+/** One output of the splitter: a complete frame, or raw bytes that are passed through. */
 export interface Passage {
   readonly bytes: Uint8Array;
   readonly isFrame: boolean;
 }
 
-/** Cuts one direction of one connection. */
+/** Splits the bytes of one direction of one connection into frames. */
 export class FrameSplitter {
   #pending: Uint8Array = NOTHING;
-  /** The stream turned out not to consist of frames. */
+  /** True after the stream turned out not to consist of frames. */
   #broken = false;
-  /** What is still to come of a frame whose beginning was passed on. */
+  /** The number of bytes still expected for a large frame that is being passed through. */
   #passingBytes = 0;
 
-  /** Bytes that wait for the rest of their frame. */
+  /** The number of buffered bytes of an incomplete frame. */
   get pendingBytes(): number {
     return this.#pending.length;
   }
 
-  /** Takes the next bytes and returns the frames that are whole now, and what passes as it is. */
+  /**
+   * Consumes the next bytes of the stream. Returns the frames that they complete and the bytes to
+   * pass through, in stream order.
+   */
   push(bytes: Uint8Array): Passage[] {
     if (this.#broken) return [{ bytes, isFrame: false }];
     const joined = this.#join(bytes);
@@ -77,13 +84,19 @@ export class FrameSplitter {
     return passages;
   }
 
-  /** What waits, and then `bytes`: as they are where nothing waits, which is nearly always. */
+  /**
+   * Returns the buffered bytes followed by `bytes`. Avoids a copy in the common case that the
+   * buffer is empty.
+   */
   #join(bytes: Uint8Array): Uint8Array {
     return this.#pending.length === 0 ? bytes : joinBytes([this.#pending, bytes]);
   }
 }
 
-/** The length of the frame at `position`, as far as its table is there. */
+/**
+ * Returns the length of the frame at `position`. Returns "short" if its segment table is
+ * incomplete, and "broken" if the bytes are not a valid frame.
+ */
 function frameBytes(bytes: Uint8Array, position: number): number | "short" | "broken" {
   const available = bytes.length - position;
   if (available < 4) return "short";

@@ -1,5 +1,5 @@
 /**
- * The latencies of a simulated world.
+ * Latency distributions for the simulated network and disks.
  *
  * @module
  */
@@ -10,30 +10,31 @@ import type { Prng } from "../prng.ts";
 export const STEPS_PER_MS = 1024;
 
 /**
- * A distribution of waits.
+ * A distribution of delays. As on a real network or disk, most delays are short and a few are much
+ * longer.
  *
- * Model: most waits are near the typical one and a few are far longer, as on a real network or
- * disk. A draw is uniform below `typicalMs` and, with `tailChance`, uniform up to `tailMs`: enough
- * to find races, and free of the logarithm of an exponential distribution, which engines round
- * differently. All times are multiples of 1/1024 ms, so that their sums are exact.
+ * A delay is uniform between `minMs` and `typicalMs`. With probability `tailChance`, it is instead
+ * uniform between `typicalMs` and `tailMs`. This is enough to expose races. An exponential
+ * distribution would need a logarithm, which JavaScript engines round differently. All delays are
+ * multiples of 1/1024 ms, so that their sums are exact.
  */
 export interface Latency {
-  /** The shortest wait. */
+  /** The minimum delay, in milliseconds. */
   readonly minMs: number;
-  /** Most waits are shorter than this. */
+  /** The upper bound for most delays, in milliseconds. */
   readonly typicalMs: number;
-  /** How often a wait is longer, from 0 to 1. */
+  /** The probability that a delay exceeds `typicalMs`, from 0 to 1. */
   readonly tailChance: number;
-  /** No wait is longer. */
+  /** The maximum delay, in milliseconds. */
   readonly tailMs: number;
 }
 
-/** Rounds a time up to a whole step. */
+/** Rounds a time up to a multiple of the virtual time resolution (see `STEPS_PER_MS`). */
 export function wholeSteps(timeMs: number): number {
   return Math.ceil(timeMs * STEPS_PER_MS) / STEPS_PER_MS;
 }
 
-/** Draws one wait in milliseconds. */
+/** Returns a random delay from the distribution, in milliseconds. */
 export function drawLatencyMs(prng: Prng, latency: Latency): number {
   assert(latency.minMs >= 0, () => `minMs ${latency.minMs} is not negative`);
   assert(latency.minMs <= latency.typicalMs, "minMs is at most typicalMs");

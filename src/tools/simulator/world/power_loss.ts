@@ -1,45 +1,48 @@
 /**
- * The effect of a power loss on names and contents that were not synced.
+ * Decides which unsynced directory entries and file contents survive a simulated power loss.
  *
  * @module
  */
 import type { Prng } from "../prng.ts";
 
-/** What a disk writes at once, or not at all. */
+/** The unit that a disk writes atomically. */
 export const SECTOR_BYTES = 512;
 
-/** Decides for one loss of power. */
+/** Decides which unsynced changes survive one power loss. */
 export interface PowerLoss {
   /**
-   * Answers for each of `count` changes of names, oldest first, whether it is kept. One that builds
-   * upon a lost one is lost in any case.
+   * Returns a function that is called for each of the `count` unsynced directory changes, oldest
+   * first. That function returns true if the change survives. A change that depends on a lost
+   * change is always lost.
    */
   names(count: number): () => boolean;
-  /** Decides for the next file that is still there. */
+  /** Returns the decisions for the next file whose directory entry survived. */
   file(): FileLoss;
 }
 
-/** Decides for one file. */
+/** Decides which unsynced changes of one file survive a power loss. */
 export interface FileLoss {
   /**
-   * Whether a sector is kept as it was changed. Asked for each sector of each page that has a
-   * change, oldest change first; `isChanged` says whether there is something to keep.
+   * True if the new content of a sector survives. Called for every sector of every modified page,
+   * oldest change first. `isChanged` is true if the sector differs from its content on disk.
    */
   keepsSector(isChanged: boolean): boolean;
-  /** The size; `sizes` are the durable one and those that it was given since. */
+  /**
+   * Returns the file size after the power loss. `sizes` holds the durable size, followed by the
+   * unsynced sizes that the file has had since.
+   */
   size(sizes: readonly number[]): number;
 }
 
-/** Leaves it to chance. */
+/** A power loss in which the surviving changes are chosen at random. */
 export class RandomPowerLoss implements PowerLoss {
   readonly #prng: Prng;
 
-  /** Draws from `prng`. */
   constructor(prng: Prng) {
     this.#prng = prng;
   }
 
-  /** The first few changes, as a journal does, or any of them. */
+  /** Keeps either a prefix of the changes, as a journaling file system does, or a random subset. */
   names(count: number): () => boolean {
     const prng = this.#prng;
     const journal = prng.chance(0.5);
@@ -47,7 +50,7 @@ export class RandomPowerLoss implements PowerLoss {
     return () => journal ? journalEnds-- > 0 : prng.chance(0.5);
   }
 
-  /** Each file has its own luck. */
+  /** Each file gets its own probability that a sector survives. */
   file(): FileLoss {
     const prng = this.#prng;
     const keepChance = prng.pick([0, 0.125, 0.5, 0.875, 1]);

@@ -1,11 +1,12 @@
 /**
- * The clocks of one simulated machine.
+ * The clocks of one simulated host.
  *
- * Model: a machine has a monotonic clock that starts anywhere and runs a little fast or slow
- * (`rate`), and a clock of the day that is wrong by an offset and may be set at any time, also
- * backwards. Timers run on the monotonic clock; a loop that is busy, or a kernel that groups
- * timers, fires them late but never early (`latenessMs`). A paused process finds, when it goes on,
- * that its clocks went on without it.
+ * The monotonic clock starts at an arbitrary value and can run slightly fast or slow (`rate`). The
+ * wall clock has an offset from the true time, and can jump forward or backward at any time.
+ *
+ * Timers use the monotonic clock. They can fire late (`latenessMs`), as with a busy event loop or
+ * timer coalescing in the kernel, but they never fire early. Both clocks keep running while a
+ * process is paused.
  *
  * @module
  */
@@ -17,13 +18,16 @@ import { STEPS_PER_MS } from "./latency.ts";
 import type { SimulatedProcess } from "./simulated_process.ts";
 import type { SimulatedScheduler } from "./simulated_scheduler.ts";
 
-/** The time of the day at which simulations start: 2026-01-01T00:00:00Z. */
+/** The wall clock time at which simulations start: 2026-01-01T00:00:00Z. */
 const WALL_START_MS = 1767225600000;
 
-/** How long one turn of a busy loop takes at most. */
+/** The maximum duration of one iteration of a busy event loop. */
 const BUSY_TURN_MS_MAX = 10;
 
-/** How a machine's clocks are wrong. It outlives the processes of the machine. */
+/**
+ * The drift, offset and timer delay of a host's clocks. These settings persist across process
+ * restarts.
+ */
 export class ClockSettings {
   readonly #scheduler: SimulatedScheduler;
   #rate = 1;
@@ -32,12 +36,12 @@ export class ClockSettings {
   #baseVirtualMs: number;
   #wallOffsetMs = 0;
   /**
-   * Timers fire up to so much late, at random: the loop is busy. So what is deferred waits as well,
-   * for {@linkcode BUSY_TURN_MS_MAX} at most.
+   * The maximum random delay added to each timer, in milliseconds. It simulates a busy event loop,
+   * so deferred callbacks are delayed too, by at most {@linkcode BUSY_TURN_MS_MAX}.
    */
   latenessMs = 0;
 
-  /** Creates clocks whose monotonic one shows `originMs` now. */
+  /** Creates the clocks of a host. The monotonic clock starts at `originMs`. */
   constructor(scheduler: SimulatedScheduler, originMs: number) {
     assert(originMs >= 0, () => `originMs ${originMs} is not negative`);
     this.#scheduler = scheduler;
@@ -45,32 +49,38 @@ export class ClockSettings {
     this.#baseVirtualMs = scheduler.nowMs;
   }
 
-  /** Milliseconds that the monotonic clock counts in one of virtual time. */
+  /** The speed of the monotonic clock relative to virtual time. 1 means no drift. */
   get rate(): number {
     return this.#rate;
   }
 
-  /** The slowest of its rates so far: no stretch of time looks shorter to it. */
+  /**
+   * The lowest `rate` so far. The clock has measured every interval as at least its true length
+   * times this rate.
+   */
   get slowestRate(): number {
     return this.#slowestRate;
   }
 
-  /** What the monotonic clock shows. */
+  /** The current value of the monotonic clock, in milliseconds. */
   get nowMs(): number {
     return this.#baseMs + (this.#scheduler.nowMs - this.#baseVirtualMs) * this.#rate;
   }
 
-  /** The time of the world, which no process knows. */
+  /**
+   * The true virtual time of the simulation, in milliseconds. Simulated processes cannot observe
+   * it.
+   */
   get virtualMs(): number {
     return this.#scheduler.nowMs;
   }
 
-  /** What the clock of the day shows. */
+  /** The current value of the wall clock, in milliseconds since the Unix epoch. */
   get wallMs(): number {
     return WALL_START_MS + this.#scheduler.nowMs + this.#wallOffsetMs;
   }
 
-  /** Lets the monotonic clock run at another rate from now on; it never jumps. */
+  /** Changes the speed of the monotonic clock from now on. The clock's value does not jump. */
   setRate(rate: number): void {
     assert(rate > 0, () => `rate ${rate} is positive`);
     this.#baseMs = this.nowMs;
@@ -79,33 +89,32 @@ export class ClockSettings {
     this.#slowestRate = Math.min(this.#slowestRate, rate);
   }
 
-  /** Sets the clock of the day forward or, with a negative number, back. */
+  /** Moves the wall clock forward by `byMs`, or backward if `byMs` is negative. */
   stepWall(byMs: number): void {
     assert(Number.isFinite(byMs), () => `byMs ${byMs} is finite`);
     this.#wallOffsetMs += byMs;
   }
 }
 
-/** What a timer of {@linkcode SimulatedClock} is. */
 interface SimulatedTimer {
   event: ScheduledEvent;
 }
 
-/** What {@linkcode SimulatedClock} is made of. */
+/** Options for {@linkcode SimulatedClock}. */
 export interface SimulatedClockOptions {
   readonly process: SimulatedProcess;
   readonly settings: ClockSettings;
   readonly prng: Prng;
 }
 
-/** The clock as one process sees it. */
+/** The clock and timers of one simulated process. */
 export class SimulatedClock implements Clock {
   readonly #process: SimulatedProcess;
   readonly #settings: ClockSettings;
   readonly #prng: Prng;
-  /** When a deferred callback ran last, on the machine's clock. */
+  /** The time at which the last deferred callback ran, on the host's monotonic clock. */
   #deferredMs = -1;
-  /** When the one runs that was deferred last, in virtual time. */
+  /** The virtual time at which the most recently deferred callback is due. */
   #deferredToMs = 0;
 
   /** Creates the clock of a process. */
@@ -115,17 +124,17 @@ export class SimulatedClock implements Clock {
     this.#prng = options.prng;
   }
 
-  /** Monotonic milliseconds of this machine. */
+  /** Returns the host's monotonic time, in milliseconds. */
   nowMs(): number {
     return this.#settings.nowMs;
   }
 
-  /** The time of the day as this machine believes. */
+  /** Returns the host's wall clock time, in milliseconds since the Unix epoch. */
   wallMs(): number {
     return Math.floor(this.#settings.wallMs);
   }
 
-  /** Calls `callback` once, no earlier than `delayMs` of this machine's time from now. */
+  /** Calls `callback` once, after at least `delayMs` on the host's monotonic clock. */
   setTimer(callback: () => void, delayMs: number): TimerHandle {
     assert(!Number.isNaN(delayMs), "delayMs is a number");
     const dueMs = this.nowMs() + Math.max(0, delayMs);
@@ -135,14 +144,15 @@ export class SimulatedClock implements Clock {
     return timer;
   }
 
-  /** Cancels a timer; a timer that has fired is ignored. */
+  /** Cancels a timer. Does nothing if the timer has already fired. */
   clearTimer(timer: TimerHandle): void {
     this.#process.cancel((timer as SimulatedTimer).event);
   }
 
   /**
-   * Calls `callback` after the events that are ready now. There is one such turn in an instant:
-   * what a deferred callback defers comes a step of time later, as a turn of a real loop does.
+   * Calls `callback` after the events that are currently ready. If a deferred callback defers
+   * another callback, that callback runs at least one step of virtual time later, like the next
+   * iteration of a real event loop.
    */
   defer(callback: () => void): void {
     const sameTurn = this.#deferredMs === this.nowMs();
@@ -150,7 +160,7 @@ export class SimulatedClock implements Clock {
     const turnMs = busyMs === 0 ? 0 : busyMs * this.#prng.fraction();
     const { virtualMs } = this.#settings;
     const dueMs = virtualMs + turnMs + (sameTurn ? 1 / STEPS_PER_MS : 0);
-    // What was deferred earlier comes first, however late.
+    // Deferred callbacks must run in FIFO order, even if an earlier one drew a longer delay.
     this.#deferredToMs = Math.max(this.#deferredToMs, dueMs);
     this.#process.schedule(() => {
       this.#deferredMs = this.nowMs();
@@ -163,7 +173,8 @@ export class SimulatedClock implements Clock {
   ): void {
     const delayMs = (due.dueMs - this.nowMs()) / this.#settings.rate + due.latenessMs;
     due.timer.event = this.#process.schedule(() => {
-      // The rate may have changed since, or the division was rounded: wait for the rest.
+      // The event can be early because of a rate change or a rounding error. If so, wait for the
+      // remaining time.
       if (this.nowMs() < due.dueMs) this.#arm({ ...due, latenessMs: 1 / STEPS_PER_MS });
       else due.callback();
     }, delayMs);

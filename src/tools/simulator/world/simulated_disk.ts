@@ -1,16 +1,21 @@
 /**
- * One simulated disk. It outlives the processes that use it.
+ * A simulated disk. Its contents persist across process restarts.
  *
- * Model: what a process writes is in the page cache at once, for everybody. It is on the disk after
- * a sync of that file (its content) and of the directories on its way (its name). Reads, syncs and
- * changes of names take time and are done by a pool of threads: calls that do not wait for one
- * another overtake one another. A disk may stall, fill up, refuse to read or to sync, and rot.
+ * A write goes to the page cache and is immediately visible to every reader. File contents are
+ * durable after the file is synced. A file's name is durable after the directories on its path are
+ * synced. Reads, syncs and directory operations take time, and concurrent calls can complete in any
+ * order, as with a thread pool. The disk can stall, fill up, fail reads, writes and syncs, and
+ * corrupt stored data.
  *
- * Crash cases: the death of a process (`kill`) loses nothing that was written; calls that had not
- * been carried out are not carried out. A loss of power loses what was not synced, in part
- * (power_loss.ts), and releases every lock. `onCall` is asked at each call and may end the machine
- * before or after its effect, so that a test can try every point. A call that crashes its process
- * never returns: its promise stays open, and `write`, which has none, throws.
+ * Crashes:
+ *
+ * - If a process is killed (`kill`), no written data is lost. Its pending calls are dropped, except
+ *   for file syncs, which the kernel completes.
+ * - A power loss discards some of the unsynced data (see power_loss.ts) and releases every lock.
+ * - The `onCall` hook runs for each call. It can cut the power before or after the call takes
+ *   effect, so a test can try every crash point.
+ * - A call that crashes its process never completes: its promise stays pending. `write` is
+ *   synchronous, so it throws instead.
  *
  * @module
  */
@@ -30,17 +35,17 @@ import { SimulatedNamespace } from "./simulated_namespace.ts";
 import { SimulatedCrashError, type SimulatedProcess } from "./simulated_process.ts";
 import type { SimulatedScheduler } from "./simulated_scheduler.ts";
 
-/** A kernel takes what is written a page at a time. */
+/** The kernel copies written data one page at a time. */
 const PAGE_BYTES = 4096;
 
-/** What {@linkcode SimulatedDisk} is made of. */
+/** Options for {@linkcode SimulatedDisk}. */
 export interface SimulatedDiskOptions {
   readonly scheduler: SimulatedScheduler;
   readonly prng: Prng;
   readonly faults?: Partial<DiskFaults>;
 }
 
-/** A call that is answered by a promise. */
+/** An asynchronous disk call. `effect` runs after the latency has passed. */
 interface Request<Result> {
   readonly owner: SimulatedProcess;
   readonly kind: DiskCallKind;
@@ -49,16 +54,15 @@ interface Request<Result> {
   readonly effect: () => Result;
 }
 
-/** An open file, with the process that has opened it. */
 interface OpenFile {
   readonly owner: SimulatedProcess;
   readonly inode: SimulatedInode;
   readonly path: string;
 }
 
-/** A disk with its page cache. */
+/** A simulated disk with its page cache. */
 export class SimulatedDisk {
-  /** How the disk behaves; may be changed at any time. */
+  /** The latencies and fault settings of the disk. You can change them at any time. */
   readonly faults: DiskFaults;
   readonly #scheduler: SimulatedScheduler;
   readonly #prng: Prng;
@@ -76,17 +80,20 @@ export class SimulatedDisk {
     this.#names = new SimulatedNamespace(options.prng);
   }
 
-  /** How many calls were made to this disk: the crash points are numbered by it. */
+  /** The number of calls made to this disk so far. Crash points are identified by this counter. */
   get callCount(): number {
     return this.#callCount;
   }
 
-  /** How many bytes the files have. */
+  /** The total size of all files, in bytes. */
   get usedBytes(): number {
     return this.#names.usedBytes();
   }
 
-  /** Gives the disk to a process, whose files and locks end with it. */
+  /**
+   * Returns the file system through which a process uses this disk. The process's open files and
+   * locks are released when it crashes.
+   */
   mount(owner: SimulatedProcess): FileSystem {
     owner.onCrash((kind) => {
       for (const [path, holder] of this.#locks) {
@@ -97,7 +104,9 @@ export class SimulatedDisk {
     return this.#fileSystem(owner);
   }
 
-  /** Answers no sync and no read until `durationMs` have passed. */
+  /**
+   * Delays all syncs and reads that start during the next `durationMs` until that time has passed.
+   */
   stall(durationMs: number): void {
     assert(durationMs >= 0, () => `durationMs ${durationMs} is not negative`);
     this.#stalledUntilMs = Math.max(this.#stalledUntilMs, this.#scheduler.nowMs + durationMs);
@@ -108,24 +117,31 @@ export class SimulatedDisk {
     this.#failNextSync = true;
   }
 
-  /** Flips bits in a file at rest; `mask` says which bits of the byte. */
+  /**
+   * Simulates bit rot: flips the bits that are set in `mask`, in the byte at `offset` of a file.
+   */
   corrupt(rot: { path: string; offset: number; mask: number }): void {
     const inode = this.#names.file(rot.path);
     assert(inode !== null, () => `file "${rot.path}" exists`);
     inode.corrupt(rot.offset, rot.mask);
   }
 
-  /** The content of a file as a process would read it, or null where there is none. */
+  /**
+   * Returns the content of a file as a process would read it, or null if the file does not exist.
+   */
   content(path: string): Uint8Array | null {
     return this.#names.content(path);
   }
 
-  /** Replaces the content with a copy of another disk. No process may use this disk yet. */
+  /**
+   * Replaces the contents of this disk with a copy of another disk. Call it before any process uses
+   * this disk.
+   */
   copyFrom(other: SimulatedDisk): void {
     this.#names = other.#names.fork();
   }
 
-  /** The names in a directory. */
+  /** Returns the names of the entries in a directory. */
   list(path: string): string[] {
     return this.#names.list(path);
   }
@@ -190,7 +206,7 @@ export class SimulatedDisk {
           return true;
         }),
       forget: () => {},
-      // Neither a call that may fail nor one that takes time: a test counts on both.
+      // This check bypasses `#request`, because tests rely on it never failing and taking no time.
       isInPlace: async () => this.#names.leadsTo(path, inode),
       close: () =>
         request("close", () => {
@@ -208,7 +224,7 @@ export class SimulatedDisk {
     let end = start;
     for (const part of parts) end += part.length;
     const failure = this.#writeFailure(path, end - inode.sizeBytes);
-    // A write that fails may have written some of its bytes: a kernel goes on page by page.
+    // A failed write can be partial, because the kernel copies the data one page at a time.
     const limit = failure === null ? end : this.#shortEnd(start, end);
     let position = start;
     for (const part of parts) {
@@ -261,8 +277,8 @@ export class SimulatedDisk {
       failure = new FileError("EIO", path, `Cannot sync "${path}": input or output error`);
       this.#failNextSync = false;
     }
-    // The kernel goes on with a sync whose process has died. After a loss of power the batch is
-    // unknown to the file, and completing it does nothing.
+    // The kernel completes a sync even if the process has died. After a power loss, the inode has
+    // already discarded the batch, so completing it has no effect.
     this.#scheduler.schedule(() => {
       if (failure === null) inode.completeSync(batch);
       else inode.failSync(batch);
@@ -314,7 +330,10 @@ export class SimulatedDisk {
     return { release: () => this.#request({ owner, kind: "unlock", path, latency, effect }) };
   }
 
-  /** Counts a call and asks what becomes of it; a crash before it has happened on return. */
+  /**
+   * Counts a call and returns the verdict of the `onCall` hook. For "crash-before", it crashes the
+   * process before returning.
+   */
   #enter(call: { owner: SimulatedProcess; kind: DiskCallKind; path: string }): DiskVerdict {
     this.#callCount++;
     const { kind, path } = call;
@@ -352,7 +371,7 @@ export class SimulatedDisk {
   }
 }
 
-/** The calls that a program makes to its files; each is a place where it may crash. */
+/** The kinds of file system calls. Each call is a possible crash point. */
 export type DiskCallKind =
   | "open"
   | "readDirectory"
@@ -371,42 +390,51 @@ export type DiskCallKind =
   | "reserve"
   | "close";
 
-/** One call to a file or a directory. */
+/** One file system call, as passed to the `onCall` hook. */
 export interface DiskCall {
-  /** What is asked of the disk. */
+  /** The kind of operation. */
   readonly kind: DiskCallKind;
-  /** The file or directory. */
+  /** The path of the file or directory. */
   readonly path: string;
-  /** Counts the calls to this disk from 1. */
+  /** The sequence number of the call on this disk, starting at 1. */
   readonly number: number;
 }
 
-/** What becomes of a call: done, a loss of power before or after its effect, or an error. */
+/**
+ * The outcome of a disk call: success, a power loss before or after the call takes effect, or an
+ * error to fail the call with.
+ */
 export type DiskVerdict = "ok" | "crash-before" | "crash-after" | Error;
 
-/** The manners of a disk. The fields may be changed in the middle of a run. */
+/** The latencies and fault settings of a disk. You can change the fields during a run. */
 export interface DiskFaults {
   /** How long a sync takes. */
   syncLatency: Latency;
   /** How long a read takes. */
   readLatency: Latency;
-  /** How long every other call takes that is not synchronous. */
+  /** How long all other asynchronous calls take. */
   metadataLatency: Latency;
-  /** How often a write is followed by the kernel writing something back before any sync. */
+  /**
+   * The probability that the kernel writes some dirty sectors to disk after a write, without a
+   * sync.
+   */
   writeBackChance: number;
-  /** How often a sync fails with `EIO`. */
+  /** The probability that a file sync fails with `EIO`. */
   syncErrorChance: number;
-  /** How often a read fails with `EIO`. */
+  /** The probability that a read fails with `EIO`. */
   readErrorChance: number;
-  /** How often a write fails with `EIO`, with some of its bytes written. */
+  /** The probability that a write fails with `EIO`. Some of its bytes may still be written. */
   writeErrorChance: number;
-  /** How many bytes all files together may have; a write beyond it fails with `ENOSPC`. */
+  /**
+   * The limit for the total size of all files, in bytes. A write that exceeds it fails with
+   * `ENOSPC`.
+   */
   capacityBytes: number;
-  /** Asked at each call; null says ok. */
+  /** A hook that decides the outcome of each call. Null lets every call proceed. */
   onCall: ((call: DiskCall) => DiskVerdict) | null;
 }
 
-/** A quick and faithful disk: what it does wrong is switched on by the test. */
+/** Returns the settings of a fast disk without faults. Tests enable the faults that they need. */
 export function calmDisk(): DiskFaults {
   return {
     syncLatency: { minMs: 0.125, typicalMs: 0.5, tailChance: 0.01, tailMs: 20 },

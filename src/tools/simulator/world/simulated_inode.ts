@@ -1,17 +1,22 @@
 /**
- * The content of one simulated file, as the page cache shows it and as the disk holds it.
+ * The content of one simulated file, both in the page cache and on disk.
  *
- * Model: a write changes pages in memory; the kernel writes sectors of 512 bytes back whenever it
- * likes, in any order, and a sync makes it write all that was changed before the call. So after a
- * loss of power a sector that was not synced is old or new, each on its own (a torn write), and
- * where a sector was changed several times, anything between; the size is old, new or between. A
- * sector itself is never torn. After a failed sync the kernel takes the pages for clean, as on
- * ext4: the change is never written, and it is gone from memory at once or only after a restart.
+ * A write modifies pages in memory. The kernel writes 512-byte sectors back to disk at any time and
+ * in any order. A sync writes all changes that were made before the sync was called.
  *
- * Pages of zeros that were never anything else take no memory, so that zero-filling a segment is
- * free. A page is copied when it is changed for the first time after a sync: memory and disk share
- * what is equal. The pages that a sync replaces, and those of a file that is gone, are used again:
- * fresh memory costs several times as much.
+ * After a power loss, each unsynced sector independently has its old or its new content (a torn
+ * write). A sector that was changed several times can also have an intermediate version. A single
+ * sector is never torn. The file size is the old size, the new size, or a size in between.
+ *
+ * After a failed sync, the kernel marks the pages as clean, as ext4 does. The changes are never
+ * written. They disappear from memory either immediately or at the next reboot.
+ *
+ * Three optimizations keep the simulation fast:
+ *
+ * - Pages that have only ever held zeros are not allocated, so zero-filling a log segment is free.
+ * - The cache and the disk share identical pages. A page is copied on its first write after a sync.
+ * - Pages that a sync replaces, and the pages of deleted files, are reused. Allocating new memory
+ *   is several times slower.
  *
  * @module
  */
@@ -25,22 +30,27 @@ const SECTORS_PER_PAGE = PAGE_BYTES / SECTOR_BYTES;
 const ALL_SECTORS = (1 << SECTORS_PER_PAGE) - 1;
 const ZERO_PAGE_CHECKSUM = crc32(new Uint8Array(PAGE_BYTES));
 
-/** A page that is all zero is absent. */
+/** Page contents by page number. A missing page contains only zeros. */
 type Pages = Map<number, Uint8Array>;
 
-/** The changed sectors of a page, and its new content. Null stands for a page of zeros. */
+/**
+ * A bit mask of the changed sectors of a page, and the new page content. Null means a page of
+ * zeros.
+ */
 interface PageChange {
   readonly mask: number;
   readonly bytes: Uint8Array | null;
 }
 
-/** What one sync covers: the pages as they were when it was called. */
+/**
+ * The data that one sync makes durable: the dirty pages and the file size at the time of the call.
+ */
 export interface SyncBatch {
   readonly pages: ReadonlyMap<number, PageChange>;
   readonly sizeBytes: number;
 }
 
-/** One file, with or without a name. */
+/** The content of one file. It can exist without a directory entry. */
 export class SimulatedInode {
   readonly #prng: Prng;
   #visible: Pages = new Map();
@@ -48,32 +58,42 @@ export class SimulatedInode {
   #sizeBytes = 0;
   #durableSizeBytes = 0;
   /**
-   * The changed sectors of each page since the last sync was called, as a mask.
-   * Invariant: a visible page in here is shared with nobody and may be changed in place.
+   * For each page, a bit mask of the sectors that changed since the last sync started. Invariant:
+   * the cached buffer of a page in this map is not shared, so it can be modified in place.
    */
   #dirty = new Map<number, number>();
-  /** Syncs that are under way, oldest first. */
+  /** The syncs in progress, oldest first. */
   #batches: SyncBatch[] = [];
-  /** Pages that differ from the disk and are taken for clean: the marks of a failed sync. */
+  /** Pages that a failed sync marked as clean, although they differ from the disk. */
   readonly #forsaken = new Set<number>();
-  /** Whether another file has the same pages: then none of them is used again. */
+  /**
+   * True if this file shares page buffers with a copy made by `fork`. Its buffers must then never
+   * be reused.
+   */
   #isForked = false;
   readonly #sparePages: Uint8Array[];
-  /** How often it was opened and not closed; a process that has died closes nothing. */
+  /**
+   * The number of open handles. A crashed process does not close its handles, so they stay counted.
+   */
   openCount = 0;
 
-  /** Creates an empty file; those of one disk share their spare pages. */
+  /**
+   * Creates an empty file. All files of one disk share the pool `sparePages` of reusable buffers.
+   */
   constructor(prng: Prng, sparePages: Uint8Array[] = []) {
     this.#prng = prng;
     this.#sparePages = sparePages;
   }
 
-  /** The size as everybody sees it. */
+  /** The size that readers see, including unsynced changes. */
   get sizeBytes(): number {
     return this.#sizeBytes;
   }
 
-  /** How many pages take memory: zeros do not. */
+  /**
+   * The number of allocated pages in the cache. Pages that have only ever held zeros are not
+   * counted.
+   */
   get pageCount(): number {
     return this.#visible.size;
   }
@@ -98,7 +118,7 @@ export class SimulatedInode {
     if (end > this.#sizeBytes) this.#sizeBytes = end;
   }
 
-  /** Reads into `target` and returns the count of bytes. */
+  /** Reads into `target` and returns the number of bytes read. */
   read(target: Uint8Array, position: number): number {
     assert(position >= 0, () => `position ${position} is not negative`);
     const end = Math.min(position + target.length, this.#sizeBytes);
@@ -117,7 +137,7 @@ export class SimulatedInode {
     return Math.max(0, end - position);
   }
 
-  /** Cuts or extends with zeros. */
+  /** Shrinks the file, or extends it with zeros. */
   truncate(sizeBytes: number): void {
     assert(sizeBytes >= 0, () => `sizeBytes ${sizeBytes} is not negative`);
     if (sizeBytes < this.#sizeBytes) {
@@ -135,7 +155,7 @@ export class SimulatedInode {
     this.#sizeBytes = sizeBytes;
   }
 
-  /** Starts a sync of what was written so far. */
+  /** Starts a sync of all data written so far. Pass the result to `completeSync` or `failSync`. */
   beginSync(): SyncBatch {
     const batch: SyncBatch = { pages: this.#dirtyPages(), sizeBytes: this.#sizeBytes };
     this.#dirty = new Map();
@@ -143,7 +163,7 @@ export class SimulatedInode {
     return batch;
   }
 
-  /** The disk has written a batch, and those before it. */
+  /** Makes `batch` and all earlier batches durable. */
   completeSync(batch: SyncBatch): void {
     for (const done of this.#takeBatches(batch)) {
       for (const [page, change] of done.pages) {
@@ -157,7 +177,9 @@ export class SimulatedInode {
     assert(!this.#batches.includes(batch), "a batch is completed once");
   }
 
-  /** The disk could not write a batch: its changes are taken for clean and never written. */
+  /**
+   * Simulates a failed sync. The changes of `batch` are marked as clean and never reach the disk.
+   */
   failSync(batch: SyncBatch): void {
     const fromMemory = this.#prng.chance(0.5);
     for (const failed of this.#takeBatches(batch)) {
@@ -168,12 +190,15 @@ export class SimulatedInode {
         if (!fromMemory || clean === 0 || page * PAGE_BYTES >= this.#sizeBytes) continue;
         mergePage(this.#visible, page, { mask: clean, bytes: this.#durable.get(page) ?? null });
       }
-      // The size is metadata: the journal writes it all the same.
+      // The size is metadata, so the journal persists it even though the data write failed.
       this.#durableSizeBytes = failed.sizeBytes;
     }
   }
 
-  /** The kernel writes some changed sectors back on its own account. */
+  /**
+   * Simulates background writeback by the kernel: writes a random subset of the dirty sectors to
+   * disk.
+   */
   writeBack(): void {
     for (const [page, mask] of this.#dirty) {
       const chosen = mask & this.#prng.uint32() & ALL_SECTORS;
@@ -185,7 +210,7 @@ export class SimulatedInode {
     }
   }
 
-  /** The machine lost power: what was not synced is kept or lost, sector by sector. */
+  /** Simulates a power loss. `loss` decides for each unsynced sector whether it survives. */
   losePower(loss: FileLoss = new RandomPowerLoss(this.#prng).file()): void {
     const last = this.beginSync();
     const sizes = [this.#durableSizeBytes];
@@ -208,7 +233,10 @@ export class SimulatedInode {
     this.#settleSize(loss.size(sizes));
   }
 
-  /** No name leads to it any more, not even after a loss of power. */
+  /**
+   * Called after the removal of the file is durable. Returns its pages to the pool, unless they may
+   * still be in use.
+   */
   removed(): void {
     if (this.openCount > 0 || this.#isForked || this.#batches.length > 0) return;
     for (const bytes of this.#visible.values()) this.#sparePages.push(bytes);
@@ -216,7 +244,7 @@ export class SimulatedInode {
     this.#durable.clear();
   }
 
-  /** A copy that goes its own way. */
+  /** Returns an independent copy of the file. */
   fork(prng: Prng): SimulatedInode {
     const copy = new SimulatedInode(prng);
     this.#isForked = copy.#isForked = true;
@@ -234,14 +262,18 @@ export class SimulatedInode {
     return copy;
   }
 
-  /** A text that is equal for two files that behave alike from now on. */
+  /**
+   * Returns a fingerprint of the file's state. Two files with the same fingerprint behave
+   * identically from now on.
+   */
   describe(): string {
     const last = { pages: this.#dirtyPages(), sizeBytes: this.#sizeBytes };
     const pending = new Set<number>();
     const batches = [...this.#batches, last].map(({ pages, sizeBytes }) => {
       const changes = [];
       for (const [page, change] of pages) {
-        // What is written as it was changes nothing, unless something else is under way there.
+        // Skip a write that matches the content on disk, unless an earlier change to this page is
+        // still pending.
         const durable = this.#durable.get(page) ?? null;
         if (!pending.has(page) && changedSectors(durable, change) === 0) continue;
         pending.add(page);
@@ -259,7 +291,7 @@ export class SimulatedInode {
     ].join(" ");
   }
 
-  /** Flips bits of a byte at rest, on the disk and in memory. */
+  /** Simulates bit rot: flips the `mask` bits of one byte, both on disk and in the page cache. */
   corrupt(position: number, mask: number): void {
     assert(
       position < this.#sizeBytes,
@@ -309,7 +341,10 @@ export class SimulatedInode {
     return copy;
   }
 
-  /** What the disk held of a page that was changed is nobody else's: memory has a copy. */
+  /**
+   * Replaces a page on disk. The old buffer can be reused, because the cache made its own copy when
+   * the page was modified.
+   */
   #replaceDurable(page: number, bytes: Uint8Array | null): void {
     const old = this.#durable.get(page);
     if (old !== undefined && !this.#isForked) this.#sparePages.push(old);
@@ -317,12 +352,15 @@ export class SimulatedInode {
     else this.#durable.set(page, bytes);
   }
 
-  /** Takes out the batches up to and with `batch`; none if a crash has taken them. */
+  /**
+   * Removes and returns all batches up to and including `batch`. Returns an empty list if a power
+   * loss has already discarded `batch`.
+   */
   #takeBatches(batch: SyncBatch): SyncBatch[] {
     return this.#batches.splice(0, this.#batches.indexOf(batch) + 1);
   }
 
-  /** Makes `sizeBytes` the size everywhere; nothing is left beyond it. */
+  /** Sets the size both in the cache and on disk, and discards all data beyond it. */
   #settleSize(sizeBytes: number): void {
     this.#sizeBytes = Infinity;
     this.truncate(sizeBytes);
@@ -332,7 +370,9 @@ export class SimulatedInode {
   }
 }
 
-/** Those of the sectors in the mask that are not on the disk as they were written. */
+/**
+ * Returns a bit mask of the sectors in `change` whose new content differs from the content on disk.
+ */
 function changedSectors(durable: Uint8Array | null, change: PageChange): number {
   let changed = 0;
   for (let sector = 0; sector < SECTORS_PER_PAGE; sector++) {
@@ -346,7 +386,7 @@ function changedSectors(durable: Uint8Array | null, change: PageChange): number 
   return changed;
 }
 
-/** Pages that hold something else than zeros, each with its checksum. */
+/** Formats the number and checksum of each page that is not all zeros. */
 function describePages(pages: Pages): string {
   return [...pages]
     .map(([page, bytes]) => [page, pageChecksum(bytes)] as const)
@@ -360,7 +400,10 @@ function pageChecksum(bytes: Uint8Array | null): number {
   return bytes === null ? ZERO_PAGE_CHECKSUM : crc32(bytes);
 }
 
-/** Replaces some sectors of a page; `bytes` null stands for zeros. */
+/**
+ * Replaces a page with a copy that contains the sectors of `change`. The old buffer is not
+ * modified.
+ */
 function mergePage(pages: Pages, page: number, change: PageChange): void {
   const merged = pages.get(page)?.slice() ?? new Uint8Array(PAGE_BYTES);
   copySectors(merged, change);
@@ -377,7 +420,7 @@ function copySectors(target: Uint8Array, { mask, bytes }: PageChange): void {
   }
 }
 
-/** Whether all bytes are zero, four at a time where their place in memory allows it. */
+/** True if all bytes are zero. Compares four bytes at a time if the buffer is aligned. */
 function isZero(bytes: Uint8Array): boolean {
   let position = 0;
   if (bytes.byteOffset % 4 === 0) {

@@ -1,10 +1,12 @@
 /**
- * The wire from one host to another, in one direction.
+ * A one-way network link from one host to another.
  *
- * Model: a packet takes as long as the latency says. While the wire is cut, TCP keeps sending it
- * again, so it is held and arrives some time after the wire is mended; what TCP does not send
- * again (a reset) is lost. A cut in one direction also holds back the acknowledgements of the
- * other, which is how a sender learns of it: its buffer fills up.
+ * Each packet is delayed by the link's latency. While the link is cut, packets are held, which
+ * models TCP retransmission. They arrive some time after the link is restored. A packet that TCP
+ * does not retransmit (a reset) is lost.
+ *
+ * Cutting one direction also blocks the acknowledgements for the opposite direction. The sender in
+ * that direction notices this because its send buffer fills up.
  *
  * @module
  */
@@ -13,15 +15,18 @@ import type { Prng } from "../prng.ts";
 import { drawLatencyMs, type Latency, wholeSteps } from "./latency.ts";
 import type { SimulatedScheduler } from "./simulated_scheduler.ts";
 
-/** Something that travels and may be held up. */
+/** A packet in transit on a link. */
 export interface Packet {
-  /** Called at its arrival on the other side. */
+  /** Called when the packet reaches the other host. */
   arrive(): void;
-  /** Called when it meets a cut wire; false if it is then lost and not sent again. */
+  /**
+   * Called if the link is cut when the packet is due. Returns true to retransmit the packet later,
+   * or false to drop it.
+   */
   hold(): boolean;
 }
 
-/** What {@linkcode SimulatedLink} is made of. */
+/** Options for {@linkcode SimulatedLink}. */
 export interface SimulatedLinkOptions {
   readonly scheduler: SimulatedScheduler;
   readonly prng: Prng;
@@ -29,35 +34,38 @@ export interface SimulatedLinkOptions {
   readonly loopback: boolean;
 }
 
-/** One direction between two hosts. */
+/** A one-way network link between two hosts. */
 export class SimulatedLink {
   readonly #options: SimulatedLinkOptions;
   #held: Packet[] = [];
   #cut = false;
   #stalledUntilMs = 0;
-  /** Takes the place of the network's latency on this link. */
+  /** Overrides the network's latency for this link. Null means no override. */
   latency: Latency | null = null;
-  /** How many bytes pass in a millisecond: what comes behind others waits for them. */
+  /**
+   * The bandwidth, in bytes per millisecond. A packet waits until earlier packets have been
+   * transmitted.
+   */
   bytesPerMs = Infinity;
   #busyUntilMs = 0;
 
-  /** Creates a whole link. */
+  /** Creates a link that is not cut. */
   constructor(options: SimulatedLinkOptions) {
     this.#options = options;
   }
 
-  /** Whether nothing passes. */
+  /** True while the link is cut and delivers no packets. */
   get isCut(): boolean {
     return this.#cut;
   }
 
-  /** Lets nothing pass from now on; what is on its way and not yet there is held too. */
+  /** Stops delivering packets. Packets that are already in transit are held too. */
   cut(): void {
     assert(!this.#options.loopback, "the link of a host to itself is never cut");
     this.#cut = true;
   }
 
-  /** Lets everything pass again; what was held arrives when TCP sends it again. */
+  /** Restores a cut link. Held packets arrive after a retransmission delay. */
   mend(): void {
     this.#cut = false;
     const held = this.#held;
@@ -67,14 +75,17 @@ export class SimulatedLink {
     }
   }
 
-  /** Delays everything that is sent from now on until `durationMs` have passed. */
+  /** Delays all packets that are sent during the next `durationMs` until that time has passed. */
   stall(durationMs: number): void {
     assert(durationMs >= 0, () => `durationMs ${durationMs} is not negative`);
     const { nowMs } = this.#options.scheduler;
     this.#stalledUntilMs = Math.max(this.#stalledUntilMs, nowMs + durationMs);
   }
 
-  /** When a packet of so many bytes that leaves now arrives, if nothing happens to the wire. */
+  /**
+   * Returns a random arrival time for a packet of size `bytes` that is sent now. Assumes that the
+   * link is not cut in the meantime.
+   */
   drawArrivalMs(bytes = 0): number {
     const { scheduler, prng, faults, loopback } = this.#options;
     const latency = loopback ? faults.loopbackLatency : this.latency ?? faults.latency;
@@ -86,7 +97,7 @@ export class SimulatedLink {
     return leavesMs + drawLatencyMs(prng, latency);
   }
 
-  /** Sends a packet; `arrivalMs` is a draw of {@linkcode drawArrivalMs}, or later. */
+  /** Sends a packet. `arrivalMs` must be a result of {@linkcode drawArrivalMs}, or a later time. */
   send(packet: Packet, arrivalMs: number = this.drawArrivalMs()): void {
     const { nowMs } = this.#options.scheduler;
     assert(arrivalMs >= nowMs, () => `arrival at ${arrivalMs} ms is not in the past`);
@@ -101,55 +112,65 @@ export class SimulatedLink {
   }
 }
 
-/** One message on a connection, as {@linkcode FrameFault} sees it. */
+/** One message on a connection, as passed to a {@linkcode FrameFault}. */
 export interface ObservedFrame {
-  /** The host that sent it. */
+  /** The name of the sending host. */
   readonly from: string;
-  /** The host that shall get it. */
+  /** The name of the receiving host. */
   readonly to: string;
-  /** The frame, its segment table included. It must not be changed. */
+  /** The bytes of the frame, including its segment table. Do not modify them. */
   readonly bytes: Uint8Array;
 }
 
 /**
- * What happens to one whole frame of a connection. TCP does none of this: it stands for a defect
- * in the layers above, and Raft has to survive it as well.
+ * The fault to apply to one frame of a connection. TCP never drops, duplicates or reorders data.
+ * These faults model bugs in the layers above TCP, which Raft must also tolerate.
  */
 export type FrameVerdict =
   | { readonly kind: "deliver" }
   | { readonly kind: "drop" }
   | { readonly kind: "duplicate" }
-  /** The frame overtakes nothing and is overtaken by what is sent in the next `delayMs`. */
+  /** Holds the frame back for `delayMs`, so that frames sent during that time arrive before it. */
   | { readonly kind: "delay"; readonly delayMs: number };
 
-/** Decides over each frame but the first of a connection, which is the hello. */
+/**
+ * Decides which fault to apply to a frame. It is not called for the first frame of a connection,
+ * which is the handshake.
+ */
 export type FrameFault = (frame: ObservedFrame) => FrameVerdict;
 
-/** The manners of a network. The fields may be changed in the middle of a run. */
+/** The latencies and fault settings of a network. You can change the fields during a run. */
 export interface NetworkFaults {
-  /** How long bytes travel one way between two hosts. */
+  /** The one-way latency between two hosts. */
   latency: Latency;
-  /** How long bytes travel within a host. */
+  /** The one-way latency within a host. */
   loopbackLatency: Latency;
-  /** How long after a link is mended TCP sends again what was held up. */
+  /** The delay before TCP retransmits held packets after a cut link is restored. */
   retransmitLatency: Latency;
-  /** How long TCP sends again before it gives up with `ETIMEDOUT`. */
+  /** How long TCP retransmits before the connection fails with `ETIMEDOUT`, in milliseconds. */
   retransmitTimeoutMs: number;
-  /** How long `close` waits for the other side. */
+  /** How long `close` waits for the other side to close, in milliseconds. */
   lingerMs: number;
-  /** How many bytes the two kernels hold for one direction of a connection. */
+  /**
+   * The combined size of the kernel send and receive buffers for one direction of a connection, in
+   * bytes.
+   */
   socketBufferBytes: number;
-  /** How often a chunk is cut in two at a random place. */
+  /** The probability that a received chunk is split at a random position. */
   splitChance: number;
-  /** How often chunks that wait are handed over as one. */
+  /** The probability that several buffered chunks are delivered as one chunk. */
   joinChance: number;
-  /** How often a packet breaks its connection instead of arriving. */
+  /** The probability that a data packet resets its connection instead of arriving. */
   resetChance: number;
-  /** Decides over whole frames, or null. Connections that exist keep what they had. */
+  /**
+   * A hook that injects faults into whole frames, or null. A change affects only new connections.
+   */
   frameFault: FrameFault | null;
 }
 
-/** A fast and faithful network: what it does wrong is switched on by the test. */
+/**
+ * Returns the settings of a fast network without faults. Tests enable the faults that they need.
+ */
 export function calmNetwork(): NetworkFaults {
   return {
     latency: { minMs: 0.25, typicalMs: 0.5, tailChance: 0.01, tailMs: 5 },

@@ -1,11 +1,13 @@
 /**
- * The directories of one simulated disk: which names there are, and which would survive a loss of
- * power.
+ * The directory tree of one simulated disk. It tracks which directory entries are visible, and
+ * which would survive a power loss.
  *
- * Model: create, rename and remove change the names at once for everybody, and for good only with a
- * sync of each directory they touch. A loss of power keeps some of the changes that were not
- * synced: either the first few, as a journal does, or any of them. A change is kept whole or not at
- * all (a rename is atomic), and one is never kept that builds upon a lost one.
+ * Create, rename and remove operations are visible immediately. An operation is durable only after
+ * every directory that it modified is synced.
+ *
+ * A power loss keeps some of the unsynced operations: either a prefix, as a journaling file system
+ * does, or any subset. Each operation is kept or lost as a whole, so a rename is atomic. An
+ * operation that depends on a lost operation is always lost.
  *
  * @module
  */
@@ -17,67 +19,68 @@ import { SimulatedInode } from "./simulated_inode.ts";
 
 type Node = SimulatedDirectory | SimulatedInode;
 
-/** A directory: its names now, and after a loss of power. */
 class SimulatedDirectory {
-  /** What everybody sees. */
+  /** The entries that processes see, including unsynced changes. */
   readonly visible = new Map<string, Node>();
-  /** What the disk holds. */
+  /** The entries that are stored on disk. */
   readonly durable = new Map<string, Node>();
 }
 
-/** A name that is set to a node, or removed. */
+/** A change to one directory entry. A null `node` removes the entry. */
 interface NameChange {
   readonly directory: SimulatedDirectory;
   readonly name: string;
   readonly node: Node | null;
 }
 
-/** One call that changed names, not yet durable. */
+/** The directory changes of one file system call that are not durable yet. */
 interface NameOperation {
   readonly changes: readonly NameChange[];
-  /** The directories that were not yet synced since. */
+  /** The modified directories that have not been synced since the call. */
   readonly unsynced: Set<SimulatedDirectory>;
-  /** The file whose one name it removes. */
+  /** The file that this operation deletes, if any. */
   readonly removed?: SimulatedInode | undefined;
 }
 
-/** Where a path leads. */
+/**
+ * A resolved path: the parent directory, the last name, and the node with that name (null if there
+ * is none).
+ */
 interface Place {
   readonly parent: SimulatedDirectory;
   readonly name: string;
   readonly node: Node | null;
 }
 
-/** A tree of names. */
+/** The directory tree of one disk. */
 export class SimulatedNamespace {
   readonly #prng: Prng;
   readonly #root = new SimulatedDirectory();
   readonly #sparePages: Uint8Array[] = [];
   #operations: NameOperation[] = [];
 
-  /** Creates an empty tree. */
   constructor(prng: Prng) {
     this.#prng = prng;
   }
 
-  /** How many changes a loss of power could undo. */
+  /** The number of operations that a power loss could undo. */
   get unsyncedCount(): number {
     return this.#operations.length;
   }
 
-  /** The file of that path, or null where there is none; a directory is an error. */
+  /** Returns the file at `path`, or null if it does not exist. Throws `EISDIR` for a directory. */
   file(path: string): SimulatedInode | null {
     const node = this.#locate(path)?.node ?? null;
     if (node instanceof SimulatedDirectory) throw failure("EISDIR", path);
     return node;
   }
 
-  /** Whether a path leads to this file. */
+  /** True if `path` currently refers to `inode`. */
   leadsTo(path: string, inode: SimulatedInode): boolean {
     return this.#locate(path)?.node === inode;
   }
 
-  /** Creates an empty file; the name must be free and its directory there. */
+  /** Creates an empty file. The parent directory must exist, and the name must be unused. */
   create(path: string): SimulatedInode {
     const place = this.#parentOf(path);
     if (place.node !== null) throw failure("EEXIST", path);
@@ -86,7 +89,9 @@ export class SimulatedNamespace {
     return node;
   }
 
-  /** The content of a file as a process would read it, or null where there is none. */
+  /**
+   * Returns the content of a file as a process would read it, or null if the file does not exist.
+   */
   content(path: string): Uint8Array | null {
     const inode = this.file(path);
     if (inode === null) return null;
@@ -95,12 +100,12 @@ export class SimulatedNamespace {
     return bytes;
   }
 
-  /** The names in a directory, ascending by code unit. */
+  /** Returns the names in a directory, sorted by UTF-16 code unit. */
   list(path: string): string[] {
     return [...this.#directory(path).visible.keys()].sort((one, other) => one < other ? -1 : 1);
   }
 
-  /** Creates a directory and those above it. */
+  /** Creates a directory and any missing parent directories. */
   makeDirectory(path: string): void {
     let directory = this.#root;
     for (const name of segments(path)) {
@@ -112,7 +117,7 @@ export class SimulatedNamespace {
     }
   }
 
-  /** Replaces `to` by `from`. */
+  /** Atomically renames `from` to `to`, replacing any existing file at `to`. */
   rename(from: string, to: string): void {
     const source = this.#parentOf(from);
     const target = this.#parentOf(to);
@@ -133,14 +138,16 @@ export class SimulatedNamespace {
     this.#change([{ directory: place.parent, name: place.name, node: null }], place.node);
   }
 
-  /** Removes a directory that is empty. */
   removeDirectory(path: string): void {
     if (this.#directory(path).visible.size > 0) throw failure("ENOTEMPTY", path);
     const place = this.#parentOf(path);
     this.#change([{ directory: place.parent, name: place.name, node: null }]);
   }
 
-  /** What a sync of this directory that starts now will make durable. */
+  /**
+   * Starts a sync of a directory, and returns a function that completes it. The sync covers only
+   * operations that were made before it started.
+   */
   beginSync(path: string): () => void {
     const directory = this.#directory(path);
     const covered = this.#operations.filter((operation) => operation.unsynced.has(directory));
@@ -150,7 +157,10 @@ export class SimulatedNamespace {
     };
   }
 
-  /** The machine lost power: names and contents that were not synced are kept or lost. */
+  /**
+   * Simulates a power loss. `loss` decides which unsynced directory entries and file contents
+   * survive.
+   */
   losePower(loss: PowerLoss = new RandomPowerLoss(this.#prng)): void {
     const keepsName = loss.names(this.#operations.length);
     this.#settle(() => keepsName());
@@ -158,7 +168,7 @@ export class SimulatedNamespace {
     this.#revert(this.#root, loss);
   }
 
-  /** A copy that goes its own way. */
+  /** Returns an independent copy of the tree and its files. */
   fork(): SimulatedNamespace {
     const copy = new SimulatedNamespace(this.#prng);
     const copies = new Map<Node, Node>([[this.#root, copy.#root]]);
@@ -189,7 +199,10 @@ export class SimulatedNamespace {
     return copy;
   }
 
-  /** A text that is equal for two trees that behave alike from now on. */
+  /**
+   * Returns a fingerprint of the tree's state. Two trees with the same fingerprint behave
+   * identically from now on.
+   */
   describe(): string {
     const numbers = new Map<Node, number>();
     const lines: string[] = [];
@@ -221,7 +234,7 @@ export class SimulatedNamespace {
     return lines.join("\n");
   }
 
-  /** The bytes of all files, as far as names lead to them. */
+  /** Returns the total size of all files that have a visible directory entry. */
   usedBytes(): number {
     let bytes = 0;
     const add = (directory: SimulatedDirectory) => {
@@ -241,7 +254,10 @@ export class SimulatedNamespace {
     this.#operations.push({ changes, unsynced, removed });
   }
 
-  /** Makes operations durable, oldest first; one that builds upon a waiting one waits too. */
+  /**
+   * Makes the operations selected by `isDurable` durable, oldest first. An operation stays pending
+   * if an earlier pending operation changes the same directory entry.
+   */
   #settle(isDurable: (operation: NameOperation) => boolean): void {
     const blocked = new Map<SimulatedDirectory, Set<string>>();
     this.#operations = this.#operations.filter((operation) => {
@@ -310,7 +326,10 @@ function failure(code: string, path: string): FileError {
   return new FileError(code, path, `Cannot use "${path}": ${code}`);
 }
 
-/** The names on a path; relative paths start at the root, where every simulated process works. */
+/**
+ * Splits a path into its components. Relative paths start at the root, which is the working
+ * directory of every simulated process.
+ */
 function segments(path: string): string[] {
   const names: string[] = [];
   for (const name of path.split("/")) {

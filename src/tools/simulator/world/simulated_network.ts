@@ -1,14 +1,16 @@
 /**
  * A network of simulated hosts.
  *
- * Model: hosts have names; a process listens on a port of its host and dials others. A dial takes
- * a round trip; it is refused where the host is up and nobody listens, and times out where the
- * host is off or a wire is cut in either direction. Wires are cut one way or both ways, stalled,
- * and mended; connections are reset, or forgotten without a word. TCP semantics are in
- * simulated_stream.ts, what happens to a packet in simulated_link.ts.
+ * Each host has a name. A process can listen on a port of its host and connect to other hosts.
+ * Connecting takes one round trip. The attempt is refused if the host is up but has no listener on
+ * the port. It times out if the host is powered off, or if the link is cut in either direction.
  *
- * Crash cases: the death of a process closes its listeners; a host without power answers nothing,
- * not even a refusal, until it is booted again.
+ * Links can be cut in one or both directions, stalled and restored. Connections can be reset, or
+ * dropped silently. See simulated_stream.ts for the TCP semantics and simulated_link.ts for packet
+ * delivery.
+ *
+ * If a process crashes, its listeners are closed. A host without power sends no response, not even
+ * a refusal, until it boots again.
  *
  * @module
  */
@@ -34,13 +36,15 @@ const WILDCARDS: ReadonlySet<string> = new Set(["0.0.0.0", "::", "[::]"]);
 const LOOPBACKS: ReadonlySet<string> = new Set(["127.0.0.1", "localhost", "::1", "[::1]"]);
 const EPHEMERAL_PORT_FIRST = 32768;
 const PORT_MAX = 65535;
-/** How long TCP goes on to send where no acknowledgement comes back. */
+/**
+ * After one direction of a connection is dropped, the other direction keeps working for at most
+ * this long. TCP then stops sending because it receives no acknowledgements.
+ */
 const ONE_WAY_MS_MAX = 1_000;
 
-/** A machine on the network. */
 export interface SimulatedHost {
   readonly name: string;
-  /** False from a loss of power until the next process starts. */
+  /** False from a power loss until the next process starts on the host. */
   readonly up: boolean;
 }
 
@@ -59,7 +63,10 @@ class Host implements SimulatedHost {
     this.name = name;
   }
 
-  /** A port that no listener has: the next in turn, so that numbers are not used again soon. */
+  /**
+   * Returns an ephemeral port that has no listener. Ports are assigned round-robin, so that a
+   * number is not reused soon.
+   */
   freePort(): number {
     for (let tries = 0; tries <= PORT_MAX - EPHEMERAL_PORT_FIRST; tries++) {
       const port = this.nextPort;
@@ -70,36 +77,45 @@ class Host implements SimulatedHost {
   }
 }
 
-/** The wires between some hosts, for faults: from each of `from` to each of `to`. */
+/**
+ * Selects the links that a fault applies to: the link from each host in `from` to each host in
+ * `to`.
+ */
 export interface LinkSelection {
-  /** The names of the hosts that send. */
+  /** The names of the sending hosts. */
   readonly from: readonly string[];
-  /** The names of the hosts that receive. */
+  /** The names of the receiving hosts. */
   readonly to: readonly string[];
-  /** The other direction too; true unless said otherwise. */
+  /** If true, also selects the links in the opposite direction. Default: true. */
   readonly bothWays?: boolean;
 }
 
-/** What {@linkcode SimulatedNetwork} is made of. */
+/** Options for {@linkcode SimulatedNetwork}. */
 export interface SimulatedNetworkOptions {
   readonly scheduler: SimulatedScheduler;
   readonly prng: Prng;
   readonly faults?: Partial<NetworkFaults>;
 }
 
-/** All hosts and the wires between them. */
+/** All simulated hosts and the links between them. */
 export class SimulatedNetwork {
-  /** How the network behaves; may be changed at any time. */
+  /** The latencies and fault settings of the network. You can change them at any time. */
   readonly faults: NetworkFaults;
-  /** What hosts show on every connection, by their names; a host that has none shows nothing. */
+  /**
+   * The certificate that each host presents on its connections, by host name. A host without an
+   * entry presents no certificate.
+   */
   readonly certificates: Map<string, PeerCertificate> = new Map();
-  /** How many files and connections each process may have open, as those are told who listen. */
+  /**
+   * The limit on open files and connections per process that listeners report. Null means that no
+   * limit is reported.
+   */
   openFilesMax: number | null = null;
   readonly #scheduler: SimulatedScheduler;
   readonly #prng: Prng;
   readonly #hosts = new Map<string, Host>();
   readonly #links = new Map<string, SimulatedLink>();
-  /** The dialing side of every connection. */
+  /** Maps the dialing side of each connection to its accepting side. */
   readonly #connections = new Map<SimulatedStream, SimulatedStream>();
 
   /** Creates a network without hosts. */
@@ -109,7 +125,10 @@ export class SimulatedNetwork {
     this.faults = { ...calmNetwork(), ...options.faults };
   }
 
-  /** Puts a process on the host of that name, which is up from now on, and gives it its network. */
+  /**
+   * Attaches a process to the named host, marks the host as up, and returns the `Network` for that
+   * process.
+   */
   attach(hostName: string, owner: SimulatedProcess): Network {
     assert(
       !LOOPBACKS.has(hostName) && !WILDCARDS.has(hostName),
@@ -134,7 +153,7 @@ export class SimulatedNetwork {
   }
 
   /**
-   * The wire from one host to another, for faults on it alone.
+   * Returns the one-way link between two hosts, so that you can inject faults on that link only.
    *
    * @ignore
    */
@@ -152,24 +171,27 @@ export class SimulatedNetwork {
     return link;
   }
 
-  /** Cuts wires: bytes are held, dials time out. */
+  /** Cuts the selected links. Bytes in transit are held, and connection attempts time out. */
   cut(selection: LinkSelection): void {
     for (const link of this.#select(selection)) link.cut();
   }
 
-  /** Mends wires: held bytes arrive. */
+  /** Restores the selected links. The bytes that were held are then delivered. */
   mend(selection: LinkSelection): void {
     for (const link of this.#select(selection)) link.mend();
   }
 
-  /** Mends every wire. */
+  /** Restores every link. */
   mendAll(): void {
     for (const link of this.#links.values()) link.mend();
   }
 
   /**
-   * Resets the connections between two hosts, or all of a host, or all. Bytes on their way are
-   * lost. With `halfOpen` only one side learns of it, the other when it writes.
+   * Resets connections and returns their number. Bytes in transit are lost.
+   *
+   * With two `hosts`, it resets the connections between them. With one host, it resets all
+   * connections of that host. Without `hosts`, it resets all connections. With `halfOpen`, only one
+   * side is notified, and the other side notices the reset on its next write.
    */
   reset(options: { hosts?: readonly string[]; halfOpen?: boolean } = {}): number {
     const connections = this.#connectionsOf(options.hosts);
@@ -183,9 +205,12 @@ export class SimulatedNetwork {
   }
 
   /**
-   * Forgets the connections between two hosts, or all of a host, or all, as a firewall does whose
-   * table is lost: what is sent on them vanishes, and nobody says so. New ones pass. Some die one
-   * way first; the other way lasts until TCP misses the acknowledgements.
+   * Silently drops connections, like a firewall that has lost its connection table, and returns
+   * their number. Data sent on them is discarded, and neither side is notified. New connections
+   * still work. `hosts` selects connections as in `reset`.
+   *
+   * Some connections fail in one direction first. The other direction then works until TCP stalls
+   * because acknowledgements are missing.
    */
   forget(options: { hosts?: readonly string[] } = {}): number {
     const connections = this.#connectionsOf(options.hosts);
@@ -198,7 +223,7 @@ export class SimulatedNetwork {
     return connections.length;
   }
 
-  /** How many connections at least one side believes in. */
+  /** The number of connections that are still open on at least one side. */
   get connectionCount(): number {
     return this.#liveConnections().length;
   }
@@ -257,7 +282,9 @@ export class SimulatedNetwork {
     });
   }
 
-  /** Dials: SYN goes out, and SYN-ACK or a refusal comes back, or nothing in time. */
+  /**
+   * Simulates the TCP handshake. Sends a SYN, and waits for a SYN-ACK, a refusal or the timeout.
+   */
   #connect(host: Host, owner: SimulatedProcess, options: ConnectOptions): Promise<ByteStream> {
     assert(options.timeoutMs > 0, () => `timeoutMs ${options.timeoutMs} is positive`);
     return new Promise((resolve, reject) => {
@@ -293,14 +320,17 @@ export class SimulatedNetwork {
     });
   }
 
-  /** SYN arrived: makes the connection and tells the listener, or refuses. */
+  /**
+   * Handles an arriving SYN. Creates the connection, notifies the listener and returns the dialing
+   * side. Returns an error code if the connection is refused.
+   */
   #accept(
     dial: { host: Host; owner: SimulatedProcess; options: ConnectOptions; target: Host },
   ): SimulatedStream | string {
     const { host, owner, options, target } = dial;
     const open = target.ports.get(options.port);
     if (open === undefined) return "ECONNREFUSED";
-    // Two sides that do not agree on encryption never get through their handshake.
+    // The TLS handshake fails if the two sides use different CAs, or if only one side uses TLS.
     if (open.options.tls?.ca !== options.tls?.ca) return "ECONNRESET";
     const shared = { scheduler: this.#scheduler, prng: this.#prng, faults: this.faults };
     const dialed = new SimulatedStream({

@@ -1,15 +1,18 @@
 /**
- * The processes of a simulation, and how they end.
+ * Simulated processes, which can crash, pause and resume.
  *
  * @module
  */
 import { assert } from "../../../base/assert.ts";
 import type { EventOwner, EventQueue, ScheduledEvent } from "./event_queue.ts";
 
-/** How a process ends: SIGKILL, or with the machine under it. */
+/** How a process crashes: `kill` is SIGKILL, and `power_loss` is a power failure of its host. */
 export type CrashKind = "kill" | "power_loss";
 
-/** Thrown at code that goes on in a process that was crashed; it must not be handled. */
+/**
+ * Thrown into code that is still running in a crashed process, to abort that code. Do not handle
+ * this error.
+ */
 export class SimulatedCrashError extends Error {
   /** The class name, stable under minification. */
   override readonly name = "SimulatedCrashError";
@@ -20,73 +23,82 @@ export class SimulatedCrashError extends Error {
   }
 }
 
-/** What {@linkcode SimulatedProcess} is made of. */
+/** Options for {@linkcode SimulatedProcess}. */
 export interface SimulatedProcessOptions {
-  /** A name for messages. */
+  /** The name of the process, used in messages. */
   readonly name: string;
-  /** The number in the trace, and the process id. */
+  /** The process id, which also identifies the process in the trace. */
   readonly number: number;
-  /** The events of the run. */
+  /** The event queue of the simulation. */
   readonly queue: EventQueue;
 }
 
 /**
- * One run of a program on a simulated machine, from its start to its end.
+ * One process on a simulated host, from its start until it ends.
  *
- * Model: a process is stopped by SIGKILL or with its whole machine (`crash`), and frozen by SIGSTOP
- * (`pause`). JavaScript cannot be stopped in the middle of a function, so a dead process is cut off
- * instead: none of its timers, deferred callbacks, stream events or file completions runs again,
- * and every door to the world does nothing, so that what is left of its code has no effect. A
- * restart is a new process: nothing of the old one can reach it.
+ * `crash` simulates SIGKILL or a power loss, and `pause` simulates SIGSTOP. JavaScript cannot be
+ * stopped in the middle of a function, so a crashed process is isolated instead. Its timers,
+ * deferred callbacks, stream events and file completions never run. Its network and disk calls do
+ * nothing, so any code that is still running has no effect. A restart creates a new process, which
+ * the old process cannot affect.
  *
- * Crash cases: `kill` takes the process only; its kernel closes its connections and keeps what was
- * written to files. `power_loss` takes the machine: connections fall silent and the disk keeps what
- * had been synced, and of the rest whatever chance leaves.
+ * After a `kill`, the kernel closes the connections of the process and keeps all data written to
+ * files. After a `power_loss`, the connections stop responding, and the disk keeps the synced data
+ * and a random part of the unsynced data.
  */
 export class SimulatedProcess implements EventOwner {
-  /** A name for messages. */
+  /** The name of the process, used in messages. */
   readonly name: string;
-  /** The number in the trace, and the process id. */
+  /** The process id, which also identifies the process in the trace. */
   readonly number: number;
   readonly #queue: EventQueue;
   readonly #crashHooks: ((kind: CrashKind) => void)[] = [];
-  /** Events that came due while the process was paused, in order. */
+  /** The events that became due while the process was paused, in order. */
   #waiting: ScheduledEvent[] = [];
   #alive = true;
   #paused = false;
   #lastAdmitted = -1;
-  /** Until the event of this sequence has run, the process is catching up after a pause. */
+  /**
+   * The sequence number of the last event that `resume` requeued. Until that event has run,
+   * `deliver` queues callbacks to preserve their order.
+   */
   #catchUpSequence = -1;
 
-  /** Creates a running process; a scheduler does it. */
+  /**
+   * Creates a running process. Use `SimulatedScheduler.createProcess` instead of calling this
+   * directly.
+   */
   constructor(options: SimulatedProcessOptions) {
     this.name = options.name;
     this.number = options.number;
     this.#queue = options.queue;
   }
 
-  /** Whether the process has not crashed. */
+  /** True until the process crashes. */
   get alive(): boolean {
     return this.#alive;
   }
 
-  /** Whether the process is stopped by {@linkcode pause}. */
+  /** True while the process is suspended by {@linkcode pause}. */
   get paused(): boolean {
     return this.#paused;
   }
 
-  /** Runs `callback` in this process `delayMs` from now, unless it has died by then. */
+  /** Runs `callback` in this process after `delayMs`, unless the process has crashed by then. */
   schedule(callback: () => void, delayMs: number): ScheduledEvent {
     return this.#queue.add({ callback, delayMs, owner: this });
   }
 
-  /** Forgets a scheduled event; one that has run is ignored. */
+  /** Cancels a scheduled event. Does nothing if the event has already run. */
   cancel(event: ScheduledEvent): void {
     assert(event.owner === this, "a process cancels its own events");
     event.callback = null;
   }
 
-  /** Runs `callback` now, or after the pause, or never: for completions from the outside. */
+  /**
+   * Delivers an I/O completion to the process. `callback` runs immediately if the process is
+   * running, after it resumes if it is paused, and never if it has crashed.
+   */
   deliver(callback: () => void): void {
     if (!this.#alive) return;
     const catchingUp = this.#lastAdmitted < this.#catchUpSequence;
@@ -94,13 +106,19 @@ export class SimulatedProcess implements EventOwner {
     else callback();
   }
 
-  /** Calls `hook` when the process crashes: the network and the disk clean up behind it. */
+  /**
+   * Registers `hook` to be called when the process crashes. The network and the disk use this to
+   * release the resources of the process.
+   */
   onCrash(hook: (kind: CrashKind) => void): void {
     assert(this.#alive, () => `process "${this.name}" is alive`);
     this.#crashHooks.push(hook);
   }
 
-  /** Ends the process for good, at any point of its code. A dead process is left alone. */
+  /**
+   * Terminates the process permanently. You can call this at any point, even from the code of the
+   * process itself. Does nothing if the process has already crashed.
+   */
   crash(kind: CrashKind): void {
     if (!this.#alive) return;
     this.#alive = false;
@@ -108,13 +126,16 @@ export class SimulatedProcess implements EventOwner {
     for (const hook of this.#crashHooks) hook(kind);
   }
 
-  /** Freezes the process; what comes due for it waits. The event that runs now is finished. */
+  /**
+   * Suspends the process after its current event finishes. Events that become due are held until
+   * `resume`.
+   */
   pause(): void {
     assert(this.#alive, () => `process "${this.name}" is alive`);
     this.#paused = true;
   }
 
-  /** Lets a frozen process go on with what waited for it, in order. */
+  /** Resumes a paused process, and runs its held events in order. */
   resume(): void {
     if (!this.#alive || !this.#paused) return;
     this.#paused = false;
@@ -126,7 +147,10 @@ export class SimulatedProcess implements EventOwner {
     }
   }
 
-  /** Says whether an event may run; called by the scheduler only. */
+  /**
+   * Returns true if the event may run now. If the process is paused, holds the event until
+   * `resume`. Only the scheduler calls this method.
+   */
   admit(event: ScheduledEvent): boolean {
     assert(event.owner === this, "a process admits its own events");
     if (!this.#alive) return false;

@@ -1,10 +1,10 @@
 /**
- * A whole world from one seed: machines with clocks and disks, the network between them, and the
- * {@linkcode Runtime} of each process that is started on a machine.
+ * The simulated world: hosts with clocks and disks, the network between them, and the
+ * {@linkcode Runtime} of each process.
  *
- * Model: a machine keeps its name, its disk and its clocks; a process is one run of a program on
- * it. `boot` starts a process, `crash` ends it with the process alone or with the machine. Every
- * random choice comes from the seed, each machine and each process with a stream of its own.
+ * A host keeps its name, disk and clocks across process restarts. `boot` starts a process on a
+ * host. `crash` either kills the process or cuts the power of the host. Every random choice is
+ * derived from one seed, and each host and each process has its own random stream.
  *
  * @module
  */
@@ -21,24 +21,27 @@ import { SimulatedScheduler, type SimulatedSchedulerOptions } from "./simulated_
 
 const CLOCK_ORIGIN_MS_MAX = 1_000_000;
 
-/** The world as one process sees it. */
+/** The `Runtime` of one simulated process: its network, files, clock and random numbers. */
 export class SimulatedRuntime implements Runtime {
-  /** Says that nothing here is real. */
+  /** The name of the runtime, which identifies it as a simulation. */
   readonly name = "simulated";
-  /** Of the model. */
+  /** The version of the simulation model. */
   readonly version = "1";
-  /** Connections to the other machines of the world. */
+  /** The network that connects the process to the other simulated hosts. */
   readonly network: Network;
-  /** The machine's disk. */
+  /** The file system on the host's simulated disk. */
   readonly files: FileSystem;
-  /** Virtual time, as the machine sees it. */
+  /** The host's clock, which runs on virtual time. */
   readonly clock: Clock;
-  /** What follows from the seed. */
+  /** Random numbers that are derived from the seed. */
   readonly random: Random;
   /** The process that this runtime belongs to. */
   readonly process: SimulatedProcess;
 
-  /** Joins the parts; {@linkcode SimulatedMachine.boot} does it. */
+  /**
+   * Creates a runtime from its parts. Use {@linkcode SimulatedMachine.boot} instead of calling this
+   * directly.
+   */
   constructor(parts: {
     process: SimulatedProcess;
     network: Network;
@@ -54,20 +57,25 @@ export class SimulatedRuntime implements Runtime {
   }
 }
 
-/** A machine: a name on the network, clocks and a disk. */
+/**
+ * A simulated host with a network name, clocks and a disk. It runs at most one process at a time.
+ */
 export class SimulatedMachine {
-  /** The name by which others dial it. */
+  /** The host name that other hosts connect to. */
   readonly name: string;
-  /** Its disk. */
+  /** The disk of the host. */
   readonly disk: SimulatedDisk;
-  /** Its clocks. */
+  /** The clock settings of the host. */
   readonly clock: ClockSettings;
   readonly #world: SimulatedWorld;
   readonly #prng: Prng;
   #bootCount = 0;
   #runtime: SimulatedRuntime | null = null;
 
-  /** Creates a machine that runs nothing; {@linkcode SimulatedWorld.addMachine} does it. */
+  /**
+   * Creates a host without a running process. Use {@linkcode SimulatedWorld.addMachine} instead of
+   * calling this directly.
+   */
   constructor(options: { world: SimulatedWorld; name: string; disk?: Partial<DiskFaults> }) {
     const { world, name } = options;
     this.name = name;
@@ -82,15 +90,16 @@ export class SimulatedMachine {
     });
   }
 
-  /** The process that was started last, while it lives. */
+  /** The runtime of the current process, or null if no process is running. */
   get runtime(): SimulatedRuntime | null {
     return this.#runtime?.process.alive === true ? this.#runtime : null;
   }
 
   /**
-   * Starts a process; the one before it must be dead.
+   * Starts a process and returns its runtime. The previous process must have crashed.
    *
-   * @param hostName Where others dial it, if the machine has got another address than its name.
+   * @param hostName The network address of the process. Set it to simulate an address change.
+   *   Default: `name`.
    */
   boot(hostName: string = this.name): SimulatedRuntime {
     assert(this.runtime === null, () => `machine "${this.name}" runs nothing`);
@@ -108,34 +117,39 @@ export class SimulatedMachine {
     return this.#runtime;
   }
 
-  /** Ends the process, if one runs: alone, or with the machine under it. */
+  /** Crashes the current process, if there is one, by killing it or by cutting the power. */
   crash(kind: CrashKind): void {
     this.runtime?.process.crash(kind);
     assert(this.runtime === null, () => `machine "${this.name}" runs nothing after a crash`);
   }
 }
 
-/** What {@linkcode SimulatedWorld} is made of. */
+/** Options for {@linkcode SimulatedWorld}. */
 export interface SimulatedWorldOptions extends Omit<SimulatedSchedulerOptions, "trace"> {
-  /** Everything that happens follows from it. */
+  /** The seed, which determines everything that happens in the world. */
   readonly seed: number | string;
-  /** How the network behaves. */
+  /** The initial latencies and fault settings of the network. */
   readonly network?: Partial<NetworkFaults>;
 }
 
-/** A world that is replayed exactly by its seed. */
+/**
+ * A deterministic simulation of hosts and their network. The same seed replays exactly the same
+ * events.
+ */
 export class SimulatedWorld {
-  /** Randomness for the test itself; parts fork their own. */
+  /**
+   * The random generator for the test's own use. Each component forks its own generator from it.
+   */
   readonly prng: Prng;
-  /** Takes every event; two runs of one seed have the same digest. */
+  /** A hash of every event. Two runs with the same seed have the same digest. */
   readonly trace: TraceHash = new TraceHash();
-  /** Runs the world. */
+  /** The scheduler that runs all events on virtual time. */
   readonly scheduler: SimulatedScheduler;
-  /** Connects the machines. */
+  /** The network between the hosts. */
   readonly network: SimulatedNetwork;
   readonly #machines = new Map<string, SimulatedMachine>();
 
-  /** Creates a world without machines. */
+  /** Creates a world without hosts. */
   constructor(options: SimulatedWorldOptions) {
     this.prng = new Prng(options.seed);
     this.scheduler = new SimulatedScheduler({ ...options, trace: this.trace });
@@ -146,12 +160,12 @@ export class SimulatedWorld {
     });
   }
 
-  /** The machines, in the order in which they were added. */
+  /** The hosts, in the order in which they were added. */
   get machines(): readonly SimulatedMachine[] {
     return [...this.#machines.values()];
   }
 
-  /** Adds a machine that runs nothing yet. */
+  /** Adds a host with a unique name. Call `boot` on the result to start a process. */
   addMachine(name: string, disk?: Partial<DiskFaults>): SimulatedMachine {
     assert(!this.#machines.has(name), () => `machine "${name}" is new`);
     const machine = new SimulatedMachine({ world: this, name, disk: disk ?? {} });

@@ -1,23 +1,28 @@
 /**
- * The event loop of a simulation: runs events in the order of virtual time.
+ * The event loop of a simulation. It runs events in the order of virtual time.
  *
- * Model: a JavaScript runtime takes one event from the operating system, calls its handler, and
- * runs all microtasks (the continuations of promises) before it takes the next. Here an event is a
- * callback from the queue. No language feature tells when the microtasks are through, and a trip
- * through the real event loop costs 4 to 8 µs and its order is not part of the language; so the
- * loop hops: it awaits `undefined` a fixed number of times, each time behind the microtasks that
- * wait. Whenever the code under test adds an event, the count starts again. Both rules depend on
- * the language's own order only, so every engine does the same.
+ * A real JavaScript runtime runs one event handler, and then all microtasks (promise
+ * continuations), before it takes the next event. The scheduler must do the same, but the language
+ * cannot report that the microtask queue is empty. Yielding to the real event loop costs 4 to 8 µs,
+ * and the language does not specify its ordering.
  *
- * One async function deep costs one hop (`return await`), a returned promise three, `Promise.all`
- * and an async generator one to four: {@linkcode QUIET_HOPS_DEFAULT} covers ordinary code with room
- * to spare. A chain that is longer, and touches no door on its way, would run on into the next
- * event. A run with `settle` (a trip through the real loop after each event) must have the same
- * trace; a test compares them. Do not use `.finally()` in code under simulation: it takes four
- * hops on two engines and two on the third.
+ * So after each event, the scheduler awaits `undefined` a fixed number of times. Each await is
+ * called a hop, and lets the pending microtasks run. The count restarts whenever the code under
+ * test schedules an event. These rules depend only on ordering that the language specifies, so all
+ * engines behave the same.
  *
- * An engine that runs the microtasks on request (`drain`) needs no hops, and is exact. The gate
- * compares traces of both, so it shows a chain that became too long for the hops.
+ * Each level of `return await` takes one hop, a returned promise takes three, and `Promise.all` or
+ * an async generator takes one to four. {@linkcode QUIET_HOPS_DEFAULT} covers ordinary code with a
+ * wide margin. A longer promise chain that schedules no event would overlap with the next event. To
+ * detect this, a test compares the trace with a run that uses `settle` to yield to the real event
+ * loop after each event.
+ *
+ * Do not use `.finally()` in simulated code. It takes four hops on two of the supported engines,
+ * and two hops on the third.
+ *
+ * An engine that can run the microtasks on demand (`drain`) needs no hops and is exact. The test
+ * suite compares the traces of both modes, which also reveals chains that are too long for the
+ * hops.
  *
  * @module
  */
@@ -27,40 +32,52 @@ import type { TraceHash } from "../trace_hash.ts";
 import { EventQueue, type ScheduledEvent } from "./event_queue.ts";
 import { SimulatedProcess } from "./simulated_process.ts";
 
-/** How often the loop hops after the last sign of activity. */
+/** The number of consecutive microtask hops without a new event before the next event runs. */
 const QUIET_HOPS_DEFAULT = 192;
 
-/** More events than this within one instant are taken for a loop that never ends. */
+/** More events than this at the same virtual time are treated as an infinite loop. */
 const EVENTS_PER_INSTANT_MAX = 1_000_000;
 
-/** What {@linkcode SimulatedScheduler} is made of. */
+/** Options for {@linkcode SimulatedScheduler}. */
 export interface SimulatedSchedulerOptions {
-  /** Takes every event of the run. */
+  /** A hash to which every executed event is added. */
   readonly trace?: TraceHash;
-  /** Hops after the last sign of activity; 0 for code without promises. */
+  /**
+   * How many times the scheduler yields to pending microtasks after each event. The count restarts
+   * whenever a new event is scheduled. Use 0 for code without promises. Default: 192.
+   */
   readonly quietHops?: number;
-  /** Runs all microtasks that wait, in place of the hops. */
+  /** Runs all pending microtasks at once. If set, it is used instead of `quietHops`. */
   readonly drain?: MicrotaskDrain | undefined;
-  /** Awaited after each event behind the hops: a trip through the real loop, to check the hops. */
+  /**
+   * Awaited after each event and its `quietHops`. Use it to yield to the real event loop, to verify
+   * that `quietHops` is large enough.
+   */
   readonly settle?: () => Promise<void>;
-  /** Takes what a callback throws; without it, `run` rejects. */
+  /**
+   * Receives exceptions thrown by event callbacks. If it is not set, `run` rejects with the
+   * exception.
+   */
   readonly onError?: (error: unknown, process: SimulatedProcess | null) => void;
 }
 
-/** When {@linkcode SimulatedScheduler.run} stops; without any of them, when nothing is left. */
+/**
+ * The stop conditions for {@linkcode SimulatedScheduler.run}. Without any, it runs until no events
+ * are left.
+ */
 export interface RunOptions {
-  /** Runs events up to this time, and moves time there. */
+  /** Runs all events up to this virtual time, and then advances the clock to it. */
   readonly untilMs?: number;
-  /** Asked after each event. */
+  /** Called after each event. Return true to stop. */
   readonly until?: () => boolean;
-  /** At most so many events. */
+  /** The maximum number of events to run. */
   readonly eventsMax?: number;
 }
 
-/** Why {@linkcode SimulatedScheduler.run} returned. */
+/** The reason why {@linkcode SimulatedScheduler.run} returned. */
 export type RunEnd = "idle" | "time" | "until" | "events";
 
-/** Runs processes and the world around them on virtual time. */
+/** Runs the events of all simulated processes, networks and disks on virtual time. */
 export class SimulatedScheduler {
   readonly #queue = new EventQueue();
   readonly #options: SimulatedSchedulerOptions;
@@ -83,34 +100,37 @@ export class SimulatedScheduler {
     return this.#queue.nowMs;
   }
 
-  /** How many events have run. */
+  /** The number of events that have run. */
   get eventCount(): number {
     return this.#eventCount;
   }
 
-  /** How many events wait. */
+  /** The number of pending events, including canceled ones. */
   get waitingCount(): number {
     return this.#queue.length;
   }
 
-  /** Starts a process. */
+  /** Creates a running process with the next process id. */
   createProcess(name: string): SimulatedProcess {
     this.#processCount++;
     return new SimulatedProcess({ name, number: this.#processCount, queue: this.#queue });
   }
 
-  /** Runs `callback` in the world, which never dies, `delayMs` from now. */
+  /**
+   * Runs `callback` after `delayMs`. The event belongs to no process, so crashes and pauses do not
+   * affect it.
+   */
   schedule(callback: () => void, delayMs: number): ScheduledEvent {
     return this.#queue.add({ callback, delayMs, owner: null });
   }
 
-  /** Forgets an event of the world. */
+  /** Cancels an event that was returned by `schedule`. */
   cancel(event: ScheduledEvent): void {
     assert(event.owner === null, "the world cancels its own events");
     event.callback = null;
   }
 
-  /** Runs events until one of `options` says stop. */
+  /** Runs events until a stop condition in `options` is met, or until no events are left. */
   async run(options: RunOptions = {}): Promise<RunEnd> {
     assert(!this.#running, "run is not called from within a run");
     this.#running = true;
@@ -153,7 +173,8 @@ export class SimulatedScheduler {
       const end = this.#next(options, eventsMax);
       if (end !== null) return end;
       if (this.#quietHops > 0) {
-        // The hops stand here and not in a function of their own: a call would cost three more.
+        // This loop is inlined because awaiting a helper function would cost three more microtask
+        // hops.
         let seen = this.#queue.sequence;
         for (let quiet = 0; quiet < this.#quietHops; quiet++) {
           await undefined;
@@ -167,7 +188,10 @@ export class SimulatedScheduler {
     }
   }
 
-  /** Runs the next event; or says why there is none, and moves time to the end. */
+  /**
+   * Runs the next event and returns null. If no event can run, returns the reason to stop, and
+   * advances the clock if `untilMs` was reached.
+   */
   #next(options: RunOptions, eventsMax: number): RunEnd | null {
     const untilMs = options.untilMs ?? Infinity;
     for (;;) {
@@ -181,13 +205,13 @@ export class SimulatedScheduler {
     return "time";
   }
 
-  /** Lets what was started before the run, outside of any event, come to rest. */
+  /** Runs the pending microtasks of code that was started before `run`, outside of any event. */
   async #rest(): Promise<void> {
     for (let hop = 0; hop < this.#quietHops; hop++) await undefined;
     await this.#options.settle?.();
   }
 
-  /** Runs one event; false where its owner did not let it. */
+  /** Runs one event. Returns false if its process is crashed or paused. */
   #execute(event: ScheduledEvent): boolean {
     const owner = event.owner;
     if (owner !== null && !owner.admit(event)) return false;

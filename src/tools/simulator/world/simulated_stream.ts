@@ -1,20 +1,26 @@
 /**
  * One side of a simulated TCP connection.
  *
- * Model: bytes that are written go to the kernel's buffer, as far as it has room, and the rest
- * waits in the process (`writeBufferedBytes`). The kernel sends packets, which arrive in order; the
- * receiving kernel keeps them until the process reads, in chunks that have nothing to do with what
- * was written. What was read makes room at the sender. A stream delivers every byte in order, or it
- * breaks: it never loses bytes silently, and never without an end.
+ * Written bytes go into the kernel buffer until it is full. The rest is queued in the process
+ * (`writeBufferedBytes`). Packets arrive in order, and the receiving kernel buffers them until the
+ * process reads. The chunks that the reader gets are unrelated to the boundaries of the writes.
+ * Reading frees buffer space at the sender. A stream either delivers every byte in order or fails.
+ * It never skips bytes silently.
  *
- * Ends, as on the real runtimes: `close` sends what waits, then FIN, and drops what still comes in
- * until the other side's FIN, or for a while. A FIN ends its receiver at once; what that side had
- * written is still sent, then its own FIN. `destroy` and the death of a process send FIN or, where
- * bytes were not read, RST, which throws away what the other side has not read. When a machine
- * loses power nothing is sent: the other side learns nothing, until it writes and its kernel either
- * gets RST from the machine that is up again or gives up with ETIMEDOUT. A reset in the network
- * loses what is on its way; each side learns in its own time, or only when it writes. A network may
- * also forget a connection: then what is sent on it vanishes, and nobody says so.
+ * A connection ends in the same ways as on the real runtimes:
+ *
+ * - `close` sends the queued bytes and then a FIN. It discards incoming data until the peer's FIN
+ *   arrives or the linger timeout expires.
+ * - A side that receives a FIN ends immediately. It still sends its queued bytes, followed by its
+ *   own FIN.
+ * - `destroy` and a killed process send a FIN, or an RST if there is unread data. An RST discards
+ *   the data that the peer has not read yet.
+ * - After a power loss, nothing is sent. The peer notices only after it writes: it receives an RST
+ *   if the host is up again, or fails with ETIMEDOUT.
+ * - A reset in the network loses the packets in transit. Each side notices after its own delay, or
+ *   only on its next write.
+ * - The network can also drop a connection silently. Data sent on it is then discarded, and neither
+ *   side is notified.
  *
  * @module
  */
@@ -32,56 +38,59 @@ import type { FrameFault, NetworkFaults, Packet, SimulatedLink } from "./simulat
 import type { CrashKind, SimulatedProcess } from "./simulated_process.ts";
 import type { SimulatedScheduler } from "./simulated_scheduler.ts";
 
-/** A runtime hands over at most so many bytes at once. */
+/** The maximum number of bytes that one read delivers. */
 const READ_BYTES_MAX = 64 * 1024;
 
 const PROBE_FIRST_MS = 200;
 
 const PROBE_MAX_MS = 30_000;
 
-/** What travels: bytes, the end, or the break. */
+/** A TCP packet in transit: data, a FIN or an RST. */
 type Transit = { readonly kind: "bytes"; readonly bytes: Uint8Array } | {
   readonly kind: "fin" | "reset";
 };
 
-/** Up to so many bytes are copied at once, as a kernel does that has room for them. */
+/** Writes up to this size are copied immediately, like a write that fits into the kernel buffer. */
 const COPIED_BYTES_MAX = 4 * 1024;
 
-/** What {@linkcode SimulatedStream} is made of. */
 export interface SimulatedStreamOptions {
   readonly scheduler: SimulatedScheduler;
   readonly owner: SimulatedProcess;
   readonly prng: Prng;
   readonly faults: NetworkFaults;
-  /** The machine of this side. */
+  /** The host on this side of the connection. */
   readonly host: { readonly name: string; readonly up: boolean };
-  /** The wire to the other side. */
+  /** The outgoing link to the peer. */
   readonly link: SimulatedLink;
   readonly remoteAddress: string;
-  /** The other machine, for the frame fault. */
+  /** The name of the peer's host, which is passed to the `frameFault` hook. */
   readonly remoteHost: string;
 }
 
-/** One side of a connection; made in pairs by {@linkcode pairStreams}. */
+/** One side of a connection. {@linkcode pairStreams} connects two sides. */
 export class SimulatedStream implements ByteStream {
   readonly remoteAddress: string;
-  /** That of the other host; see {@linkcode ByteStream}. */
+  /** The certificate of the peer's host. See {@linkcode ByteStream}. */
   certificate: PeerCertificate | null = null;
   readonly #options: SimulatedStreamOptions;
   #peer: SimulatedStream | null = null;
   #handler: ByteStreamHandler | null = null;
-  /** This side is through: nothing is sent or received any more. */
+  /** True after this side has fully closed. It then sends and receives nothing. */
   #closed = false;
-  /** Whether `close` or `destroy` was called here: nothing is delivered any more. */
+  /**
+   * True after `close` or `destroy` was called on this side. No more data is delivered to the
+   * handler.
+   */
   #closing = false;
-  /** The end as the handler is told it, from when it is known. */
+  /** The result to pass to the handler's `closed` callback. Null until the connection ends. */
   #end: { readonly error: Error | null } | null = null;
-  /** Set where the network broke the connection: nothing passes any more. */
+  /** True after a reset in the network. No more packets are delivered. */
   #severed = false;
-  /** Set where the network has forgotten the connection: nothing reaches this side any more. */
+  /** True after the network silently dropped the connection. No more packets reach this side. */
   #isCutOff = false;
 
-  // Sending. Invariant: outstandingBytes counts what was sent and the other process has not read.
+  // State for sending. Invariant: `#outstandingBytes` counts the bytes that were sent but that the
+  // peer process has not read yet.
   #waiting: Uint8Array[] = [];
   #waitingBytes = 0;
   #outstandingBytes = 0;
@@ -89,25 +98,27 @@ export class SimulatedStream implements ByteStream {
   #lastArrivalMs = 0;
   #finWanted = false;
   #finSent = false;
-  /** The other side has closed: this one is done when its own FIN is out. */
+  /** True if the peer has closed. This side finishes as soon as it has sent its own FIN. */
   #finAnswered = false;
   #heldSinceMs: number | null = null;
   #unansweredSinceMs: number | null = null;
   readonly #splitter: FrameSplitter | null;
   readonly #frameFault: FrameFault | null;
   #frameCount = 0;
-  /** Whether it has ever sent a writer's own memory: the other side hands out copies of that. */
+  /**
+   * True if this side has ever sent a writer's buffer without copying it. The peer must then copy
+   * chunks before it delivers them.
+   */
   #hasBorrowed = false;
   readonly #packet: Packet = { arrive: () => this.#arriveNext(), hold: () => this.#holdNext() };
 
-  // Receiving.
+  // State for receiving.
   #received: Uint8Array[] = [];
   #finReceived = false;
   #readPaused = false;
   #flushPending = false;
   readonly #flushLater = (): void => this.#flush();
 
-  /** Creates one side; {@linkcode pairStreams} joins it to the other. */
   constructor(options: SimulatedStreamOptions) {
     this.#options = options;
     this.remoteAddress = options.remoteAddress;
@@ -115,33 +126,31 @@ export class SimulatedStream implements ByteStream {
     this.#splitter = this.#frameFault === null ? null : new FrameSplitter();
   }
 
-  /** Whether this side is through with the connection. */
+  /** True after this side has fully closed. */
   get isClosed(): boolean {
     return this.#closed;
   }
 
-  /** The machine of this side. */
   get hostName(): string {
     return this.#options.host.name;
   }
 
-  /** The process of this side. */
   get owner(): SimulatedProcess {
     return this.#options.owner;
   }
 
-  /** Bytes that the kernel did not take yet. */
+  /** The number of written bytes that are not in the kernel buffer yet. */
   get writeBufferedBytes(): number {
     return this.#waitingBytes + (this.#splitter?.pendingBytes ?? 0);
   }
 
-  /** Joins this side to the other; called once. */
+  /** Connects this side to its peer. Must be called exactly once. */
   join(peer: SimulatedStream): void {
     assert(this.#peer === null, "a stream is joined once");
     this.#peer = peer;
   }
 
-  /** Starts delivery to `handler`. */
+  /** Starts delivering received data and the close event to `handler`. */
   start(handler: ByteStreamHandler): void {
     assert(this.#handler === null, "start is called exactly once");
     this.#handler = handler;
@@ -149,10 +158,14 @@ export class SimulatedStream implements ByteStream {
     else this.#report();
   }
 
-  /** Sends bytes; never blocks, never throws. */
+  /**
+   * Sends bytes without blocking or throwing. Returns true if the caller may reuse the buffer
+   * immediately.
+   */
   write(bytes: Uint8Array): boolean {
     if (this.#closed || this.#finWanted || !this.#options.owner.alive) return true;
-    // As a kernel that has room: whoever writes may use the memory again.
+    // Copy small writes, as a kernel with free buffer space does, so that the caller can reuse its
+    // buffer.
     const isCopied = bytes.length <= COPIED_BYTES_MAX;
     const sent = isCopied ? bytes.slice() : bytes;
     this.#hasBorrowed ||= !isCopied;
@@ -166,18 +179,17 @@ export class SimulatedStream implements ByteStream {
     return isCopied;
   }
 
-  /** Stops reading. */
   pause(): void {
     this.#readPaused = true;
   }
 
-  /** Reads again. */
+  /** Resumes reading after `pause`. */
   resume(): void {
     this.#readPaused = false;
     this.#flushSoon(0);
   }
 
-  /** Sends what was written, then closes. */
+  /** Sends the queued bytes, and then closes the connection. */
   close(): void {
     if (this.#closed || this.#closing || !this.#options.owner.alive) return;
     this.#closing = true;
@@ -187,7 +199,7 @@ export class SimulatedStream implements ByteStream {
     this.#flushSoon(0);
   }
 
-  /** Closes at once; what was not sent is lost. */
+  /** Closes the connection immediately. Unsent bytes are lost. */
   destroy(): void {
     if (this.#closed || !this.#options.owner.alive) return;
     this.#closing = true;
@@ -195,7 +207,7 @@ export class SimulatedStream implements ByteStream {
     this.#finish(null);
   }
 
-  /** Breaks this side with the system's word for the reason. */
+  /** Fails this side with a system error code, such as `ECONNRESET`. */
   break(code: string): void {
     if (this.#closed) return;
     const message = `Connection with "${this.remoteAddress}" broke: ${code}`;
@@ -203,8 +215,8 @@ export class SimulatedStream implements ByteStream {
   }
 
   /**
-   * Breaks the connection in the network: what is on its way is lost. This side learns of it after
-   * `delayMs`, or when it writes the next time where that is null.
+   * Simulates a reset in the network. Packets in transit are lost. This side fails after `delayMs`,
+   * or on its next write if `delayMs` is null.
    */
   sever(delayMs: number | null): void {
     this.#severed = true;
@@ -214,15 +226,18 @@ export class SimulatedStream implements ByteStream {
   }
 
   /**
-   * The network has forgotten the connection: from now on nothing reaches this side, no bytes and
-   * no end. The other side sends again until its kernel gives up, and learns of it only then.
+   * Simulates a network that silently drops the connection. No more data, FIN or RST reaches this
+   * side. The peer notices only when its retransmissions time out.
    */
   cutOff(): void {
     this.#isCutOff = true;
     (this.#peer as SimulatedStream).#inFlight = [];
   }
 
-  /** The process of this side has died: its kernel says so, unless the machine died with it. */
+  /**
+   * Handles a crash of the owning process. After a `kill`, the kernel sends a FIN or an RST. After
+   * a power loss, nothing is sent.
+   */
   crash(kind: CrashKind): void {
     assert(!this.#options.owner.alive, "the process has died");
     if (this.#closed) return;
@@ -256,7 +271,10 @@ export class SimulatedStream implements ByteStream {
     this.#pump();
   }
 
-  /** Gives to the kernel what it has room for. */
+  /**
+   * Sends as many queued bytes as fit into the kernel buffer. Sends a pending FIN after the queue
+   * is empty.
+   */
   #pump(): void {
     if (this.#closed) return;
     let room = this.#options.faults.socketBufferBytes - this.#outstandingBytes;
@@ -287,7 +305,10 @@ export class SimulatedStream implements ByteStream {
     if (this.#finAnswered) this.#finish(null);
   }
 
-  /** Gives the other side a while for its FIN, and what waits here a while to be sent. */
+  /**
+   * Starts the linger timeout, which limits the time for sending the queued bytes and receiving the
+   * peer's FIN.
+   */
   #linger(): void {
     const { owner, faults } = this.#options;
     owner.schedule(() => {
@@ -305,7 +326,10 @@ export class SimulatedStream implements ByteStream {
     link.send(this.#packet, this.#lastArrivalMs);
   }
 
-  /** The oldest packet on its way arrives: every packet has one arrival, so order is kept. */
+  /**
+   * Delivers the oldest packet in transit. Arrival events are not tied to a specific packet, so the
+   * packets stay in order.
+   */
   #arriveNext(): void {
     const transit = this.#inFlight.shift();
     this.#heldSinceMs = null;
@@ -327,7 +351,7 @@ export class SimulatedStream implements ByteStream {
     return true;
   }
 
-  /** Starts TCP's clock for giving up. */
+  /** Starts the retransmission timeout, unless it is already running. */
   #noteHeld(): void {
     if (this.#heldSinceMs !== null || this.#closed) return;
     const { scheduler, faults } = this.#options;
@@ -356,13 +380,13 @@ export class SimulatedStream implements ByteStream {
     this.#options.owner.deliver(this.#flushLater);
   }
 
-  /** Answers with RST to a sender that talks to a connection that is no more. */
+  /** Responds with an RST to a peer that sends data on a closed connection. */
   #refuse(): void {
     const peer = this.#peer as SimulatedStream;
     this.#options.link.send({ arrive: () => peer.break("ECONNRESET"), hold: () => false });
   }
 
-  /** What was sent has vanished: TCP sends it again until the time is over. */
+  /** Starts the retransmission timeout after the network silently dropped data from this side. */
   #goUnacknowledged(): void {
     if (this.#unansweredSinceMs !== null || this.#closed) return;
     const { scheduler, faults } = this.#options;
@@ -370,7 +394,10 @@ export class SimulatedStream implements ByteStream {
     scheduler.schedule(() => this.break("ETIMEDOUT"), faults.retransmitTimeoutMs);
   }
 
-  /** The other machine is off: TCP sends again until it is back or the time is over. */
+  /**
+   * Starts retransmitting to a host that is powered off, until the host is back or the timeout
+   * expires.
+   */
   #goUnanswered(): void {
     if (this.#unansweredSinceMs !== null || this.#closed) return;
     this.#unansweredSinceMs = this.#options.scheduler.nowMs;
@@ -395,7 +422,7 @@ export class SimulatedStream implements ByteStream {
     this.#options.owner.schedule(this.#flushLater, delayMs);
   }
 
-  /** Hands one chunk to the handler: the next one is another event, as in a real loop. */
+  /** Delivers one chunk to the handler. Each chunk is a separate event, as in a real event loop. */
   #flush(): void {
     this.#flushPending = false;
     if (this.#closed) return;
@@ -414,7 +441,10 @@ export class SimulatedStream implements ByteStream {
     this.#handler.data(chunk);
   }
 
-  /** The bytes that one read returns: the reader's own, cut anywhere. */
+  /**
+   * Removes and returns the bytes of one read. Chunk boundaries are random, and the reader owns the
+   * returned buffer.
+   */
   #takeChunk(): Uint8Array {
     const { prng, faults } = this.#options;
     const first = this.#received[0] as Uint8Array;
@@ -442,7 +472,10 @@ export class SimulatedStream implements ByteStream {
     return chunk;
   }
 
-  /** Tells the sender that there is room again. It matters only to a sender that waits for it. */
+  /**
+   * Frees `bytes` of the sender's buffer, like a TCP window update. A packet is simulated only if
+   * the sender has queued data or the link is cut.
+   */
   #giveCredit(bytes: number): void {
     const peer = this.#peer as SimulatedStream;
     const link = this.#options.link;
@@ -463,7 +496,9 @@ export class SimulatedStream implements ByteStream {
     });
   }
 
-  /** After `close`: reads and drops, so that the other side can send the rest and its FIN. */
+  /**
+   * Discards incoming data after `close`, so that the peer can send its remaining data and its FIN.
+   */
   #discard(): void {
     for (const bytes of this.#received) this.#giveCredit(bytes.length);
     this.#received = [];
@@ -472,7 +507,10 @@ export class SimulatedStream implements ByteStream {
     else this.#finAnswered = true;
   }
 
-  /** The other side has closed: this one ends, and its kernel sends what it still has. */
+  /**
+   * Handles the peer's FIN. Reports the close to the handler, and then sends the queued bytes and a
+   * FIN.
+   */
   #answerFin(): void {
     this.#finWanted = true;
     this.#finAnswered = true;
@@ -500,7 +538,7 @@ export class SimulatedStream implements ByteStream {
     this.#settle(error);
   }
 
-  /** Fixes how this side ended; the first end counts. */
+  /** Records the close result and reports it to the handler. Only the first call has an effect. */
   #settle(error: Error | null): void {
     if (this.#end !== null) return;
     this.#end = { error: this.#closing ? null : error };
@@ -515,7 +553,7 @@ export class SimulatedStream implements ByteStream {
   }
 }
 
-/** Makes two sides one connection. */
+/** Connects two streams as the two sides of one connection. */
 export function pairStreams(one: SimulatedStream, other: SimulatedStream): void {
   assert(one !== other, "a connection has two sides");
   one.join(other);
