@@ -1,6 +1,6 @@
 /**
- * A state machine that says its versions, as one that says none: it is told its version as a node
- * tells it, so that tests need not.
+ * Wraps a versioned state machine so that tests can use it like an unversioned one. The wrapper
+ * passes the active version to each call, as a node does.
  *
  * @module
  */
@@ -9,25 +9,34 @@ import type { ApplyContext, StateMachine } from "../../core/state_machine/state_
 import { VersionInForce } from "../../core/state_machine/version_in_force.ts";
 import type { MachineVersion } from "../../base/types.ts";
 
-/** A machine, and what it has besides where it says its versions. */
+/**
+ * A state machine with extra methods for tests. The methods are present only if it declares
+ * versions.
+ */
 export interface MachineAsVersion extends StateMachine {
-  /** Whether a command needs a later version. */
+  /** True if `command` requires a later version than the active one. */
   isTooEarly?(command: Uint8Array): boolean;
-  /** An entry raises the version. */
+  /** Upgrades to `version`, as if the log entry in `context` had activated it. */
   raise?(version: MachineVersion, context: ApplyContext): void;
-  /** The snapshot that it restores next has this version. */
+  /** Sets the version of the next snapshot to restore, without running an upgrade. */
   skipTo?(version: MachineVersion): void;
 }
 
-/** Where a new cluster gets its version. */
+/** The context of the upgrade that sets the initial version of a new cluster. */
 const FIRST_ENTRY: ApplyContext = { index: 0, term: 1, logTimeMs: 0 };
 
-/** The machine under a version, its newest for null; one that says none as it is. */
+/**
+ * Wraps `machine` to run at version `given`, or at its newest version if `given` is null. Returns
+ * an unversioned state machine unchanged.
+ */
 export function asVersion(machine: ToldMachine, given: MachineVersion | null): MachineAsVersion {
   const inForce = new VersionInForce(machine);
   if (!inForce.isTold) return machine;
   let version = given ?? inForce.versions.newest;
-  /** Not before it is used: a machine that begins with a snapshot gets no upgrade. */
+  /**
+   * Upgrades lazily on first use, because a state machine that starts from a snapshot must not
+   * receive an upgrade call.
+   */
   const raised = (): VersionInForce => {
     inForce.raise(version, FIRST_ENTRY);
     return inForce;

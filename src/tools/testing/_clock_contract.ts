@@ -1,5 +1,5 @@
 /**
- * The part of the runtime contract about time and randomness.
+ * Contract tests for the clock and the random number generator of a runtime.
  *
  * @module
  */
@@ -13,7 +13,6 @@ import {
   withOnePair,
 } from "./_runtime_harness.ts";
 
-/** The tests of the clock. */
 export const clockContract: readonly ContractTest[] = [
   contractTest("nowMs never goes back", async ({ runtime }) => {
     const { clock } = runtime;
@@ -121,11 +120,13 @@ export const clockContract: readonly ContractTest[] = [
     for (const { server } of pairs) {
       server.onData = () => {
         events += 1;
-        // As a driver does: whatever arrives in one turn is worked off together at its end.
+        // Like the Raft driver, process all events of one event loop iteration as a batch at its
+        // end.
         if (events % pairs.length === 1) clock.defer(() => deferred = events);
       };
     }
-    // All eight messages are in the kernel before the loop looks for the first.
+    // Write all eight messages in one callback, so that they are in the kernel before the event
+    // loop polls for I/O.
     clock.defer(() => {
       for (const { client } of pairs) client.stream.write(new Uint8Array(10));
     });
@@ -171,19 +172,19 @@ export const clockContract: readonly ContractTest[] = [
   }),
 ];
 
-/** Resolves when a timer of `delayMs` fires, to the time then. */
+/** Waits for a timer of `delayMs`, and returns the time at which it fired. */
 function after(clock: Clock, delayMs: number): Promise<number> {
   return new Promise((resolve) => clock.setTimer(() => resolve(clock.nowMs()), delayMs));
 }
 
-/** The tests of randomness. */
 export const randomContract: readonly ContractTest[] = [
   contractTest("uint32 spreads over the whole range", async ({ runtime }) => {
     const drawn = Array.from({ length: 4000 }, () => runtime.random.uint32());
     for (const value of drawn) {
       assert.ok(Number.isInteger(value) && value >= 0 && value < 2 ** 32, `Drew ${value}`);
     }
-    // Each of 32 slices gets 125 of 4000 in the mean, and never none.
+    // Each of the 32 buckets gets 125 of the 4000 values on average, so an empty bucket is
+    // practically impossible.
     const slices = new Set(drawn.map((value) => Math.floor(value / 2 ** 27)));
     assert.equal(slices.size, 32);
   }),
@@ -193,7 +194,8 @@ export const randomContract: readonly ContractTest[] = [
     assert.equal(runtime.random.fill(target), target);
     assert.deepEqual(memory.subarray(0, 1000), new Uint8Array(1000));
     assert.deepEqual(memory.subarray(199_000), new Uint8Array(1000));
-    // 64 zeros in a row do not happen by chance.
+    // A run of 64 zero bytes is too unlikely to be random, so it means that the range was not
+    // filled.
     for (let start = 1000; start < 199_000 - 64; start += 64) {
       assert.ok(memory.subarray(start, start + 64).some((byte) => byte !== 0), `At ${start}`);
     }

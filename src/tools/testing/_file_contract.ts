@@ -1,5 +1,5 @@
 /**
- * The part of the runtime contract about files.
+ * Contract tests for the file system of a runtime.
  *
  * @module
  */
@@ -13,7 +13,6 @@ import {
   patternBytes,
 } from "./_runtime_harness.ts";
 
-/** The tests of the file system. */
 export const fileContract: readonly ContractTest[] = [
   fileTest("write puts parts one after the other", async (file) => {
     file.write([patternBytes(10), patternBytes(0, 10), patternBytes(5000, 10)], 0);
@@ -123,7 +122,8 @@ export const fileContract: readonly ContractTest[] = [
     await syncFile(file);
     file.forget(0, 200_000);
     file.write([patternBytes(5000)], 100_000);
-    // Once more, for a call that is loaded at its first use; also beyond the end.
+    // Call it again, because a runtime may load the system call lazily on first use. This range
+    // also extends past the end of the file.
     file.forget(0, 1_000_000);
     const expected = durable.slice();
     expected.set(patternBytes(5000), 100_000);
@@ -192,7 +192,7 @@ export const fileContract: readonly ContractTest[] = [
   contractTest(
     "removeDirectory removes an empty one, and no other",
     async ({ runtime: { files }, directory }) => {
-      // Not every file system can.
+      // This method is optional.
       if (files.removeDirectory === undefined) return;
       const path = `${directory}/folder`;
       await files.makeDirectory(path);
@@ -214,7 +214,7 @@ export const fileContract: readonly ContractTest[] = [
       const file = await files.open(path, "read");
       const check = async (wanted: boolean): Promise<void> => {
         const found = await file.isInPlace?.() ?? null;
-        // Not every file system can tell.
+        // Not every file system supports this check.
         if (found !== null) assert.equal(found, wanted);
       };
       await check(true);
@@ -238,7 +238,7 @@ export const fileContract: readonly ContractTest[] = [
       assert.equal(await stamp(), null);
       await writeFile(files, path, patternBytes(10));
       const first = await stamp();
-      // Not every file system can tell.
+      // Not every file system supports stamps.
       if (first === null) return;
       assert.equal(await stamp(), first);
       await writeFile(files, `${directory}/other`, patternBytes(10));
@@ -307,7 +307,7 @@ export const fileContract: readonly ContractTest[] = [
   }),
 ];
 
-/** A test that runs on a new file, which is closed afterwards. */
+/** Declares a test that runs on a new file and closes the file afterwards. */
 function fileTest(name: string, body: (file: File) => Promise<void>): ContractTest {
   return contractTest(name, async ({ runtime, directory }) => {
     const file = await runtime.files.open(`${directory}/file`, "create");
@@ -327,7 +327,7 @@ async function writeFile(files: FileSystem, path: string, bytes: Uint8Array): Pr
   await file.close();
 }
 
-/** What `assert.rejects` takes to expect a FileError with `code` and `path`. */
+/** Returns a validator for `assert.rejects` that expects a FileError with `code` and `path`. */
 function fileErrorWith(code: string, path: string): (error: unknown) => boolean {
   return (error) => {
     assert.ok(error instanceof FileError, `Not a FileError: ${error}`);

@@ -1,5 +1,6 @@
 /**
- * The tests of the contract in hard_state_store.ts, each sentence of which has one.
+ * Tests for the contract that is documented in hard_state_store.ts. Each rule there has a test
+ * here.
  *
  * @module
  */
@@ -9,13 +10,16 @@ import type { HardState, HardStateStore } from "../../core/storage/directory/har
 import { INTEGER_MAX } from "../../base/types.ts";
 import { passTurns, type StoreTest, type StoreWorld } from "./_store_world.ts";
 
-/** A place for one hard state, fresh for each test. */
+/** The test environment for one hard state store. Each test gets a new one. */
 export interface HardStateWorld extends StoreWorld<HardStateStore> {
   /** Makes the next save of the store fail. */
   failNextSave(store: HardStateStore): void;
 }
 
-/** What a node saves in its life: elections, votes, terms heard of, and the largest numbers. */
+/**
+ * A sequence of states that a node might save: new terms, votes, skipped terms, and very large
+ * values.
+ */
 const LIFE: readonly HardState[] = [
   { currentTerm: 1, votedFor: 0 },
   { currentTerm: 1, votedFor: 3 },
@@ -28,13 +32,12 @@ const LIFE: readonly HardState[] = [
   { currentTerm: INTEGER_MAX, votedFor: INTEGER_MAX },
 ];
 
-/** Fails unless the store says `expected`. */
+/** Asserts that the store's current state equals `expected`. */
 function verify({ state }: HardStateStore, expected: HardState, when: string): void {
   const { currentTerm, votedFor } = state;
   assert.deepEqual({ currentTerm, votedFor }, expected, when);
 }
 
-/** The tests. */
 export const hardStateTests: readonly StoreTest<HardStateWorld>[] = [
   ["open() gives term 0 and no vote at first", async (world) => {
     const store = await world.open();
@@ -66,7 +69,7 @@ export const hardStateTests: readonly StoreTest<HardStateWorld>[] = [
       const before = { currentTerm: 2 * round + 1, votedFor: 3 };
       const after = { currentTerm: 2 * round + 2, votedFor: 0 };
       await store.save(before);
-      // The process is killed at another moment of this save in each round.
+      // Each round kills the process at a different point of this save.
       store.save(after).catch(() => {});
       await passTurns(round);
       const said = store.state.currentTerm;
@@ -89,7 +92,7 @@ export const hardStateTests: readonly StoreTest<HardStateWorld>[] = [
     verify(store, saved, "after a save that was refused");
     await store.close();
     store = await world.open();
-    // It is not known how far the save came.
+    // The failed save may or may not have reached the disk, so accept either state.
     verify(store, store.state.currentTerm === 4 ? saved : lost, "opened again");
     await store.close();
   }],

@@ -1,5 +1,5 @@
 /**
- * The part of the runtime contract about connections: moving bytes, and how a stream ends.
+ * Contract tests for the network of a runtime: connecting, transferring data, and closing streams.
  *
  * @module
  */
@@ -21,12 +21,18 @@ import {
 
 const MIB = 1024 * 1024;
 
-/** A test that runs on a connection twice: once for each direction of dialing. */
+/**
+ * Declares a test that runs twice on a connection, with the dialing and accepting sides swapped the
+ * second time.
+ */
 function pairTest(name: string, body: (pair: StreamPair) => Promise<void>): ContractTest {
   return contractTest(name, (harness) => withPair(harness, body));
 }
 
-/** A pair test with a second connection, whose round trips let pending events run. */
+/**
+ * Like `pairTest`, but adds a second connection, `barrier`. The test makes round trips on `barrier`
+ * to let pending I/O events run.
+ */
 function barrierTest(
   name: string,
   body: (pair: StreamPair, barrier: StreamPair) => Promise<void>,
@@ -47,7 +53,6 @@ function networkErrorWith(code: string): (error: unknown) => boolean {
   };
 }
 
-/** The tests of the network. */
 export const networkContract: readonly ContractTest[] = [
   pairTest("network carries bytes both ways", async ({ client, server }) => {
     server.onData = (chunk) => server.stream.write(chunk);
@@ -71,7 +76,7 @@ export const networkContract: readonly ContractTest[] = [
 
   contractTest("network moves a large transfer in pieces", (harness, options) => {
     const totalBytes = options.transferBytes ?? 64 * MIB;
-    // A multiple of the pattern's period, so that each piece is the same.
+    // The length is a multiple of the pattern's period, so the same buffer can be sent repeatedly.
     const piece = patternBytes(251 * 1024);
     return withPair(harness, async ({ client, server }) => {
       let checked = 0;
@@ -87,9 +92,10 @@ export const networkContract: readonly ContractTest[] = [
     });
   }),
 
-  // Writes from one piece of memory for as long as that is allowed, and more than fits anywhere.
+  // Overwrites the buffer whenever `write` allows it. Sends more data than the kernel buffers can
+  // hold.
   pairTest("network is done with what write says so of", async ({ client, server }) => {
-    // A multiple of the pattern's period, so that each piece is the same.
+    // The length is a multiple of the pattern's period, so the same bytes can be sent repeatedly.
     const piece = patternBytes(251 * 16);
     let memory = new Uint8Array(piece.length);
     let sent = 0;
@@ -111,14 +117,14 @@ export const networkContract: readonly ContractTest[] = [
       await server.received(wanted);
     }
     assert.deepEqual(server.bytes(), joinBytes(copies));
-    // And the receiver may write to them without harm to those that follow.
+    // The receiver may modify delivered chunks without affecting later chunks.
     for (const chunk of server.chunks) chunk.fill(255);
     client.stream.write(new Uint8Array(100).fill(7));
     await server.received(150_100);
     assert.deepEqual(server.bytes().slice(-100), new Uint8Array(100).fill(7));
   }),
 
-  // A Buffer's slice is a view: whoever keeps one sees it change.
+  // Chunks must not be Node.js Buffers, because `Buffer.slice` returns a view instead of a copy.
   pairTest("network gives chunks whose slices are copies", async ({ client, server }) => {
     server.onData = (chunk) => server.stream.write(chunk);
     client.stream.write(patternBytes(1000));
@@ -178,7 +184,8 @@ export const networkContract: readonly ContractTest[] = [
       for (; sent < 32 * MIB; sent += piece.length) client.stream.write(piece);
       await roundTrips(barrier, 20);
       assert.equal(server.receivedBytes, 0, "data was called while paused");
-      // The kernels in between take some MiB; the rest must wait, and be seen waiting, here.
+      // The kernel buffers absorb a few MiB. The rest must stay queued and be counted in
+      // `writeBufferedBytes`.
       const buffered = client.stream.writeBufferedBytes;
       assert.ok(buffered > 16 * MIB, `Buffered ${buffered} of ${sent} bytes`);
       assert.ok(buffered <= sent, `Buffered ${buffered} of ${sent} bytes`);
@@ -234,7 +241,7 @@ export const networkContract: readonly ContractTest[] = [
 
   contractTest("connect rejects with ETIMEDOUT where nobody answers", async (harness) => {
     const { network, clock } = harness.runtime;
-    // Only the real runtimes may lack one: a test of theirs says so.
+    // Skip the test if the harness cannot provide an unresponsive address.
     const address = await harness.silentAddress?.();
     if (address === undefined) return;
     const startMs = clock.nowMs();
@@ -278,7 +285,7 @@ export const networkContract: readonly ContractTest[] = [
   }),
 ];
 
-/** The tests of the end of a stream. */
+/** Tests for closing and destroying a stream. */
 export const streamEndContract: readonly ContractTest[] = [
   pairTest("close sends what was written", async ({ client, server }) => {
     const bytes = patternBytes(8 * MIB);
@@ -298,7 +305,8 @@ export const streamEndContract: readonly ContractTest[] = [
         server.stream.write(patternBytes(1000));
         server.stream.close();
       };
-      // The answer and the end wait in the kernel while the sender is busy: a reset would get there.
+      // Pause the client, so that the response and the FIN stay in its kernel buffer while it
+      // sends. An RST from the server would discard them.
       client.stream.pause();
       client.stream.write(new Uint8Array(4 * MIB));
       await server.received(1);
@@ -341,7 +349,7 @@ export const streamEndContract: readonly ContractTest[] = [
         assert.equal(pair[closing].closedError, null);
       });
     };
-    // Both at once, as each lasts for as long as the other side is given.
+    // Run both directions concurrently, because each one waits for the full linger timeout.
     await Promise.all([stalled("client", "server"), stalled("server", "client")]);
   }),
 

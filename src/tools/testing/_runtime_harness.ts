@@ -1,5 +1,5 @@
 /**
- * The harness that a test of the runtime contract is given, and the helpers that such tests share.
+ * The harness interface and shared helpers for the runtime contract tests.
  *
  * @module
  */
@@ -13,79 +13,87 @@ import type {
   Runtime,
 } from "../../base/runtime/runtime.ts";
 
-/** One fresh world for one test. */
+/** The environment for one runtime contract test. Each test gets a new one. */
 export interface RuntimeHarness {
   /** The runtime under test. */
   readonly runtime: Runtime;
-  /** The host to listen on and to dial. */
+  /** The host name or address that tests listen on and connect to. */
   readonly host: string;
   /** A directory that exists and is empty. */
   readonly directory: string;
-  /** Runs the body of a test to its end; a simulator drives its virtual time meanwhile. */
+  /**
+   * Runs the body of a test to completion. A simulated runtime advances its virtual time during
+   * this call.
+   */
   run(body: () => Promise<void>): Promise<void>;
-  /** An address that neither accepts nor refuses a connection, where one can be made. */
+  /**
+   * Returns an address that neither accepts nor refuses connections. If this method is missing, the
+   * tests that need such an address do nothing.
+   */
   silentAddress?(): Promise<{ readonly host: string; readonly port: number }>;
-  /** Removes what the world left behind. */
+  /** Releases the resources of this environment after the test. */
   dispose(): Promise<void>;
 }
 
 /** The options of `runtimeContract`. */
 export interface RuntimeContractOptions {
-  /** Starts the names of the tests, such as `node`. */
+  /** The prefix of the test names, such as `node`. */
   readonly name: string;
-  /** Makes a fresh world. */
+  /** Creates a new environment for each test. */
   readonly createHarness: () => Promise<RuntimeHarness>;
-  /** How much the largest transfer moves; 64 MiB unless told otherwise. */
+  /** The size of the largest transfer, in bytes. Default: 64 MiB. */
   readonly transferBytes?: number;
-  /** Whether only the tests of the network are registered. */
+  /** If true, only the network tests are registered. */
   readonly networkOnly?: boolean;
-  /** Tests, by name, that this runtime is known to fail, each with the reason. */
+  /**
+   * Tests to skip because this runtime is known to fail them. Maps each test name to the reason.
+   */
   readonly knownGaps?: Readonly<Record<string, string>>;
-  /** Why the tests cannot run here; they are then skipped by name. */
+  /** If set, all tests are registered but skipped, with this text as the reason. */
   readonly skip?: string;
 }
 
-/** One test of the contract. */
+/** One test of the runtime contract. */
 export interface ContractTest {
-  /** What must be true, after the name of the symbol. */
+  /** The test title: the name of the tested function, followed by its expected behavior. */
   readonly name: string;
-  /** Proves it. */
+  /** Runs the test. Rejects if the runtime violates the contract. */
   readonly body: (harness: RuntimeHarness, options: RuntimeContractOptions) => Promise<void>;
 }
 
-/** Declares a test of the runtime contract. */
 export function contractTest(name: string, body: ContractTest["body"]): ContractTest {
   return { name, body };
 }
 
-/** Somebody who waits for `bytes` to have arrived, or for the end where `bytes` is null. */
+/**
+ * A pending wait for `bytes` received bytes in total, or for the stream to close if `bytes` is
+ * null.
+ */
 interface Waiter {
   readonly bytes: number | null;
   readonly resolve: () => void;
   readonly reject: (error: Error) => void;
 }
 
-/** Keeps everything that a stream delivered. */
+/** A stream handler that records all received chunks and the close event. */
 export class StreamRecorder implements ByteStreamHandler {
   readonly stream: ByteStream;
   readonly chunks: Uint8Array[] = [];
-  /** Bytes received. */
   receivedBytes = 0;
-  /** How often `closed` was called. */
+  /** The number of times that `closed` was called. */
   closedCalls = 0;
-  /** What `closed` was called with; undefined before. */
+  /** The argument of the `closed` call. Undefined until `closed` is called. */
   closedError: Error | null | undefined = undefined;
   /** Called for each chunk after it was recorded. */
   onData: (chunk: Uint8Array) => void = () => {};
   #waiters: Waiter[] = [];
   #delivering = false;
 
-  /** Watches `stream`; the caller starts it with this recorder. */
+  /** The caller must pass the new recorder to `stream.start`. */
   constructor(stream: ByteStream) {
     this.stream = stream;
   }
 
-  /** Records a chunk. */
   data(chunk: Uint8Array): void {
     assert.equal(this.#delivering, false, "data was called from within data or closed");
     assert.equal(this.closedCalls, 0, "data was called after closed");
@@ -98,7 +106,6 @@ export class StreamRecorder implements ByteStreamHandler {
     this.#delivering = false;
   }
 
-  /** Records the end. */
   closed(error: Error | null): void {
     assert.equal(this.#delivering, false, "closed was called from within data");
     this.closedCalls += 1;
@@ -106,17 +113,17 @@ export class StreamRecorder implements ByteStreamHandler {
     this.#wake();
   }
 
-  /** Resolves once `bytes` bytes have arrived; rejects if the stream ends before. */
+  /** Resolves after `bytes` bytes have arrived in total. Rejects if the stream closes first. */
   received(bytes: number): Promise<void> {
     return this.#wait(bytes);
   }
 
-  /** Resolves once the stream has ended. */
+  /** Resolves after the stream has closed. */
   ended(): Promise<void> {
     return this.#wait(null);
   }
 
-  /** Everything received, in one piece. */
+  /** Returns all received bytes as one array. */
   bytes(): Uint8Array {
     return joinBytes(this.chunks);
   }
@@ -142,13 +149,13 @@ export class StreamRecorder implements ByteStreamHandler {
 /** Both sides of one connection. */
 export interface StreamPair {
   readonly listener: Listener;
-  /** The side that dialled. */
+  /** The side that initiated the connection. */
   readonly client: StreamRecorder;
-  /** The side that was accepted. */
+  /** The side that accepted the connection. */
   readonly server: StreamRecorder;
 }
 
-/** Connects two recorders, both started. */
+/** Opens a connection and starts a recorder on each side. */
 export async function connectPair(harness: RuntimeHarness): Promise<StreamPair> {
   const { runtime, host } = harness;
   let onAccepted: (recorder: StreamRecorder) => void = () => {};
@@ -169,8 +176,8 @@ export async function connectPair(harness: RuntimeHarness): Promise<StreamPair> 
 }
 
 /**
- * Runs `body` with a connected pair, and once more with the two sides exchanged: a runtime may
- * serve the side that dials and the side that accepts in different ways.
+ * Runs `body` with a connected pair, and then again with the two sides swapped. A runtime may
+ * implement the dialing side and the accepting side differently.
  */
 export async function withPair(
   harness: RuntimeHarness,
@@ -182,7 +189,9 @@ export async function withPair(
   });
 }
 
-/** Runs `body` with a connected pair and takes the pair down afterwards. */
+/**
+ * Runs `body` with a connected pair. Afterwards, destroys the connection and closes the listener.
+ */
 export async function withOnePair(
   harness: RuntimeHarness,
   body: (pair: StreamPair) => Promise<void>,
@@ -198,8 +207,8 @@ export async function withOnePair(
 }
 
 /**
- * Sends one byte there and back `count` times: whatever was on its way before has had every chance
- * to arrive, with no clock involved.
+ * Makes `count` round trips of one byte. This gives data that is already in transit time to arrive,
+ * without depending on a clock.
  */
 export async function roundTrips(pair: StreamPair, count: number): Promise<void> {
   const { client, server } = pair;
@@ -213,10 +222,13 @@ export async function roundTrips(pair: StreamPair, count: number): Promise<void>
   }
 }
 
-/** A prime, so that no buffer size is a multiple of it and a shifted piece shows. */
+/**
+ * The period is prime so that common buffer sizes are not multiples of it. A misplaced chunk then
+ * breaks the pattern.
+ */
 const PATTERN_PERIOD = 251;
 
-/** Bytes that count up to a prime again and again. */
+/** Returns a test pattern: bytes that count up from `start`, modulo `PATTERN_PERIOD`. */
 export function patternBytes(length: number, start = 0): Uint8Array {
   const bytes = new Uint8Array(length);
   const first = Math.min(length, PATTERN_PERIOD);
@@ -225,7 +237,7 @@ export function patternBytes(length: number, start = 0): Uint8Array {
   return bytes;
 }
 
-/** Fails unless `bytes` is the pattern from `start` on. */
+/** Asserts that `bytes` equals the test pattern, beginning at offset `start`. */
 export function assertPattern(bytes: Uint8Array, start = 0): void {
   let wanted = start % PATTERN_PERIOD;
   let index = 0;
@@ -240,8 +252,9 @@ const TICKS = 100;
 const TICK_MS = 5;
 
 /**
- * Resolves as `promise` does; rejects where 100 short timers, one after the other, were faster. The
- * program's own loop has to turn for each of them, so a stall of the machine counts as one.
+ * Returns the result of `promise`, or rejects if 100 consecutive short timers fire first. Unlike a
+ * fixed timeout, this tolerates a stall of the host, because a stall of any length counts as only
+ * one timer.
  */
 export function beforeTicks<Result>(clock: Clock, promise: Promise<Result>): Promise<Result> {
   return new Promise((resolve, reject) => {

@@ -1,6 +1,6 @@
 /**
- * The tests of the contract in object_store.ts, each sentence of which has one. Then snapshots are
- * kept in the store, as a node does it.
+ * Tests for the contract that is documented in object_store.ts. Each rule there has a test here.
+ * Further tests store real snapshots in the same way as a node.
  *
  * @module
  */
@@ -17,7 +17,7 @@ import { type Bytes, configurationOf, type Index } from "../../base/types.ts";
 import { passTurns, type StoreTest, type StoreWorld } from "./_store_world.ts";
 import { Prng } from "../simulator/prng.ts";
 
-/** A place for one store of objects, fresh for each test. */
+/** The test environment for one object store. Each test gets a new one. */
 export interface SnapshotWorld extends StoreWorld<ObjectStore> {
   /** Makes the next `put` of the store fail. */
   failNextPut(store: ObjectStore): void;
@@ -25,7 +25,10 @@ export interface SnapshotWorld extends StoreWorld<ObjectStore> {
 
 const MIB = 1024 * 1024;
 
-/** Bytes that look random and follow from `seed`, in a view that begins within its buffer. */
+/**
+ * Returns pseudorandom bytes derived from `seed`. The view has a nonzero byte offset, to detect
+ * stores that write the whole underlying buffer.
+ */
 function bytesOf(seed: string | number, length: number): Bytes {
   const words = new Uint32Array(Math.ceil(length / 4) + 2);
   let word = new Prng(seed).uint32() | 1;
@@ -38,7 +41,7 @@ function bytesOf(seed: string | number, length: number): Bytes {
   return new Uint8Array(words.buffer, 8, length);
 }
 
-/** Fails unless the store has exactly these objects. */
+/** Asserts that the store contains exactly the expected objects. */
 async function verify(
   store: ObjectStore,
   expected: ReadonlyMap<string, Uint8Array>,
@@ -60,7 +63,7 @@ function verifyBytes(found: Uint8Array, expected: Uint8Array, name: string): voi
   assert.equal(at, found.length, `"${name}" differs at ${at}`);
 }
 
-/** The part of the contract that is about objects. */
+/** Tests of the individual `ObjectStore` methods. */
 const objectTests: readonly StoreTest<SnapshotWorld>[] = [
   ["open() gives a store without objects", async (world) => {
     const store = await world.open();
@@ -72,7 +75,8 @@ const objectTests: readonly StoreTest<SnapshotWorld>[] = [
   ["put() has an object survive a kill from the moment when it resolves", async (world) => {
     let store = await world.open();
     const objects = new Map<string, Bytes>();
-    // Names that begin alike, the longest one, and no bytes, one, all values, and the most.
+    // The names include shared prefixes and the longest allowed name. The sizes range from empty to
+    // the largest allowed object.
     const names = ["7-1", "7-10", "7", "71", "files", "a".repeat(40)];
     for (const [at, name] of names.entries()) {
       const length = [0, 1, 70_000, MIB][at % 4]!;
@@ -167,7 +171,7 @@ const objectTests: readonly StoreTest<SnapshotWorld>[] = [
   }],
 ];
 
-/** A clock on which nobody waits. */
+/** A fake clock whose timers fire immediately. */
 const clock: Clock = {
   nowMs: () => 0,
   wallMs: () => 0,
@@ -176,7 +180,7 @@ const clock: Clock = {
   defer: (callback) => queueMicrotask(callback),
 };
 
-/** What the snapshot of `index` covers. */
+/** Returns the metadata of a test snapshot at `index`. */
 function metaOf(index: Index): SnapshotMeta {
   const member = { id: 1, address: "one:7238", instanceId: "ab".repeat(16) };
   return {
@@ -193,12 +197,15 @@ function metaOf(index: Index): SnapshotMeta {
 const CHUNKS = 5;
 const CHUNK_BYTES = 1_000_001;
 
-/** The state that the snapshot of `index` carries: some MiB, in uneven chunks. */
+/**
+ * Generates the content of the test snapshot at `index`: about 5 MB, in chunks of an unaligned
+ * size.
+ */
 function* stateOf(index: Index): Generator<Uint8Array, void> {
   for (let i = 0; i < CHUNKS; i += 1) yield bytesOf(`${index} ${i}`, CHUNK_BYTES);
 }
 
-/** Fails unless the newest snapshot is that of `index`, and whole. */
+/** Asserts that the newest snapshot is the one at `index`, and that its content is intact. */
 async function verifyNewest(snapshots: SnapshotStore, index: Index): Promise<void> {
   assert.equal(snapshots.latest?.meta.lastIncludedIndex, index);
   const state = new Uint8Array(CHUNKS * CHUNK_BYTES);
@@ -215,7 +222,7 @@ async function verifyNewest(snapshots: SnapshotStore, index: Index): Promise<voi
   }
 }
 
-/** Sends the rest of `bytes`. */
+/** Sends the part of `bytes` that the receiver has not stored yet. */
 async function send(receiver: SnapshotReceiver, bytes: Uint8Array): Promise<void> {
   while (receiver.storedBytes < bytes.length) {
     const at = receiver.storedBytes;
@@ -223,7 +230,7 @@ async function send(receiver: SnapshotReceiver, bytes: Uint8Array): Promise<void
   }
 }
 
-/** The part that does what a node does. */
+/** Tests that write and receive snapshots in the same way as a node. */
 const nodeTests: readonly StoreTest<SnapshotWorld>[] = [
   ["keeps the newest snapshot of a node, and nothing of older ones", async (world) => {
     let store = await world.open();
@@ -251,7 +258,7 @@ const nodeTests: readonly StoreTest<SnapshotWorld>[] = [
     for (const name of await store.list()) await store.remove(name);
     store = await world.restart(store);
 
-    // The same bytes come to a node that has nothing yet, and is killed before the last ones.
+    // Send the snapshot to the emptied store, and kill the process before the last bytes arrive.
     snapshots = await openSnapshotObjects(clock, store);
     const reception = { ...metaOf(10), totalBytes: bytes.length };
     await send(await snapshots.receive(reception), bytes.subarray(0, bytes.length - 10));
@@ -268,5 +275,4 @@ const nodeTests: readonly StoreTest<SnapshotWorld>[] = [
   }],
 ];
 
-/** The tests. */
 export const snapshotTests: readonly StoreTest<SnapshotWorld>[] = [...objectTests, ...nodeTests];

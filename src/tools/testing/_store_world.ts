@@ -1,46 +1,50 @@
 /**
- * The world that the contract suites of the stores share: a place for one store, fresh for each
- * test.
+ * The test environment and the test registration that the storage contract suites share.
  *
  * @module
  */
 import { AssertionError } from "node:assert/strict";
 import { describe, it } from "node:test";
 
-/** A place for one store. */
+/** The test environment for one store, such as a temporary directory. Each test gets a new one. */
 export interface StoreWorld<Store> {
-  /** Opens the store that is here: an empty one at first, then what the latest one left. */
+  /**
+   * Opens the store of this environment. The first call returns an empty store. Later calls return
+   * the data that the most recent store left.
+   */
   open(): Promise<Store>;
 
   /**
-   * Opens what the store would leave if its process were killed now; the old one is not used any
-   * more. Calls may be under way in it, which need never end.
+   * Simulates a crash: opens a new store on the data that `store` would leave if its process were
+   * killed now. The old store is not used again, and its pending calls do not have to complete.
    *
-   * Do not close the old one for that, as it may write then what it should have written before.
-   * Copy its files as they are, say, and open the copy.
+   * Do not close the old store here. Closing could flush data that the store should have written
+   * earlier, which would hide the bug. Instead, you can copy its files as they are and open the
+   * copy.
    */
   restart(store: Store): Promise<Store>;
 
-  /** Runs a test in this world; it is just called unless given. */
+  /** Runs the body of a test in this environment. By default, the body is called directly. */
   run?(body: () => Promise<void>): Promise<void>;
 
-  /** Cleans up, if there is something; also what tests that failed have left open. */
+  /** Cleans up after the test, including any stores that a failed test left open. */
   dispose?(): Promise<void>;
 }
 
-/** The options of a suite. */
 interface ContractOptions<World> {
   readonly name: string;
   readonly createWorld: () => Promise<World>;
 }
 
-/** A test, by its name. */
 export type StoreTest<World> = readonly [name: string, body: (world: World) => Promise<void>];
 
-/** Why a node needs what tests ask for whose names begin so. */
+/**
+ * Maps a test title prefix to an explanation of why a node needs the tested behavior. The
+ * explanation is added to failure messages.
+ */
 export type Reasons = Readonly<Record<string, string>>;
 
-/** Registers `tests` with `node:test`, each with a world of its own. */
+/** Registers `tests` with `node:test`. Each test gets its own environment. */
 export function registerTests<World extends Pick<StoreWorld<never>, "run" | "dispose">>(
   { name, createWorld }: ContractOptions<World>,
   { tests, reasons }: { readonly tests: readonly StoreTest<World>[]; readonly reasons: Reasons },
@@ -61,14 +65,14 @@ export function registerTests<World extends Pick<StoreWorld<never>, "run" | "dis
   });
 }
 
-/** The error of a test, with the reason for the test where that is what failed. */
+/** Appends `reason` to the message of an assertion error. Returns other errors unchanged. */
 function explained(error: unknown, reason: readonly [string, string] | undefined): unknown {
   if (!(error instanceof AssertionError) || reason === undefined) return error;
   const message = `${error.message}\nWhy it matters: ${reason[1]}`;
   return Object.assign(new AssertionError({ message }), { cause: error });
 }
 
-/** Lets so many turns of the microtasks pass: what is under way gets further. */
+/** Yields to the microtask queue `count` times, so that pending operations make progress. */
 export async function passTurns(count: number): Promise<void> {
   for (let turn = 0; turn < count; turn += 1) await Promise.resolve();
 }

@@ -1,6 +1,6 @@
 /**
- * The contract of every {@linkcode HardStateStore}, as tests. A test that fails says why a node
- * needs what it asks for.
+ * A test suite that every {@linkcode HardStateStore} implementation must pass. A failure message
+ * explains why a node needs the tested behavior.
  *
  * @module
  */
@@ -20,16 +20,16 @@ const reasons: Reasons = {
 
 /** The options of {@linkcode hardStateContract}. */
 export interface HardStateContractOptions {
-  /** Starts the names of the tests. */
+  /** The prefix of the test names. */
   readonly name: string;
-  /** Makes a fresh world. */
+  /** Creates a new environment for each test. */
   readonly createWorld: () => Promise<HardStateWorld>;
 }
 
 /**
- * Registers the tests of the contract with `node:test`.
+ * Registers the contract tests for a hard state store with `node:test`.
  *
- * @example The whole test file of a store that keeps a file
+ * @example A complete test file for a store that uses one file
  * ```ts ignore
  * import { copyFileSync, existsSync } from "node:fs";
  * import { hardStateContract } from "raft/testing/hard_state_contract";
@@ -43,7 +43,7 @@ export interface HardStateContractOptions {
  *     const open = async () => store = await MyHardState.open(path);
  *     return {
  *       open,
- *       // What a killed process would leave: a copy, of a store that was not closed.
+ *       // Simulate a crash: copy the file without closing the store, then open the copy.
  *       restart: () => {
  *         if (existsSync(path)) copyFileSync(path, `${path}+`);
  *         path += "+";

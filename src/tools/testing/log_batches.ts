@@ -1,5 +1,6 @@
 /**
- * Batches of records for tests of logs: every byte follows from index and term.
+ * Builds batches of log records for tests. The content of each record is derived from its index and
+ * term.
  *
  * @module
  */
@@ -14,27 +15,26 @@ import {
 } from "../../core/storage/log/record.ts";
 import { EntryKind, type Index, type LogTimeMs, type Term } from "../../base/types.ts";
 
-/** What {@linkcode createBatch} makes. */
 export interface BatchOptions {
   readonly firstIndex: Index;
   readonly count: number;
   readonly term: Term;
-  /** The size of each payload; 100 unless given. */
+  /** The size of each payload. Default: 100. */
   readonly payloadBytes?: number;
   readonly kind?: EntryKind;
 }
 
-/** The log time that {@linkcode createBatch} gives to an entry. */
+/** Returns the log time that {@linkcode createBatch} assigns to the entry at `index`. */
 export function batchTimestampMs(index: Index): LogTimeMs {
   return index * 10;
 }
 
-/** The byte of which the payload of an entry consists. */
+/** Returns the byte value that fills the payload of an entry. */
 export function batchByte(index: Index, term: Term): number {
   return 1 + ((index * 7 + term * 31) % 255);
 }
 
-/** Makes `count` records with consecutive indexes. */
+/** Creates `count` records with consecutive indexes. */
 export function createBatch(options: BatchOptions): RecordBatch {
   const { firstIndex, count, term, payloadBytes = 100, kind = EntryKind.command } = options;
   const size = recordBytes(payloadBytes);
@@ -49,7 +49,7 @@ export function createBatch(options: BatchOptions): RecordBatch {
   return { firstIndex, lastIndex: firstIndex + count - 1, bytes };
 }
 
-/** An entry of a batch, in short: equal ones were made with equal options. */
+/** A summary of one entry, for comparisons in tests. `byte` is the value that fills its payload. */
 export interface BatchEntry {
   readonly index: Index;
   readonly term: Term;
@@ -57,7 +57,7 @@ export interface BatchEntry {
   readonly byte: number;
 }
 
-/** The entries of a batch. */
+/** Parses a batch and returns a summary of each entry. */
 export function readBatch({ bytes }: RecordBatch): BatchEntry[] {
   const entries: BatchEntry[] = [];
   for (let offset = 0; offset < bytes.length; offset = recordEnd(bytes, offset)) {

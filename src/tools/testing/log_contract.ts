@@ -1,7 +1,7 @@
 /**
- * The contract of every {@linkcode Log}, as tests: each sentence of the contract in log.ts has one.
- * A test that fails says why a node needs what it asks for. The suite is used as that of the hard
- * state, `raft/testing/hard_state_contract`.
+ * A test suite that every {@linkcode Log} implementation must pass. Each rule of the contract in
+ * log.ts has a test. A failure message explains why a node needs the tested behavior. Use this
+ * suite in the same way as `raft/testing/hard_state_contract`.
  *
  * @module
  */
@@ -16,9 +16,9 @@ import { Prng } from "../simulator/prng.ts";
 
 /** The options of {@linkcode logContract}. */
 export interface LogContractOptions {
-  /** Starts the names of the tests. */
+  /** The prefix of the test names. */
   readonly name: string;
-  /** Makes a fresh world; without `run` and `dispose` where they have nothing to do. */
+  /** Creates a new environment for each test. Its `run` and `dispose` methods are optional. */
   readonly createWorld: () => Promise<
     Omit<LogWorld, "run" | "dispose"> & Partial<Pick<LogWorld, "run" | "dispose">>
   >;
@@ -45,8 +45,8 @@ const reasons: Reasons = {
 };
 
 /**
- * Registers the tests of the contract with `node:test`. An example stands at `hardStateContract`,
- * which is used alike.
+ * Registers the contract tests for a log with `node:test`. For an example, see `hardStateContract`,
+ * which is used in the same way.
  */
 export function logContract(options: LogContractOptions): void {
   registerTests(options, {
@@ -55,20 +55,24 @@ export function logContract(options: LogContractOptions): void {
   });
 }
 
-/** A place for one log, fresh for each test. */
+/** The test environment for one log, such as a temporary directory. Each test gets a new one. */
 export interface LogWorld {
-  /** Opens the log that is here: an empty one at first, then what the latest one left. */
+  /**
+   * Opens the log of this environment. The first call returns an empty log. Later calls return the
+   * data that the most recent log left.
+   */
   open(): Promise<Log>;
   /**
-   * Opens what the log would leave if its process were killed now: a copy of its files as they are,
-   * say. One that is closed before may write then what it should have written earlier.
+   * Simulates a crash: opens a new log on the data that `log` would leave if its process were
+   * killed now. For example, open a copy of its files. Do not close the old log first, because
+   * closing could flush data that it should have written earlier.
    */
   restart(log: Log): Promise<Log>;
-  /** Makes the next sync fail that the log begins. */
+  /** Makes the next sync that the log starts fail. */
   failNextSync(log: Log): void;
-  /** Runs a test in this world. */
+  /** Runs the body of a test in this environment. */
   run(body: () => Promise<void>): Promise<void>;
-  /** Cleans up. */
+  /** Cleans up after the test. */
   dispose(): Promise<void>;
 }
 
@@ -76,7 +80,10 @@ type LogTest = StoreTest<Omit<LogWorld, "run" | "dispose">>;
 
 export { syncLog };
 
-/** Reads a whole range and verifies it. */
+/**
+ * Reads the entries from `firstIndex` to `lastIndex`, both inclusive. Asserts that the log returns
+ * all of them and that the records are valid.
+ */
 export async function readRange(
   log: Log,
   firstIndex: Index,
@@ -89,11 +96,7 @@ export async function readRange(
   return batch;
 }
 
-/**
- * The tests.
- *
- * The part of the log's contract that is about appending, syncing and opening.
- */
+/** Tests for opening, appending, syncing and closing. */
 const appendTests: readonly LogTest[] = [
   ["open() gives an empty log that says index 1 is next", async (world) => {
     const log = await world.open();
@@ -276,11 +279,6 @@ const appendTests: readonly LogTest[] = [
 
 const RECORD_BYTES = recordBytes(100);
 
-/**
- * The tests.
- *
- * The part of the log's contract that is about reading.
- */
 const readTests: readonly LogTest[] = [
   ["read() gives at least one record and then what fits", async (world) => {
     const log = await world.open();
@@ -380,7 +378,9 @@ const readTests: readonly LogTest[] = [
   }],
 ];
 
-/** Opens a log with entries of 1,000 bytes, synced ten at a time. */
+/**
+ * Opens the log and fills it up to `lastIndex` with 1,000-byte entries, syncing after every ten.
+ */
 async function openFilled(world: Pick<LogWorld, "open">, lastIndex: Index): Promise<Log> {
   const log = await world.open();
   assert.ok(
@@ -397,13 +397,11 @@ async function openFilled(world: Pick<LogWorld, "open">, lastIndex: Index): Prom
   return log;
 }
 
-/** The terms of all entries. */
 async function readTerms(log: Log): Promise<Term[]> {
   if (log.lastIndex < log.firstIndex) return [];
   return readBatch(await readRange(log, log.firstIndex, log.lastIndex)).map(({ term }) => term);
 }
 
-/** Cuts anywhere, and what comes after it. */
 const suffixTests: readonly LogTest[] = [
   ["truncateSuffix() removes what is behind, for good", async (world) => {
     for (const kept of [199, 191, 190, 189, 100, 66, 65, 64, 1, 0]) {
@@ -438,7 +436,8 @@ const suffixTests: readonly LogTest[] = [
       log.append(createBatch({ firstIndex, count, term }));
       return syncLog(log);
     };
-    // The first sync is under way, so the second one's entries wait: some stay, others go.
+    // The first sync is in progress, so entries 9 to 12 are still queued. The truncation removes
+    // only 11 and 12.
     const steps = [append(6, 3, 1), append(9, 4, 1), log.truncateSuffix(10), append(11, 3, 2)];
     await Promise.all(steps);
     assert.equal(log.lastIndex, 13);
@@ -493,7 +492,7 @@ const suffixTests: readonly LogTest[] = [
       assert.deepEqual(syncs, ["first", "second", "third", "fourth"]);
       const isBehind = (cut: string, sync: string) => events.indexOf(cut) > events.indexOf(sync);
       assert.ok(isBehind("cut", "second"), events.join());
-      // A cut that changes nothing need not wait for anything.
+      // A truncation that removes nothing does not have to wait for earlier syncs.
       if (keptAfter !== 60) assert.ok(isBehind("cut again", "third"), events.join());
       log = await world.restart(log);
       assert.equal(log.lastIndex, keptAfter);
@@ -518,7 +517,6 @@ const suffixTests: readonly LogTest[] = [
   }],
 ];
 
-/** Cuts that a snapshot allows. */
 const prefixTests: readonly LogTest[] = [
   ["truncatePrefix() keeps what it was told to keep", async (world) => {
     let log = await openFilled(world, 200);
@@ -579,7 +577,7 @@ const prefixTests: readonly LogTest[] = [
   }],
 ];
 
-/** A sequence of operations, compared with an array. */
+/** Applies random operations to the log and to an array, and compares the two after each step. */
 async function runRandomOperations(
   world: Pick<LogWorld, "open" | "restart">,
   prng: Prng,
@@ -622,11 +620,6 @@ async function runRandomOperations(
   await log.close();
 }
 
-/**
- * The tests.
- *
- * The part of the log's contract that is about removing entries.
- */
 const truncationTests: readonly LogTest[] = [
   ...suffixTests,
   ...prefixTests,

@@ -1,6 +1,6 @@
 /**
- * The tools for tests of this system, and of what is built upon it: worlds that are simulated from
- * one seed, and checkers of what happens in them.
+ * Tools for testing this library and applications that use it: deterministic simulations that run
+ * from a seed, and checkers for safety properties and linearizability.
  *
  * @module
  */

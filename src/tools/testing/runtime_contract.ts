@@ -1,6 +1,7 @@
 /**
- * The contract of every {@linkcode Runtime}, as tests: for the real ones on Node, Deno and Bun, and
- * the simulated one. The parts are in the files beside this one.
+ * A test suite that every {@linkcode Runtime} must pass: the real runtimes on Node, Deno and Bun,
+ * and the simulated runtime. The tests are in _network_contract.ts, _file_contract.ts and
+ * _clock_contract.ts.
  *
  * @module
  */
@@ -12,7 +13,7 @@ import type { ContractTest, RuntimeContractOptions } from "./_runtime_harness.ts
 
 export type { ContractTest, RuntimeContractOptions, RuntimeHarness } from "./_runtime_harness.ts";
 
-/** Registers the tests of the contract with `node:test`. */
+/** Registers the contract tests for a runtime with `node:test`. */
 export function runtimeContract(options: RuntimeContractOptions): void {
   const tests: readonly ContractTest[] = [
     ...networkContract,

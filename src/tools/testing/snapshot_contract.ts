@@ -1,7 +1,7 @@
 /**
- * The contract of every {@linkcode ObjectStore} in which a node keeps its snapshots, as tests. A
- * test that fails says why a node needs what it asks for. The suite is used as that of the hard
- * state, `raft/testing/hard_state_contract`.
+ * A test suite for an {@linkcode ObjectStore} in which a node stores its snapshots. A failure
+ * message explains why a node needs the tested behavior. Use this suite in the same way as
+ * `raft/testing/hard_state_contract`.
  *
  * @module
  */
@@ -23,15 +23,15 @@ const reasons: Reasons = {
 
 /** The options of {@linkcode snapshotContract}. */
 export interface SnapshotContractOptions {
-  /** Starts the names of the tests. */
+  /** The prefix of the test names. */
   readonly name: string;
-  /** Makes a fresh world. */
+  /** Creates a new environment for each test. */
   readonly createWorld: () => Promise<SnapshotWorld>;
 }
 
 /**
- * Registers the tests of the contract with `node:test`. An example stands at `hardStateContract`,
- * which is used alike.
+ * Registers the contract tests for a snapshot object store with `node:test`. For an example, see
+ * `hardStateContract`, which is used in the same way.
  */
 export function snapshotContract(options: SnapshotContractOptions): void {
   registerTests(options, { tests: snapshotTests, reasons });

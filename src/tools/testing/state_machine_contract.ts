@@ -1,7 +1,7 @@
 /**
- * The contract of every {@linkcode StateMachine}, as tests: run it on your own machine, with a
- * function that makes commands from a seed and queries that together show the state. A test that
- * fails says what is wrong, why a cluster needs it, and what to do about it.
+ * A test suite that every {@linkcode StateMachine} must pass. To run it on your state machine,
+ * provide a function that generates random commands, and queries that together reveal the state. A
+ * failure message explains what is wrong, why it matters to a cluster, and how to fix it.
  *
  * @module
  */
@@ -28,32 +28,45 @@ export type { Prng };
 
 const COMMAND_COUNT = 300;
 const GARBAGE_COUNT = 200;
-/** After how many bytes snapshots are cut, one after the other; then not at all. */
+/**
+ * The chunk sizes, in bytes, for successive snapshot restores. After these, snapshots are restored
+ * in one chunk.
+ */
 const CUTS = [1, 7, 1, 4096];
-/** So many ticks at one moment mean that there is no end to them. */
+/**
+ * After this many ticks at the same log time, the state machine is assumed to request ticks
+ * forever.
+ */
 const TICKS_MAX = 10_000;
-/** Queries are asked at no time of their own: at that of the last command. */
+/**
+ * The context for all queries in these tests. Its log time is always 0, whatever was applied
+ * before.
+ */
 const AT_START: QueryContext = { logTimeMs: 0 };
 
 /** The options of {@linkcode stateMachineContract}. */
 export interface StateMachineContractOptions {
-  /** Starts the names of the tests. */
+  /** The prefix of the test names. */
   readonly name: string;
-  /** Makes a machine in its first state. One that says its versions is tested as each of them. */
+  /**
+   * Creates a state machine in its initial state. If it declares versions, the tests run once for
+   * each version.
+   */
   readonly createMachine: () => StateMachine;
   /**
-   * Makes a command that the machine understands, by what it draws from `prng` and nothing else.
-   * Under a version those are left out that need a later one.
+   * Creates a valid command. Use `prng` as the only source of variation. The tests of a version
+   * skip commands that require a later version.
    */
   readonly createCommand: (prng: Prng) => Uint8Array;
-  /** Queries whose answers together show the state. */
+  /** Queries whose results together reveal the state. They are used to compare replicas. */
   readonly queries: readonly Uint8Array[];
 }
 
 /**
- * Registers the tests of the contract with `node:test`, which Deno and Bun run too.
+ * Registers the contract tests for a state machine with `node:test`, which Deno and Bun also
+ * support.
  *
- * @example The whole test file of a machine that counts bytes
+ * @example A complete test file for a state machine that counts bytes
  * ```ts ignore
  * import { stateMachineContract } from "raft/testing/state_machine_contract";
  * import { Tally } from "./tally.ts";
@@ -72,15 +85,15 @@ export function stateMachineContract(options: StateMachineContractOptions): void
   });
 }
 
-/** One test of the contract. */
+/** One test of the state machine contract. */
 export interface StateMachineCheck {
-  /** What the machine does where the test passes. */
+  /** The test title, which describes the expected behavior. */
   readonly name: string;
-  /** Rejects with what is wrong. */
+  /** Runs the test. Rejects with an explanation if the state machine violates the contract. */
   readonly run: () => Promise<void>;
 }
 
-/** The tests themselves, for another test runner than `node:test`. */
+/** Returns the contract tests as a list, for use with a test runner other than `node:test`. */
 export function stateMachineChecks(options: StateMachineContractOptions): StateMachineCheck[] {
   return versionsToTest(options).flatMap((version, at) => {
     const world = new World(options, version);
@@ -94,7 +107,7 @@ export function stateMachineChecks(options: StateMachineContractOptions): StateM
   });
 }
 
-/** The versions that a machine says; null alone where it says none. */
+/** Returns the versions that the state machine declares, or `[null]` if it declares none. */
 function versionsToTest(options: StateMachineContractOptions): (MachineVersion | null)[] {
   try {
     const versions = versionsOf(options.createMachine());
@@ -102,22 +115,26 @@ function versionsToTest(options: StateMachineContractOptions): (MachineVersion |
     const { oldest, newest } = versions;
     return Array.from({ length: newest - oldest + 1 }, (_, at) => oldest + at);
   } catch {
-    // Each test tells what is wrong, unless its file has made something ready by then.
+    // `createMachine` may depend on test setup that has not run yet. If the error is real, each
+    // test reports it later.
     return [null];
   }
 }
 
-/** A machine and where it stands in its log. */
+/** A state machine and the index of its last applied entry. */
 interface Replica {
   readonly machine: MachineAsVersion;
   index: number;
 }
 
-/** What the tests do with machines. */
+/** Helpers to create, run and compare replicas at one state machine version. */
 class World {
   readonly options: StateMachineContractOptions;
 
-  /** The version in force; null for the newest, or where the machine says none. */
+  /**
+   * The active version. Null means the newest version, or that the state machine declares no
+   * versions.
+   */
   readonly version: MachineVersion | null;
 
   constructor(options: StateMachineContractOptions, version: MachineVersion | null) {
@@ -125,17 +142,16 @@ class World {
     this.version = version;
   }
 
-  /** The same under the version before. */
+  /** The same helpers for the previous version. */
   get before(): World {
     return new World(this.options, this.version! - 1);
   }
 
-  /** A fresh replica. */
   create(): Replica {
     return { machine: asVersion(this.options.createMachine(), this.version), index: 0 };
   }
 
-  /** Gives a replica of the version before this one, by an entry. */
+  /** Applies an upgrade entry to a replica that is at the previous version. */
   upgrade(replica: Replica): Replica {
     replica.index += 1;
     try {
@@ -149,7 +165,7 @@ class World {
     return replica;
   }
 
-  /** `count` commands, but for those that are too early: the same for the same seed. */
+  /** Generates `count` commands from `seed`, and drops those that require a later version. */
   commands(seed: string, count = COMMAND_COUNT): Uint8Array[] {
     const prng = new Prng(seed);
     const { machine } = this.create();
@@ -160,14 +176,17 @@ class World {
     }).filter((command) => machine.isTooEarly?.(command) !== true);
   }
 
-  /** Applies a command at the next index and returns its answer. */
+  /** Applies a command at the next index and returns its result. */
   apply(replica: Replica, command: Uint8Array): Uint8Array {
     replica.index += 1;
     const context = contextAt(replica.index);
     return answered("apply", command, () => replica.machine.apply(command, context));
   }
 
-  /** The same for a command that lies among others, as the gate does it. */
+  /**
+   * Like `apply`, but for one command within a shared buffer. Uses `applyAt` if the state machine
+   * has it, as command_gate.ts does.
+   */
   applyAt(replica: Replica, { bytes, starts, ends }: CommandsAhead, place: number): Uint8Array {
     const { machine } = replica;
     const [start, end] = [starts[place]!, ends[place]!];
@@ -176,14 +195,14 @@ class World {
     return machine.applyAt(bytes, start, end, contextAt(replica.index));
   }
 
-  /** A replica that has applied these commands. */
+  /** Returns a new replica that has applied `commands`. */
   replay(commands: readonly Uint8Array[]): Replica {
     const replica = this.create();
     for (const command of commands) this.apply(replica, command);
     return replica;
   }
 
-  /** A replica with the state that a snapshot carries, at the index where it was taken. */
+  /** Returns a new replica restored from a snapshot that was taken at `index`. */
   async restore(chunks: readonly Uint8Array[], index: number): Promise<Replica> {
     const replica = this.create();
     await restoreInto(replica, chunks);
@@ -191,12 +210,15 @@ class World {
     return replica;
   }
 
-  /** The answers to the queries. */
+  /** Runs all configured queries and returns their results. */
   answers({ machine }: Replica): Uint8Array[] {
     return this.options.queries.map((query) => ask(machine, query));
   }
 
-  /** Finds two replicas different, which `why` explains. */
+  /**
+   * Asserts that two replicas have equal query results and equal snapshots. `why` is the failure
+   * message.
+   */
   compare(found: Replica, wanted: Replica, why: string): void {
     const answers = this.answers(found);
     for (const [place, answer] of this.answers(wanted).entries()) {
@@ -217,7 +239,7 @@ function contextAt(index: number): ApplyContext {
   return { index, term: 1 + Math.floor(index / 50), logTimeMs: index * 7 };
 }
 
-/** Throws what is wrong, with what was found beside what was wanted. */
+/** Asserts that two byte arrays are equal. The failure message shows `why` and both values. */
 function same(found: Uint8Array, wanted: Uint8Array, why: string | (() => string)): void {
   if (isSameBytes(found, wanted)) return;
   const reason = typeof why === "string" ? why : why();
@@ -228,7 +250,10 @@ function fail(message: string, cause?: unknown): never {
   throw Object.assign(new AssertionError({ message }), cause === undefined ? {} : { cause });
 }
 
-/** What the machine answers: bytes, at once. */
+/**
+ * Calls `apply` or `query` through `call`, and returns a copy of the result. Fails the test if the
+ * call throws or does not return bytes synchronously.
+ */
 function answered(name: "apply" | "query", input: Uint8Array, call: () => unknown): Uint8Array {
   let answer: unknown;
   try {
@@ -264,7 +289,7 @@ async function restoreInto(replica: Replica, chunks: readonly Uint8Array[]): Pro
   }
 }
 
-/** Commands in one array, with other bytes between them. */
+/** Packs the commands into one buffer, separated by filler bytes. */
 function layOut(commands: readonly Uint8Array[]): CommandsAhead {
   const bytes = joinBytes(
     commands.flatMap((command) => [Uint8Array.of(0xee, 0xee, 0xee), command]),
@@ -279,11 +304,11 @@ function layOut(commands: readonly Uint8Array[]): CommandsAhead {
   return { bytes, count: commands.length, starts, ends };
 }
 
-/** Draws a snapshot to its end. */
+/** Reads all remaining chunks of a snapshot. */
 function drawAll(chunks: Iterator<Uint8Array, void>): Uint8Array[] {
   const drawn: Uint8Array[] = [];
   for (let next = chunks.next(); next.done !== true; next = chunks.next()) {
-    // It may be written before the next one is drawn: a machine may use its memory again.
+    // Copy the chunk, because a state machine may reuse its buffer for the next chunk.
     drawn.push(next.value.slice());
   }
   return drawn;
@@ -297,7 +322,7 @@ async function* asyncChunks(chunks: readonly Uint8Array[]): AsyncGenerator<Uint8
   for (const chunk of chunks) yield chunk.slice();
 }
 
-/** The same bytes, cut after every `length` of them. */
+/** Splits `bytes` into chunks of at most `length` bytes. */
 function cutEvery(bytes: Uint8Array, length: number): Uint8Array[] {
   const chunks: Uint8Array[] = [];
   for (let start = 0; start < bytes.length; start += length) {
@@ -306,10 +331,13 @@ function cutEvery(bytes: Uint8Array, length: number): Uint8Array[] {
   return chunks;
 }
 
-/** What stands in a field of a command whose sender made a mistake; undefined leaves it out. */
+/** Invalid values to put into a field of a JSON command. Undefined omits the field. */
 const MISTAKEN_VALUES = [undefined, null, -1, "", "?", [], {}];
 
-/** The same command with one wrong field, where it is JSON; else nothing. */
+/**
+ * Returns a list with one copy of a JSON command in which one field is invalid. Returns an empty
+ * list if the command is not JSON.
+ */
 function mistake(command: Uint8Array, prng: Prng): Uint8Array[] {
   try {
     const fields = JSON.parse(new TextDecoder().decode(command));
@@ -320,7 +348,10 @@ function mistake(command: Uint8Array, prng: Prng): Uint8Array[] {
   }
 }
 
-/** Bytes that are no command, and commands that are wrong or were damaged. */
+/**
+ * Returns invalid inputs: random bytes, truncated or corrupted commands, and commands with an
+ * invalid field.
+ */
 function garbage(world: World): Uint8Array[] {
   const prng = new Prng("garbage");
   const commands = world.commands("damaged", GARBAGE_COUNT);
@@ -339,7 +370,9 @@ function garbage(world: World): Uint8Array[] {
   return [new Uint8Array(0), ...damaged, ...random, ...mistaken];
 }
 
-/** A machine's next deadline: a time, or null for none. */
+/**
+ * Asserts that `nextDeadlineMs` returns null or a non-negative time after `command` was applied.
+ */
 function checkDeadline(machine: StateMachine, command: Uint8Array): void {
   const deadlineMs = machine.nextDeadlineMs?.() ?? null;
   if (deadlineMs === null || deadlineMs >= 0) return;
@@ -350,7 +383,10 @@ function checkDeadline(machine: StateMachine, command: Uint8Array): void {
   );
 }
 
-/** Whether a leader keeps a command out of the log: also where the machine throws. */
+/**
+ * True if a leader would reject the command instead of appending it to the log. An exception from
+ * `refusal` counts as a rejection.
+ */
 function isRefused(machine: MachineAsVersion, command: Uint8Array): boolean {
   if (machine.isTooEarly?.(command) === true) return true;
   try {
@@ -360,7 +396,10 @@ function isRefused(machine: MachineAsVersion, command: Uint8Array): boolean {
   }
 }
 
-/** Calls a function that ends at once as if it were called some months later. */
+/**
+ * Runs a synchronous function with `Date` shifted about four months into the future, to detect code
+ * that reads the system clock.
+ */
 function laterOn<Result>(call: () => Result): Result {
   const { Date: Present } = globalThis;
   const shiftMs = 1e10;
@@ -421,7 +460,8 @@ const checks: readonly Check[] = [
   ["does the same with commands that lie together in one array and are told ahead", (world) => {
     const wanted = world.create();
     const replica = world.create();
-    // Only a machine that has these hooks of the built-in store gets its commands so.
+    // Commands are passed in a shared buffer only to a state machine that has these hooks, such as
+    // the built-in key-value store.
     if (replica.machine.applyAt === undefined && replica.machine.prepare === undefined) return;
     const commands = [...world.commands("together"), ...garbage(world)];
     for (let at = 0; at < commands.length; at += COMMANDS_AHEAD_MAX) {
@@ -632,7 +672,8 @@ const checks: readonly Check[] = [
       } catch {
         continue;
       }
-      // Bytes that give the same snapshot again are the snapshot of another state.
+      // Accepting the bytes is correct only if they are a valid snapshot of some other state. In
+      // that case, a new snapshot has the same bytes.
       const why = "restoreSnapshot accepted bytes that are not a snapshot of this state machine: " +
         "throw on invalid input, as JSON.parse does, so that a node cannot run on the data of a " +
         "different state machine";
@@ -641,7 +682,7 @@ const checks: readonly Check[] = [
   }],
 ];
 
-/** For each version but the oldest. */
+/** Tests that run for every version except the oldest. */
 const upgradeChecks: readonly Check[] = [
   ["upgrades every replica alike, also one that restored a snapshot", async (world) => {
     const { before } = world;
