@@ -1,5 +1,7 @@
-# What clients and nodes say to each other. Framing, limits and evolution are those of peer.capnp;
-# a captured stream is readable with `capnp decode schema/client.capnp ClientMessage`.
+# The protocol between clients and nodes. The framing, the limits and the compatibility rules are
+# the same as in peer.capnp. To read a captured stream, run:
+#
+#   capnp decode schema/client.capnp ClientMessage
 
 @0xf4e8e61c1d0079ff;
 
@@ -10,363 +12,388 @@ using Peer = import "peer.capnp";
 using Storage = import "storage.capnp";
 
 struct ClientMessage {
-  # The root of every frame between a client and a node. Its layout is that of PeerMessage as far as
-  # the hello and its reply go: see there.
+  # The root struct of every frame between a client and a node. The handshake messages (hello and
+  # helloReply) have the same layout here as in PeerMessage. See PeerMessage for the reason.
 
   checksum @0 :UInt32;
-  # CRC-32 (zlib) of the whole frame, segment table included, with this field as zero.
+  # CRC-32 (zlib) of the whole frame, including the segment table, computed with this field set to
+  # zero.
 
   requestId @1 :UInt64;
-  # Chosen by the client, unique among its unanswered requests on this connection; the answer repeats
-  # it. Answers come in any order. 0 in the hello and its reply. From protocol version 3 on no
-  # request has 0, and a QueryAnswer to 0 answers nothing: while a large request arrives, the node
-  # shows that it is there. If its servedBy is not 0, it is a query notice: the node is about to run
-  # queries of this connection that can block it. Until the next message arrives, silence does not
-  # mean that the node is down, and those queries should not be sent to another node.
+  # Matches a response to its request, because responses can arrive in any order. The client chooses
+  # an id that is unique among its pending requests on this connection. 0 in hello and helloReply.
   #
-  # No answer has a deadline, but a node that runs gives one in time. A command is answered when it is
-  # applied, or with leadershipLost when the leader has missed its quorum for one to two election
-  # timeouts (of 1 s, unless the cluster has another). A read that nobody confirms fails after two, one
-  # that waits for entries after five more. Whoever hears nothing for a second asks for the status on
-  # the same connection: that is answered at once, or the connection is dead, or the last message was
-  # a query notice.
+  # Since protocol version 3, no request uses id 0. A QueryAnswer with id 0 is a keepalive, which
+  # the node sends while it receives a large request. If its servedBy is not 0, it is a query notice
+  # instead: the node is about to run queries from this connection that can block its event loop.
+  # Until the next message arrives, the client should not treat the node as down, and should not
+  # resend those queries to another node.
+  #
+  # Requests carry no deadline, but a running node responds within a bounded time:
+  # - A command gets its response after it is applied. It fails with leadershipLost if the leader
+  #   has had no quorum for one to two election timeouts (1 s each by default).
+  # - A read fails after two election timeouts if leadership is not confirmed. It fails after five
+  #   more if it is still waiting for log entries.
+  #
+  # A client that receives nothing for one second sends a status request on the same connection. The
+  # node responds to that request immediately. If no response arrives, the connection is dead,
+  # unless the last message was a query notice.
 
   union {
     hello @2 :Peer.Hello;
     helloReply @3 :Peer.HelloReply;
 
-    # From the client:
+    # Client to node:
     propose @4 :Propose;
     query @5 :Query;
     status @6 :Void;
 
-    # From the node:
+    # Node to client:
     proposeAnswer @7 :ProposeAnswer;
     queryAnswer @8 :QueryAnswer;
     statusAnswer @9 :StatusAnswer;
     errorAnswer @10 :ErrorAnswer;
 
-    # From the client:
+    # Client to node:
     changeMembership @11 :ChangeMembership;
     transferLeadership @12 :TransferLeadership;
     triggerSnapshot @13 :Void;
 
-    # From the node:
+    # Node to client:
     membershipAnswer @14 :MembershipAnswer;
     transferAnswer @15 :TransferAnswer;
     snapshotAnswer @16 :SnapshotAnswer;
 
-    # From the client:
+    # Client to node:
     openSnapshot @17 :OpenSnapshot;
     readSnapshot @18 :ReadSnapshot;
 
-    # From the node:
+    # Node to client:
     snapshotOpened @19 :SnapshotOpened;
     snapshotData @20 :SnapshotData;
 
-    # From the client, from protocol version 5 on:
+    # Client to node, since protocol version 5:
     watch @21 :Watch;
     cancelWatch @22 :Void;
-    # Ends the watch with this requestId. It has no answer, and those that were under way still come.
+    # Cancels the watch that has the same requestId. The node sends no response. WatchAnswers that
+    # are already in flight still arrive.
 
-    # From the node:
+    # Node to client:
     watchAnswer @23 :WatchAnswer;
 
-    # From the client, from protocol version 5 on:
+    # Client to node, since protocol version 5:
     events @24 :Events;
 
-    # From the node:
+    # Node to client:
     eventsAnswer @25 :EventsAnswer;
 
-    # From the client, from protocol version 6 on:
+    # Client to node, since protocol version 6:
     activity @26 :Void;
-    # Asks for the status and for what the node is doing, which it notes while it is asked at least
-    # every 5 s. The answer is a StatusAnswer.
+    # Requests a StatusAnswer that includes the node's recent Activity. The node records its
+    # activity only while it receives this request at least every 5 s.
 
-    # From the client, from protocol version 7 on, and the answers:
+    # Requests and their responses, since protocol version 7:
     openRecording @27 :OpenRecording;
     recordingOpened @28 :RecordingOpened;
     readEntries @29 :ReadEntries;
     entriesData @30 :EntriesData;
 
-    # From the client, from protocol version 9 on, and the answer:
+    # A request and its response, since protocol version 9:
     readBlackBox @31 :ReadBlackBox;
     blackBoxData @32 :BlackBoxData;
 
-    # From the client, from protocol version 10 on, and the answer:
+    # A request and its response, since protocol version 10:
     retire @33 :Retire;
     retireAnswer @34 :RetireAnswer;
   }
 }
 
 struct Propose {
-  # A command for the replicated state machine. Only the leader takes it: others answer notLeader, and
-  # say who leads where they know.
+  # Submits a command to the replicated state machine. Only the leader accepts it. Other nodes
+  # respond with notLeader, and include the leader's address if they have it.
 
   commandId @0 :Data;
-  # 16 bytes that name the command for ever: a retry repeats them and is applied once. Integers are
-  # big endian. With the top bit clear it is a request id: 6 bytes of log time at issue in
-  # milliseconds and 10 random bytes (or 6 zero bytes and 10 that a user chose). With the top bit set
-  # it is of a session: 63 bits session number, 40 bits sequence number, 24 bits distance to the
-  # lowest sequence number without an answer. Session number 0 opens a session: the other 8 bytes are
-  # a nonce, `command` is 8 bytes, 1 and the time-out in milliseconds, and the index of the answer is
-  # the session number. Sequence number 0 speaks of its session: `command` is the byte 1 to keep it
-  # alive, 2 to close it.
+  # 16 bytes that permanently identify the command. A retry uses the same id, so the command is
+  # applied only once. The integers in the id are big endian. The top bit selects one of two forms.
   #
-  # A request id may be 15 minutes of log time old when it is applied, and less where more than 262,144
-  # commands or 16 MiB of answers came since; an older one is refused (requestExpired), and so is one
-  # from more than 15 minutes ahead (invalidRequest). One that a user chose has no time in it: after 15
-  # minutes it is applied anew. The log time is what the leader said last, in its HelloReply,
-  # StatusAnswer or ErrorAnswer, and what has passed since on the client's own clock. A follower says
-  # that of its last entry, which may be old by any time.
+  # If the top bit is clear, the id is a request id. A generated id has 6 bytes of log time (when
+  # the id was created, in milliseconds) and 10 random bytes. A user-chosen id has 6 zero bytes and
+  # 10 bytes from the user.
+  #
+  # If the top bit is set, the command belongs to a session. The id has a 63-bit session number, a
+  # 40-bit sequence number, and the 24-bit distance to the lowest sequence number that has no
+  # response yet. Two values are special:
+  # - Session number 0 opens a session. The last 8 bytes of the id are a nonce. `command` has 8
+  #   bytes: the byte 1, followed by the session timeout in milliseconds. The index in the response
+  #   is the new session number.
+  # - Sequence number 0 controls the session. `command` is the byte 1 for a keep-alive, or the byte
+  #   2 to close the session.
+  #
+  # A generated request id expires after 15 minutes of log time, or after 262,144 later commands or
+  # 16 MiB of later results, whichever comes first. The cluster rejects an expired id with
+  # requestExpired. It rejects an id that is more than 15 minutes in the future with invalidRequest.
+  # A user-chosen id contains no time, so a retry after 15 minutes is applied again.
+  #
+  # To estimate the log time, a client takes the latest value from the leader (in HelloReply,
+  # StatusAnswer or ErrorAnswer) and adds the time that has since elapsed on its own clock. A
+  # follower reports the log time of its last entry, which can be arbitrarily old.
 
   command @1 :Data;
-  # What the state machine gets, such as a Command of kv.capnp.
+  # The input for the state machine, for example a Command of kv.capnp.
 }
 
 struct Query {
-  # A read-only query for the state machine of the node that is asked.
+  # A read-only query, served by the state machine of the receiving node.
 
   consistency @0 :Consistency;
-  # How fresh the answer must be.
 
   maxAgeMs @1 :UInt64;
-  # For a stale read: the oldest state that is good enough, in milliseconds; 0 for any.
+  # For a stale read: the maximum acceptable age of the node's state, in milliseconds. 0 for no
+  # limit.
 
   query @2 :Data;
-  # What the state machine gets, such as a Query of kv.capnp.
+  # The input for the state machine, for example a Query of kv.capnp.
 }
 
 enum Consistency {
-  # How fresh a read must be.
+  # The consistency level of a read.
 
   linearizable @0;
-  # Sees every write that was acknowledged before the read began.
+  # The read sees every write that was acknowledged before the read started.
 
   lease @1;
-  # The same, provided that clocks drift less than the cluster's setting says.
+  # Like linearizable, but relies on the leader lease. It is correct only if clock drift stays
+  # within the configured bound.
 
   stale @2;
-  # What this node has applied.
+  # The read sees the state that the receiving node has applied, which may be out of date.
 }
 
 struct Watch {
-  # Has the node that is asked tell what changes, whoever leads. Any number of WatchAnswers follow; the
-  # first says from where on, as soon as the node has the state that `consistency` asks for. An
-  # ErrorAnswer ends the watch: the client goes on at another node, behind the last revision that it
-  # was told.
+  # Subscribes to changes. The receiving node serves the watch, even if it is not the leader, and
+  # responds with a stream of WatchAnswers. The first WatchAnswer reports the revision at which the
+  # watch starts. The node sends it as soon as its state satisfies `consistency`.
+  #
+  # An ErrorAnswer ends the watch. The client then resumes the watch on another node, after the last
+  # revision that it received.
 
   consistency @0 :Consistency;
-  # Linearizable (and lease): the watch begins with all that was acknowledged before it was asked, and
-  # ends with noQuorum where the node has lost its leader for a while. Stale: it begins with what the
-  # node has applied, and lasts.
+  # A linearizable or lease watch starts from a state that includes every write acknowledged before
+  # the request. It ends with noQuorum if the node has had no leader for some time. A stale watch
+  # starts from the node's applied state, and continues without a leader.
 
   maxAgeMs @1 :UInt64;
-  # For a stale watch: it ends with tooStale where the state here is older, in milliseconds; 0 for any.
+  # For a stale watch: the maximum age of the node's state, in milliseconds. If the state is older,
+  # the watch ends with tooStale. 0 for no limit.
 
   watch @2 :Data;
-  # What the state machine gets, such as a Watch of kv.capnp.
+  # The input for the state machine, for example a Watch of kv.capnp.
 }
 
 struct WatchAnswer {
-  # What a watch has to tell. From protocol version 8 on one to request 0 is for every watch of the
-  # connection that has begun and not ended. It says only how far they are, so the next answer to a
-  # watch makes it needless.
+  # A notification for a watch.
+  #
+  # Since protocol version 8, a WatchAnswer with requestId 0 applies to all active watches on the
+  # connection. It only reports their progress, so the next WatchAnswer for a watch supersedes it.
 
   servedBy @0 :UInt64;
-  # The id of the node that answers.
+  # The id of the responding node.
 
   others @1 :Data;
-  # More watches of this connection that are told the same, besides that of requestId: their
-  # requestIds, 8 bytes each, little endian.
+  # The requestIds of further watches on this connection to which this notification also applies.
+  # Each id has 8 bytes, little endian.
 
   result @2 :Data;
-  # What the state machine says, such as a Result of kv.capnp: `changes`, or `compacted`, which ends the
-  # watch.
+  # The output of the state machine, for example a Result of kv.capnp. That Result is either
+  # `changes` or `compacted`. A `compacted` result ends the watch.
 }
 
 struct ProposeAnswer {
-  # The command was applied, now or (a retry) before.
+  # The response to a Propose whose command was applied, by this request or by an earlier attempt.
 
   index @0 :UInt64;
-  # The index of its entry.
+  # The log index of the command.
 
   term @1 :UInt64;
-  # The term of that entry.
+  # The term of the command's log entry.
 
   duplicate @2 :Bool;
-  # True if it had been applied before; `result` is the first answer then.
+  # True if an earlier attempt had already applied the command. `result` is then the original
+  # result.
 
   result @3 :Data;
-  # What the state machine answered.
+  # The output of the state machine.
 }
 
 struct QueryAnswer {
-  # The answer of a query.
-
   servedBy @0 :UInt64;
-  # The id of the node that answered.
+  # The id of the responding node.
 
   index @1 :UInt64;
-  # The last index that was applied when it did.
+  # The node's applied index when it ran the query.
 
   ageMs @2 :UInt64;
-  # Of a stale read: milliseconds since the state here is known to have held everything that was
-  # committed, rounded up; otherwise 0.
+  # For a stale read: the time since the node's state was last known to include all committed
+  # entries, in milliseconds, rounded up. 0 for other reads.
 
   result @3 :Data;
-  # What the state machine answered.
+  # The output of the state machine.
 }
 
 struct StatusAnswer {
   # A node's view of itself and of the cluster.
 
   nodeId @0 :UInt64;
-  # The answering node.
+  # The id of the responding node.
 
   role @1 :NodeRole;
-  # What it is at the moment.
 
   term @2 :UInt64;
-  # Its currentTerm.
 
   leaderId @3 :UInt64;
-  # The leader that it knows, 0 for none.
+  # The id of the current leader, or 0 if this node knows of no leader.
 
   leaderAddress @4 :Text;
-  # HOST:PORT of that leader, empty where unknown.
+  # HOST:PORT of the leader, or empty if unknown.
 
   clusterId @5 :Data;
-  # 16 bytes; empty while the node has no identity.
+  # 16 bytes. Empty if the node does not belong to a cluster yet.
 
   clusterName @6 :Text;
-  # The name that people gave the cluster.
+  # The cluster name that the operator chose.
 
   commitIndex @7 :UInt64;
-  # The last index known to be committed.
+  # The highest log index that this node knows to be committed.
 
   appliedIndex @8 :UInt64;
-  # The last index that the state machine has applied.
+  # The index of the last entry that the state machine has applied.
 
   firstIndex @9 :UInt64;
-  # The first index that the log holds.
+  # The index of the first entry in the node's log.
 
   lastIndex @10 :UInt64;
-  # The last index that the log holds.
+  # The index of the last entry in the node's log.
 
   logTimeMs @11 :UInt64;
-  # The log time in milliseconds.
+  # The log time (the cluster's own clock), in milliseconds.
 
   leaderContactAgeMs @12 :UInt64;
-  # Milliseconds since a leader was heard, rounded up; 0 at a leader.
+  # The time since the last message from a leader, in milliseconds, rounded up. 0 on the leader.
 
   configurationIndex @13 :UInt64;
-  # The index of the configuration in effect.
+  # The log index of the current configuration.
 
   members @14 :List(StatusMember);
-  # The members of that configuration, by ascending id.
+  # The members of the current configuration, sorted by id.
 
   version @15 :Text;
-  # The version of the program.
+  # The software version of the node.
 
   uptimeMs @16 :UInt64;
   # Milliseconds since the process started.
 
   notes @17 :List(Text);
-  # What a person should know, a sentence each.
+  # Human-readable notices for the operator, one sentence each.
 
   snapshotIndex @18 :UInt64;
-  # The last entry that the newest snapshot covers, 0 for none.
+  # The index of the last entry that the newest snapshot covers, or 0 if there is no snapshot.
 
   joint @19 :Bool;
-  # True while a change of the members is under way (joint consensus).
+  # True while a membership change is in its joint consensus phase.
 
   promotions @20 :List(Storage.MemberId);
-  # The learners that become voters once they have caught up.
+  # The learners that will become voters after they have caught up.
 
   transferTarget @21 :UInt64;
-  # The member that this leader is handing leadership to, 0 for none.
+  # The member to which this leader is transferring leadership, or 0 if there is no transfer.
 
   alarms @22 :List(Alarm);
-  # What somebody must act upon; it stays until then.
+  # Problems that need action by an operator. An alarm remains until its cause is fixed.
 
   format @23 :UInt32;
-  # The format of the cluster, from 1 on: see Configuration in storage.capnp. 0 from a node without
-  # configuration, and from builds that know the first one only.
+  # The cluster's data format, starting at 1 (see Configuration in storage.capnp). 0 if the node has
+  # no configuration, or if its release supports only format 1.
 
   formatWaits @24 :List(FormatWait);
-  # At a leader: the members that keep the cluster from the next format that the leader reads.
+  # Set by the leader: the members that block the upgrade to the next format that the leader
+  # supports.
 
   drained @25 :List(Storage.MemberId);
-  # The learners that gave their vote away for a while.
+  # The drained members: learners that have temporarily given up their vote.
 
   activity @26 :Activity;
-  # What the node is doing; null unless that was asked.
+  # Null unless this is the response to an `activity` request.
 
   wallTimeMs @27 :UInt64;
-  # The clock of its machine, in milliseconds since 1970; 0 from builds that do not tell it.
+  # The system clock of the node's host, in milliseconds since 1970. 0 from older releases.
 
   machine @28 :MachineStatus;
-  # The versions of the state machine; null where neither this node's nor that of a peer says any.
+  # The state machine versions. Null if no state machine declares versions, on this node or on a
+  # peer.
 
   stuck @29 :List(StuckNode);
-  # What is known of the nodes that are stuck; each has an alarm as well.
+  # The nodes that are known to be stuck because their state machine threw an exception. Each of
+  # them also has an entry in `alarms`.
 
   code @30 :Text;
-  # As in the hello.
+  # The fingerprint of the node's state machine code. See Hello.code in peer.capnp.
 
   warnings @31 :List(Text);
-  # Notes that take nothing from the health of the cluster; older builds count every note against it.
+  # Notices that do not affect the health of the cluster. They are separate from `notes` because
+  # older releases treat every note as a health problem.
 
   witness @32 :WitnessStatus;
-  # The witness of the cluster; null where it has none.
+  # Null if the cluster has no witness.
 
   spares @33 :List(Storage.MemberId);
-  # The learners that may be given a vote where one is lacking.
+  # The spares: standby learners that can be promoted if the cluster needs another voter.
 
   forkedClusterIds @34 :Data;
-  # The other running clusters with the same name that this node sees, 16 bytes each.
+  # The ids of other running clusters with the same name that this node has detected, 16 bytes each.
 
   lastWrite @35 :LastWrite;
   # Null if the node has applied no command and no snapshot.
 
   applyBehind @36 :List(Storage.MemberId);
-  # The members whose state machine is behind: this node, and at a leader the reachable others.
+  # The members whose state machine lags in applying committed entries. A node reports only itself,
+  # except that the leader also reports the other reachable members.
 
   noteCodes @37 :List(Text);
-  # The code of each note, in the same order. A reader treats an unknown code as "other".
+  # The code of each entry in `notes`, in the same order. The receiver treats an unknown code as
+  # "other".
 
   outgoingVoters @38 :List(Storage.MemberId);
-  # The previous voters, while a change of the voters is joint or its last entry is not committed.
+  # The voters before the current membership change. Set during joint consensus, and until the final
+  # configuration entry of the change is committed.
 
   replacements @39 :List(PendingReplacement);
-  # At a leader: the unreachable voters that it will replace, earliest first.
+  # Set by the leader: the unreachable voters that it will replace, earliest first.
 
   backup @40 :BackupStatus;
   # Null unless the node writes scheduled backups.
 
   incomingVoters @41 :List(Storage.MemberId);
-  # Together with outgoingVoters: the voters after the change.
+  # The voters after the current membership change. Set only if outgoingVoters is set.
 
   withoutSpace @42 :List(Storage.MemberId);
-  # At a leader: the members that report that they cannot store entries.
+  # Set by the leader: the members that have reported that they cannot store entries.
 }
 
 struct PendingReplacement {
   # An unreachable voter that the leader will replace automatically.
 
   id @0 :UInt64;
-  # The voter.
+  # The node id of the unreachable voter.
 
   dueInMs @1 :UInt64;
   # Milliseconds until the replacement is due; 0 if it is due.
 
   hasSpare @2 :Bool;
-  # A spare is available for it.
+  # True if a spare (a standby node without a vote) is available to replace the voter.
 }
 
 struct BackupStatus {
-  # The scheduled backups, as one node knows them.
+  # The status of scheduled backups, as seen by one node.
 
   everyMs @0 :UInt64;
   # The interval between backups, in milliseconds.
@@ -382,211 +409,216 @@ struct LastWrite {
   # The last command that a node has applied, or the end of its snapshot if no command followed.
 
   index @0 :UInt64;
-  # Its index in the log.
+  # The log index of that command, or the last index of the snapshot.
 
   timeMs @1 :UInt64;
-  # When the node applied it, in milliseconds since 1970.
+  # The time at which the node applied the write, in milliseconds since 1970.
 
   isReplayed @2 :Bool;
-  # It came from a snapshot or from the log at startup, so it may be much older.
+  # True if the write came from a snapshot or from replaying the log at startup. The original write
+  # may then be much older than timeMs.
 }
 
 struct Retire {
-  # Retires the node that receives it: the node records that durably, responds, and stops.
+  # Permanently stops the receiving node, to resolve a split brain. The node durably records that it
+  # is retired, responds, and then stops.
 
   clusterId @0 :Data;
-  # 16 bytes. A node of another cluster refuses.
+  # The id of the cluster to retire, 16 bytes. A node of a different cluster rejects the request.
 }
 
 struct RetireAnswer {
-  # The node is retired.
+  # Confirms that the node is retired.
 
   backupFailure @0 :Text;
-  # Why the backup destination was not marked; empty if it was, or if the node has none.
+  # The reason why the node could not mark the cluster as retired in the backup destination. Empty
+  # if that succeeded, or if the node has no backup destination.
 }
 
 struct WitnessStatus {
-  # The member that has no state machine, as one node sees it.
+  # The status of the witness (a member without a state machine), as seen by one node. Some fields
+  # are set only by the leader, by the witness itself, or by a server (any member except the
+  # witness).
 
   id @0 :UInt64;
-  # The member.
+  # The node id of the witness.
 
   isCalled @1 :Bool;
-  # From the leader: it is sent entries, as the servers alone are no quorum. From itself: it stores some.
+  # True if the witness is active. The leader sets this while it sends entries to the witness,
+  # because the servers alone do not form a quorum. The witness sets this while it stores entries.
 
   isFull @2 :Bool;
-  # From the leader and from itself: it has used up its room.
+  # Set by the leader and by the witness: true if the witness has used all of its space for entries.
 
   storedBytes @3 :UInt64;
-  # From itself: the entries behind its base.
+  # Set by the witness: the size of the log entries that it currently stores.
 
   storeBytesMax @4 :UInt64;
-  # From itself: its room; 0 from others.
+  # Set by the witness: its capacity for log entries. 0 from other nodes.
 
   storingMs @5 :UInt64;
-  # From itself: for how much log time those entries were written.
+  # Set by the witness: the span of log time that its stored entries cover, in milliseconds.
 
   standsInFor @6 :List(Storage.MemberId);
-  # From the leader, while it is called: the servers that are away or behind.
+  # Set by the leader while the witness is active: the servers that are unreachable or lagging.
 
   oneCopySinceMs @7 :UInt64;
-  # From the only server that votes, while another one waits for its vote: when another one last had
-  # everything, in milliseconds since 1970; else 0.
+  # The last time at which a second server had all committed entries, in milliseconds since 1970.
+  # Set only if the responding server is the sole voter and another server is waiting to get its
+  # vote. Otherwise 0.
 
   isOneCopyOlder @8 :Bool;
-  # That is when the server was started: it has seen no such moment since.
+  # True if this server has not seen a second up-to-date server since it started. oneCopySinceMs is
+  # then its start time, and the real time is earlier.
 
   roundTripMs @9 :UInt64;
-  # From a server that has led: the mean time from a heartbeat to its answer.
+  # Set by a server that has been leader: the mean round-trip time of its heartbeats to the witness.
 
   electionTimeoutMs @10 :UInt64;
-  # From a server: its own.
+  # Set by a server: the election timeout of that server.
 
   diskFault @11 :UInt16;
-  # From itself: why its disk does not accept writes. 0 no fault, 1 read-only, 2 full, 3 stalled,
-  # 4 any other error. Not an enum, so that a reader can treat an unknown value as 4.
+  # Set by the witness: the reason why its disk does not accept writes. 0 no fault, 1 read-only, 2
+  # full, 3 stalled, 4 any other error. This is not an enum, so that the receiver can treat an
+  # unknown value as 4.
 }
 
 struct StuckNode {
-  # A node whose state machine has failed at an entry.
+  # A node that cannot apply a log entry, because its state machine threw an exception.
 
   nodeId @0 :UInt64;
-  # The node.
 
   index @1 :UInt64;
-  # The entry.
+  # The index of the entry that failed.
 
   reason @2 :Text;
-  # What the entry is, who sent it, and what the machine threw, for people.
+  # A human-readable description of the entry, its sender and the exception.
 
   passed @3 :List(Storage.MemberId);
-  # The members that are known to have applied the entry.
+  # The members that are known to have applied the entry successfully.
 }
 
 struct MachineStatus {
-  # The versions of an application's state machine, as one node sees them.
+  # The versions of the application's state machine, as seen by one node.
 
   version @0 :UInt16;
-  # The one in force at the last entry that the node has applied.
+  # The version that was active at the node's last applied entry.
 
   oldest @1 :UInt16;
   newest @2 :UInt16;
-  # Those that its machine can act as.
+  # `oldest` and `newest` are the range of versions that the node's state machine supports.
 
   needed @3 :UInt16;
-  # The oldest one that its snapshot or its log needs.
+  # The oldest version that the node needs to load its snapshot and replay its log.
 
   waits @4 :List(FormatWait);
-  # The members that keep the cluster from the next version, where any member has that.
+  # The members that block the upgrade to the next version. Empty if no member supports that
+  # version.
 }
 
 struct Activity {
-  # What a node is doing, for people who look at the cluster. All spans of time are those of the
-  # moment of the answer.
+  # The recent Raft activity of a node, for live views of the cluster. All ages and remaining times
+  # are relative to the moment of the response.
 
   votedFor @0 :UInt64;
-  # Whom it voted for in its term, 0 for nobody.
+  # The candidate for which the node voted in its current term, or 0 if it has not voted.
 
   electionTimerLeftMs @1 :UInt64;
-  # How long until it stands for election unless it hears of a leader.
+  # The time until the node starts an election, unless it receives a message from a leader first.
 
   electionTimerMs @2 :UInt64;
-  # How long that was when the timer was set; 0 where none runs, as at a leader or a learner.
+  # The full duration of the election timer. 0 if no timer is running, as on a leader or a learner.
 
   termRuns @3 :List(TermRun);
-  # The last stretches of one term in its log, oldest first.
+  # The last ranges of the node's log that each have a single term, oldest first.
 
   messages @4 :List(SentMessage);
-  # The latest messages that it sent to other nodes, oldest first; some of them, where there are many.
+  # The latest messages that the node sent to its peers, oldest first. Only a sample if there are
+  # many.
 
   messageCount @5 :UInt64;
-  # How many it sent since it notes them.
+  # The number of messages that the node has sent since it started to record its activity.
 
   commits @6 :List(Commit);
-  # At a leader: entries that were committed in the last second, some of them, oldest first.
+  # Set by the leader: a sample of the entries that were committed in the last second, oldest first.
 }
 
 struct TermRun {
-  # Entries that follow each other and have one term: up to the next run, or to the end of the log.
-  # It gets no more fields, as StatusMember.
+  # A range of consecutive log entries with the same term. It ends at the next TermRun or at the end
+  # of the log. Never add fields to this list element (see StatusMember).
 
   term @0 :UInt64;
-  # Their term.
 
   firstIndex @1 :UInt64;
-  # The first of them.
+  # The index of the first entry in the range.
 }
 
 struct SentMessage {
-  # A message from one node to another. It gets no more fields, as StatusMember.
+  # A message that a node sent to a peer. Never add fields to this list element (see StatusMember).
 
   number @0 :UInt64;
-  # Counts all that the node sent since it notes them, from 1 on.
+  # The sequence number among all messages sent since the node started to record its activity. It
+  # starts at 1.
 
   kind @1 :SentMessageKind;
-  # What it is about.
 
   to @2 :UInt64;
-  # The node that it was sent to.
+  # The node id of the recipient.
 
   entries @3 :UInt64;
-  # How many entries it carried.
+  # The number of log entries in the message.
 
   firstIndex @4 :UInt64;
-  # The first of them, 0 for none.
+  # The index of the first entry in the message, or 0 if it has no entries.
 
   isResponse @5 :Bool;
-  # Whether it answers another one, as far as that may agree or not.
+  # True if the message is a response that accepts or rejects a request. See `agrees`.
 
   agrees @6 :Bool;
-  # Of a response: the vote is granted, the entries follow those of the log, the snapshot is taken.
+  # For a response: true if the sender granted the vote, or accepted the entries or the snapshot.
 
   ageUs @7 :UInt64;
-  # How long ago it was sent, in microseconds.
+  # The time since the message was sent, in microseconds.
 }
 
 enum SentMessageKind {
-  # What a message between nodes is about.
-
   other @0;
   heartbeat @1;
-  # Of a leader, without entries.
+  # An AppendEntries request without entries.
 
   entries @2;
   answer @3;
-  # To a heartbeat or to entries.
+  # The response to a heartbeat or to entries.
 
   vote @4;
-  # Asks for one, or gives or refuses it.
+  # A RequestVote request or response.
 
   snapshot @5;
-  # A part of one, or how far the receiver is with it.
+  # A snapshot chunk, or the response that reports the receiver's progress.
 }
 
 struct Commit {
-  # An entry that a leader committed. It gets no more fields, as StatusMember.
+  # The commit latency of one log entry. Never add fields to this list element (see StatusMember).
 
   tookUs @0 :UInt64;
-  # How long that took from the moment when it was in the leader's log, in microseconds.
+  # The time from appending the entry to the leader's log until committing it, in microseconds.
 }
 
 struct FormatWait {
-  # A member that keeps the cluster's format, or the version of its state machine, as it is.
+  # A member that blocks an upgrade of the cluster's format or of the state machine version.
 
   id @0 :UInt64;
-  # The member.
+  # The node id of the member.
 
   reason @1 :Text;
-  # Why, and the way out, for people.
+  # A human-readable explanation of why the member blocks the upgrade, and how to fix that.
 
   code @2 :Text;
-  # The reason for programs: "unreachable" or "holds_format". Empty for other reasons, and if the
-  # sender is a version without reason codes. The receiver ignores an unknown code.
+  # The machine-readable reason: "unreachable" or "holds_format". Empty for other reasons, and from
+  # releases without reason codes. The receiver ignores an unknown code.
 }
 
 enum NodeRole {
-  # What a node is.
-
   follower @0;
   candidate @1;
   leader @2;
@@ -594,78 +626,80 @@ enum NodeRole {
 }
 
 struct Alarm {
-  # A node whose state differs from that of others, or which is stuck.
+  # Reports a node whose state has diverged from the other nodes, or whose state machine is stuck at
+  # an entry.
 
   nodeId @0 :UInt64;
-  # The node that differs from a majority; 0 where no majority says which one is right.
+  # The affected node. 0 if the states differ but no majority shows which state is correct.
 
   index @1 :UInt64;
-  # The entry after which it was seen first.
+  # The log index at which the problem was first detected.
 
   message @2 :Text;
-  # What is wrong and how to mend it, for people.
+  # A human-readable description of the problem and its fix.
 }
 
 struct StatusMember {
-  # A member as the answering node sees it.
-  # It gets no more fields, for capnp-ts 0.9.3 reads a list wrongly whose elements are shorter than
-  # its schema says: what comes is a second list.
+  # A member, as seen by the responding node.
+  #
+  # Never add fields to this struct. It is a list element, and capnp-ts 0.9.3 misreads a list whose
+  # elements are shorter than the schema declares. Put new data in a second list instead.
 
   id @0 :UInt64;
-  # Its id.
 
   address @1 :Text;
   # HOST:PORT.
 
   voter @2 :Bool;
-  # Whether its vote counts.
+  # True if the member is a voter.
 
   reachable @3 :Bool;
-  # Whether the answering node has a connection to it; true for itself.
+  # True if the responding node is connected to the member, or is that member.
 
   matchIndex @4 :UInt64;
-  # What the leader knows of its log; 0 from a node that does not lead.
+  # The last log index that the member is known to have. 0 unless the responding node is the leader.
 
   version @5 :Text;
-  # The program version that it said hello with, empty where unknown.
+  # The software version that the member reported in its handshake, or empty if unknown.
 }
 
 struct ErrorAnswer {
-  # The request was not answered.
+  # The response to a request that failed.
 
   code @0 :ErrorCode;
-  # Why, for programs.
 
   applied @1 :Applied;
-  # What is known of the command.
+  # Indicates if the command was applied despite the error.
 
   message @2 :Text;
-  # Why, for people.
+  # A human-readable description of the error.
 
   leaderId @3 :UInt64;
-  # Whom to ask instead, 0 where unknown.
+  # The node to which the client should send the request instead, or 0 if unknown.
 
   leaderAddress @4 :Text;
-  # HOST:PORT of that node, empty where unknown.
+  # HOST:PORT of the node `leaderId`, or empty if unknown.
 
   logTimeMs @5 :UInt64;
-  # The node's log time in milliseconds, for a new command id.
+  # The node's log time in milliseconds. The client uses it to generate a new command id.
 
   why @6 :List(Text);
-  # The facts behind a refusal, for people, a line each.
+  # Human-readable lines that explain why the request was rejected.
 
   fix @7 :List(Text);
-  # How to mend it, for people, a line each; may be empty. They may name commands of `raft`.
+  # Human-readable lines that explain how to fix the problem. They may refer to `raft` CLI commands.
+  # May be empty.
 
   fixInProgram @8 :List(Text);
-  # The lines of `fix` for who writes a program: one is empty that is the same, and so is the list where
-  # all are.
+  # Replacements for the lines of `fix`, worded for library users instead of CLI users. An empty
+  # line means that the corresponding line of `fix` applies unchanged. The list is empty if all
+  # lines apply unchanged.
 
   isDenied @9 :Bool;
-  # With `refused`: whoever asked may not do this.
+  # For the code `refused`: true if the client lacks permission for the request.
 
   lacks @10 :Lack;
-  # With `refused`: what there would have to be.
+  # For the code `refused`: the missing resource or precondition.
 
   reasonCode @11 :Text;
   # A more specific reason than `code`; see HelloReply.reasonCode.
@@ -675,74 +709,85 @@ struct ErrorAnswer {
 }
 
 enum Lack {
-  # What a request was refused for.
+  # The missing resource or precondition that caused a request to be rejected.
 
   nothing @0;
   room @1;
-  # On the disks, or in the quota.
+  # There is not enough space on disk or within the quota.
 
   share @2;
-  # The client has all that one may have.
+  # The client has reached a per-client limit.
 
   upgrade @3;
-  # Nodes are of a version that does not know it.
+  # Some nodes run a release that does not support the request.
 }
 
 enum ErrorCode {
-  # Why a request has no answer, and what may be done about it. To repeat a command with its commandId
-  # is always safe: it is applied once at most. Under a new one it is safe only where `applied` is `no`
-  # and every earlier attempt was answered like that.
+  # The reason why a request failed. The comment on each code describes how a client should react.
+  #
+  # Retrying a command with the same commandId is always safe, because the command is applied at
+  # most once. Retrying with a new commandId is safe only if this attempt and all earlier attempts
+  # failed with `applied` set to `no`.
 
   notLeader @0;
-  # Not applied. Repeat it at once at leaderAddress; where that is empty, ask the others who leads.
+  # Not applied. Retry immediately at leaderAddress. If that is empty, query the other nodes to find
+  # the leader.
 
   overloaded @1;
-  # Not applied: too much waits here, or leadership is being handed over. Repeat it a little later.
+  # Not applied, because the node has too many pending requests or is transferring leadership. Retry
+  # after a short delay.
 
   noQuorum @2;
-  # Not applied: nobody confirmed the leader in time. Repeat it, at another node or later.
+  # Not applied, because no quorum confirmed the leader in time. Retry on another node or later.
 
   leadershipLost @3;
-  # Unknown: the command is in the log, and the next leader may commit it. Repeat it there, with its id.
+  # The outcome is unknown: the command is in the log, and the next leader may commit it. Retry on
+  # that leader with the same commandId.
 
   requestExpired @4;
-  # The id is too old, and will never be applied from now on. If it was sent before, nobody knows what
-  # became of it; if not, repeat the command under a new id, by the logTimeMs of this answer.
+  # The request id is too old, and the cluster will never apply it in the future. If the command was
+  # sent before, the outcome of that attempt is unknown. Otherwise, retry with a new id that is
+  # based on the logTimeMs of this response.
 
   tooLarge @5;
-  # Not applied, and never will be.
+  # Not applied, because a size limit was exceeded. A retry cannot succeed.
 
   invalidRequest @6;
-  # Not applied: it does not fit its format, or its id is from too far ahead. Do not repeat it as it is.
+  # Not applied, because the request is malformed or its id is too far in the future. Do not retry
+  # it unchanged.
 
   shutdown @7;
-  # Not applied: the node is stopping. Repeat it at another one.
+  # Not applied, because the node is shutting down. Retry on another node.
 
   tooStale @8;
-  # Of a stale read: this node's state is older than maxAgeMs. Ask another node.
+  # A stale read failed, because the node's state is older than maxAgeMs. Retry on another node.
 
   internal @9;
-  # Something failed in the node: `applied` tells what is known.
+  # An internal error occurred in the node. Check `applied` for the outcome.
 
   refused @10;
-  # Not applied, as it would do harm now: `why` and `fix` tell more. Repeat it when that is mended.
+  # Not applied, because the request is unsafe in the current state of the cluster. `why` and `fix`
+  # give the details. Retry after the cause is fixed.
 
   changeInProgress @11;
-  # Not applied: another change of the members is under way. Repeat it afterwards.
+  # Not applied, because another membership change is in progress. Retry after that change
+  # completes.
 
   answerForgotten @12;
-  # Applied before, with an answer that was too large to keep. Do not repeat it.
+  # The command was already applied, but its result was too large for the deduplication cache. Do
+  # not retry.
 
   notFound @13;
-  # Not applied: there is no such member.
+  # Not applied, because the specified member does not exist.
 
   sessionExpired @14;
-  # There is no such session (any more): the command will never be applied from now on. If it was sent
-  # before, nobody knows what became of it; if not, repeat it in a new session.
+  # The session has expired or never existed, and the cluster will never apply the command in the
+  # future. If the command was sent before, the outcome of that attempt is unknown. Otherwise, retry
+  # in a new session.
 }
 
 enum Applied {
-  # What is known of a request that was not answered normally.
+  # Indicates if a failed request has taken effect.
 
   no @0;
   yes @1;
@@ -750,263 +795,275 @@ enum Applied {
 }
 
 struct ChangeMembership {
-  # Changes of the members, all at once (joint consensus, §6 of the paper); only a leader takes it.
+  # Applies one or more membership changes atomically, using joint consensus (§6 of the Raft paper).
+  # Only the leader accepts this request.
 
   changes @0 :List(MemberChange);
-  # What is to change, at least one.
+  # Must not be empty.
 
   force @1 :Bool;
-  # Also where too few of the voters that would be left are up to form a quorum.
+  # True to proceed even if too few of the remaining voters are reachable to form a quorum.
 
   replaces @2 :Data;
-  # With rejoin: the data directories that the member may be known by, 16 bytes each, one after the
-  # other; empty otherwise. 16 zeros stand for any, if the member has no vote.
+  # For rejoin: the instance ids of the member's previous data directories, concatenated, 16 bytes
+  # each. An all-zero id matches any directory if the member has no vote. Empty for other actions.
 
   joinIndex @3 :UInt64;
-  # Of a node that asks to join: the configuration that took it in before, or 0. If it is no member
-  # now, it was removed, and is not added again.
+  # For a node that requests to join: the index of the configuration that previously added the node,
+  # or 0. If this is set and the node is not a member, the node was removed, and the leader does not
+  # add it again.
 
   isDrain @4 :Bool;
-  # With demote: for a while only, so that the members are listed as drained. A node that does not
-  # know this field, or whose cluster has format 1, makes plain learners of them. With rejoin: who
-  # is drained stays so. With promote: a spare is drained no more, and stays a spare.
+  # Marks the request as part of a drain, in which a member temporarily gives up its vote. The
+  # effect depends on the action:
+  # - demote: the members are listed as drained. They become ordinary learners instead if the
+  #   leader's release does not support this field, or if the cluster has format 1.
+  # - rejoin: a drained member stays drained.
+  # - promote: a drained spare is undrained, and remains a spare.
 
   isWitness @5 :Bool;
-  # With rejoin: the data directory is that of a witness.
+  # For rejoin: true if the data directory belongs to a witness.
 }
 
 struct MemberChange {
-  # One of the changes.
-
   action @0 :MemberAction;
-  # What to do.
 
   id @1 :UInt64;
-  # The member. From protocol version 9 on, 0 with an action that adds a data directory: the id that
-  # this directory has already, or else one that no member has ever had.
+  # The node id of the member. Since protocol version 9, an action that adds a data directory may
+  # pass 0 to let the leader choose the id. If the directory is already a member, it keeps its id.
+  # Otherwise it gets an id that no member has ever had.
 
   address @2 :Text;
   # HOST:PORT, for add and setAddress.
 
   instanceId @3 :Data;
-  # For add: the data directory, 16 bytes; empty where the node binds it when it joins.
+  # For add: the instance id of the member's data directory, 16 bytes. If it is empty, the id is
+  # recorded when the node joins.
 }
 
 enum MemberAction {
-  # What becomes of a member.
-
   add @0;
-  # A learner that becomes a voter once it has caught up.
+  # Adds a learner that becomes a voter after it has caught up.
 
   addLearner @1;
-  # A learner that stays one.
+  # Adds a learner that is not promoted automatically.
 
   promote @2;
-  # A learner becomes a voter once it has caught up.
+  # Makes a learner a voter after it has caught up.
 
   demote @3;
-  # A voter becomes a learner.
+  # Makes a voter a learner.
 
   remove @4;
-  # It leaves.
 
   setAddress @5;
-  # It is reached elsewhere from now on.
 
   rejoin @6;
-  # The member comes back on the data directory named here, in the place of one of `replaces`: it has
-  # no vote until it has caught up. From protocol version 2 on.
+  # Moves a member to the new data directory `instanceId`, which replaces one of the directories in
+  # ChangeMembership.replaces. The member has no vote until it has caught up. Since protocol version
+  # 2.
 
   addWitness @7;
-  # A member without a state machine, which has a vote while the other voters are even. From protocol
-  # version 8 on.
+  # Adds a witness: a member without a state machine, which votes only while the number of other
+  # voters is even. Since protocol version 8.
 
   addSpare @8;
-  # A learner that may be given a vote where one is lacking. From protocol version 9 on.
+  # Adds a spare: a standby learner that can be promoted if the cluster needs another voter. Since
+  # protocol version 9.
 
   suspend @9;
-  # The data directory named here is damaged: its member has no vote until it has rejoined and caught
-  # up. One that has forgotten its instance id names the member's address. From protocol version 9 on.
+  # Removes the vote of a member whose data directory `instanceId` is corrupt, until the member has
+  # rejoined and caught up. A node that has lost its instance id identifies the member by `address`
+  # instead. Since protocol version 9.
 }
 
 struct MembershipAnswer {
-  # The change is committed.
+  # Confirms that a membership change is committed.
 
   configurationIndex @0 :UInt64;
-  # The index of the configuration that holds now.
+  # The log index of the resulting configuration.
 
   givenId @1 :UInt64;
-  # The id of a data directory that has asked for any; else 0.
+  # The node id that the leader chose, if the request had id 0. Otherwise 0.
 }
 
 struct TransferLeadership {
-  # The leader is to hand leadership over.
+  # Requests that the leader transfer leadership to another voter.
 
   target @0 :UInt64;
-  # To whom; 0 for the follower that is furthest.
+  # The node id of the transfer target, or 0 for the most up-to-date follower.
 }
 
 struct TransferAnswer {
-  # Another node leads.
+  # Confirms a leadership transfer, and reports the new leader and its term.
 
   leaderId @0 :UInt64;
-  # Which one.
 
   term @1 :UInt64;
-  # In which term.
 }
 
 struct SnapshotAnswer {
-  # A snapshot was taken.
+  # The response to triggerSnapshot, sent after the snapshot was taken.
 
   index @0 :UInt64;
-  # The last entry that it covers.
+  # The index of the last entry that the snapshot covers.
 }
 
 struct OpenSnapshot {
-  # Opens a snapshot of what the node has applied, a new one where the newest is older, for this
-  # connection; one that was open before is closed.
+  # Opens a snapshot of the node's applied state for download on this connection. The node takes a
+  # new snapshot if its newest snapshot is older than that state. Any snapshot that was already open
+  # on the connection is closed.
 
   consistency @0 :Consistency;
-  # Linearizable: it holds every write that was acknowledged before this was asked, as far as quorum
-  # and leader confirm it. Stale: what the node has applied.
+  # With linearizable, the snapshot contains every write that was acknowledged before this request,
+  # as confirmed by the leader and a quorum. With stale, it contains the entries that this node has
+  # applied.
 }
 
 struct SnapshotOpened {
-  # A snapshot is open.
+  # The response to OpenSnapshot.
 
   nodeId @0 :UInt64;
-  # The node that has it.
+  # The id of the node that serves the snapshot.
 
   snapshotId @1 :Data;
   # 16 bytes.
 
   clusterId @2 :Data;
-  # The cluster, 16 bytes.
+  # 16 bytes.
 
   index @3 :UInt64;
-  # The last entry that it covers.
+  # The index of the last entry that the snapshot covers.
 
   term @4 :UInt64;
-  # The term of that entry.
+  # The term of the entry at `index`.
 
   totalBytes @5 :UInt64;
-  # The length of the file, from its header to its trailer.
+  # The size of the snapshot file, including its header and trailer.
 }
 
 struct ReadSnapshot {
-  # Reads some bytes of the snapshot that is open on this connection.
+  # Reads a chunk of the snapshot that is open on this connection.
 
   offset @0 :UInt64;
-  # Where to start.
+  # The byte offset in the snapshot file at which to start reading.
 }
 
 struct SnapshotData {
-  # Bytes of a snapshot file.
+  # The response to ReadSnapshot.
 
   offset @0 :UInt64;
-  # Where they stand.
+  # The byte offset of `data` in the snapshot file.
 
   data @1 :Data;
-  # At most 128 KiB; fewer only at the end, none behind it.
+  # 128 KiB of the file. Shorter only at the end of the file, and empty past the end.
 }
 
 struct OpenRecording {
-  # Opens for this connection the oldest snapshot of the node from which its log goes on, and the
-  # committed entries behind it; what was open before is closed. The node takes no snapshot for it.
-  # ReadSnapshot reads the one, ReadEntries the others.
+  # Opens a recording for `raft rehearse` on this connection. A recording is the node's oldest
+  # snapshot from which its log continues, plus the committed entries after that snapshot. The node
+  # does not take a new snapshot. Any snapshot or recording that was already open on the connection
+  # is closed.
+  #
+  # The client then reads the snapshot with ReadSnapshot, and the entries with ReadEntries.
 
   version @0 :UInt64;
-  # The oldest version of the state machine that the client has rules for: no older snapshot is
-  # opened, unless it is the newest.
+  # The oldest state machine version that the client supports. The node skips snapshots of older
+  # versions, but never skips its newest snapshot.
 }
 
 struct RecordingOpened {
-  # A snapshot and entries are open.
+  # The response to OpenRecording.
 
   nodeId @0 :UInt64;
-  # The node that has them.
+  # The id of the node that serves the snapshot and the entries.
 
   snapshotBytes @1 :UInt64;
-  # The length of the snapshot's file; 0 where the entries begin with the first of all.
+  # The size of the snapshot file. 0 if there is no snapshot because the entries start at index 1.
 
   firstIndex @2 :UInt64;
-  # The entry behind the snapshot.
+  # The index of the first entry after the snapshot.
 
   lastIndex @3 :UInt64;
-  # The last one; less than the first where there is none.
+  # The index of the last entry. Less than firstIndex if the recording has no entries.
 
   logTimeMs @4 :UInt64;
-  # The log time of now, as the node knows it.
+  # The node's current log time, in milliseconds.
 }
 
 struct ReadEntries {
-  # Reads entries that are open, one request at a time. Those that the log has forgotten meanwhile
-  # are not found.
+  # Reads log entries of the recording that is open on this connection. Only one such request may be
+  # pending at a time. The request fails if the entries have been compacted since OpenRecording.
 
   index @0 :UInt64;
-  # The first one.
+  # The index of the first entry to read.
 }
 
 struct EntriesData {
-  # Entries, from the one that was asked for on.
+  # The response to ReadEntries: consecutive log entries that start at the requested index.
 
   data @0 :Data;
-  # Whole records as the log has them: at most 1 MiB, or one that is larger.
+  # Complete log records in their on-disk format. At most 1 MiB, unless a single record is larger.
 }
 
 struct ReadBlackBox {
-  # Reads what the node that is asked has recorded of its core, whoever leads and also where nobody does.
+  # Reads the flight recorder of the receiving node, which holds the recent inputs and outputs of
+  # its Raft core. Any node serves this request, even if the cluster has no leader.
 
   fromStretch @0 :UInt64;
-  # Only stretches with at least this number; 0 for all.
+  # The number of the first stretch to return, or 0 for all. A stretch is a numbered section of the
+  # recording that can be decoded independently.
 }
 
 struct BlackBoxData {
-  # Some of a black box; nothing from a node that keeps none.
+  # The response to ReadBlackBox: a part of the flight recorder's data. Empty if the node has no
+  # flight recorder.
 
   nextStretch @0 :UInt64;
-  # What to ask for next; 0 where these were the last.
+  # The value of fromStretch for the next request, or 0 if there is no more data.
 
   bytes @1 :Data;
-  # The pages of whole stretches, 4,096 bytes each, as in the file black_box.
+  # The pages of one or more complete stretches. Each page has 4,096 bytes, in the same format as in
+  # the file black_box.
 }
 
 struct Events {
-  # Asks a node what has happened to it and its cluster. It keeps the last 1,000 events since its start.
+  # Requests the events that a node has recorded about itself and its cluster. A node retains the
+  # last 1,000 events since it started.
 
   after @0 :UInt64;
-  # Only events with a larger number; 0 for all.
+  # Return only events whose number is greater than this value. 0 for all events.
 
   waitMs @1 :UInt64;
-  # Where there are none, how long the node waits for one before it answers.
+  # The long-poll timeout: how long the node waits for a new event if it has none to return.
 }
 
 struct EventsAnswer {
-  # What has happened, in order; empty where nothing has in the time.
+  # The requested events, oldest first. The list is empty if no event occurred within waitMs.
 
   nodeId @0 :UInt64;
-  # The node that answers.
+  # The id of the responding node.
 
   events @1 :List(Event);
 }
 
 struct Event {
-  # One thing that has happened, as one node saw it. Several may tell the same.
-  # It gets no more fields, as StatusMember.
+  # An event, as observed by one node. Several nodes may report the same event. Never add fields to
+  # this list element (see StatusMember).
 
   number @0 :UInt64;
-  # Ascends, also over restarts: it is made of the time of day.
+  # An increasing event number. It is derived from the system clock, so it also increases across
+  # restarts.
 
   ageMs @1 :UInt64;
-  # How long ago it happened, in milliseconds, by a clock that nobody sets.
+  # The time since the event, in milliseconds, measured with the monotonic clock.
 
   name @2 :Text;
-  # For programs: one word, such as leader or snapshot.
+  # The machine-readable event type, such as "leader" or "snapshot".
 
   message @3 :Text;
-  # For people.
+  # A human-readable description of the event.
 
   details @4 :Text;
-  # What belongs to it, as a JSON object.
+  # Additional fields of the event, as a JSON object.
 }

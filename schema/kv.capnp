@@ -1,27 +1,37 @@
-# The commands, queries and results of the built-in key-value state machine. They travel inside the
-# `command`, `query` and `result` of client.capnp, and commands inside log records; the length is
-# known there, so they are flat: one segment without a segment table, no far pointers. Readable with
-# `capnp decode --flat schema/kv.capnp Command`.
+# The commands, queries and results of the built-in key-value store. They are embedded in the
+# `command`, `query` and `result` fields of client.capnp. Commands are also stored in log records.
+# The enclosing message or record provides the length, so these messages are flat: they have one
+# segment, no segment table and no far pointers. To read one, run:
 #
-# A writer may leave out trailing words that are zero, as Cap'n Proto allows: a put of a key and a
-# value without more is the root pointer, two pointers and the bytes.
+#   capnp decode --flat schema/kv.capnp Command
 #
-# Keys are 1 byte to 64 KiB, values 0 bytes to 8 MiB; both are any bytes, and keys are ordered byte by
-# byte. A revision is the index of the log entry that wrote, plus what raiseRevision has added: at
-# most 2^53 - 1, 0 for "never". Where an answer tells an index as its revision, that is added too.
+# As Cap'n Proto allows, an encoder may omit trailing zero words of a struct. A put without options
+# therefore consists of only the root pointer, two pointers, and the bytes of the key and the value.
 #
-# Time is log time in milliseconds: it runs while there is a leader. What expires is gone from the first
-# entry on that is applied behind its deadline.
+# A key has 1 byte to 64 KiB, and a value has 0 bytes to 8 MiB. Both may contain arbitrary bytes.
+# Keys are ordered bytewise.
 #
-# Evolution: union members, enum values and fields are only ever appended. A command that does
-# something else than before is a new union member, never a new field of an old one: a build that
-# does not know it would skip the field and differ from the others. A leader refuses a command whose
-# union member it does not know, and a node that finds one in its log stops. A query like that is
-# answered as invalid. A struct that is an element of a list in a command never grows: what may grow
-# is behind a pointer of its own. Command, Query and Result keep their sizes.
+# A revision is the log index of the write, plus the offset that raiseRevision has added. The offset
+# also applies if a result reports a log index as its revision. The maximum revision is 2^53 - 1.
+# Revision 0 means "never written".
 #
-# Several keys are named by `key` and `end`: where `end` is empty the one key, where it is a single
-# zero byte all from `key` on, else those from `key` on that are less than `end`.
+# All times are in milliseconds of log time, the cluster's own clock, which advances only while
+# there is a leader. A key or lease expires with the first entry that is applied after its deadline.
+#
+# The fields `key` and `end` select a range of keys:
+# - If `end` is empty, the range contains only `key`.
+# - If `end` is a single zero byte, the range contains `key` and all greater keys.
+# - Otherwise, the range is [key, end).
+#
+# Compatibility rules:
+# - Union members, enum values and fields may only be appended.
+# - New command behaviour needs a new union member, never a new field in an existing member. An
+#   older release would ignore the field, and its state would diverge from the other nodes.
+# - A leader rejects a command with an unknown union member, and a node that finds such a command in
+#   its log stops. A query with an unknown union member gets the result `invalid`.
+# - Never add fields to a struct that is a list element in a command. Data that may need more fields
+#   goes in a separate struct that the element points to.
+# - The sizes of the structs Command, Query and Result must not change.
 
 @0xefeecad7db0360b8;
 
@@ -29,43 +39,41 @@ using Cpp = import "namespace.capnp";
 $Cpp.namespace("raft::kv");
 
 struct Command {
-  # What changes the state.
+  # A write to the key-value store.
 
   union {
     put :group {
-      # Sets a key.
+      # Sets a key to a value.
 
       key @0 :Data;
       value @1 :Data;
 
       condition @2 :Condition;
-      # When to do it; null for always.
+      # The precondition for the write, or null for an unconditional write.
 
       returnPrevious @3 :Bool;
-      # Whether to answer with what the key held before.
+      # True to return the previous value of the key.
     }
 
     delete :group {
-      # Removes a key.
-
       key @4 :Data;
 
       condition @5 :Condition;
-      # When to do it; null for always.
+      # The precondition for the deletion, or null for an unconditional deletion.
     }
 
     deletePrefix :group {
-      # Removes every key that starts with a prefix.
+      # Deletes every key that starts with a prefix.
 
       prefix @6 :Data;
-      # May be empty: every key.
+      # An empty prefix matches every key.
 
       dryRun @7 :Bool;
-      # True to count and change nothing.
+      # True to count the matching keys without deleting them.
     }
 
     increment :group {
-      # Adds to a key that holds a decimal integer; a missing key counts as 0.
+      # Adds `amount` to a key whose value is a decimal integer. A missing key counts as 0.
 
       key @8 :Data;
 
@@ -74,146 +82,151 @@ struct Command {
     }
 
     putExpiring :group {
-      # Sets a key that goes away by itself. (A put takes away whatever was to expire the key.)
+      # Sets a key that expires, either after a TTL or with a lease. A later plain put removes the
+      # TTL or detaches the lease.
 
       key @10 :Data;
       value @11 :Data;
 
       condition @12 :Condition;
-      # When to do it; null for always.
+      # The precondition for the write, or null for an unconditional write.
 
       returnPrevious @13 :Bool;
-      # Whether to answer with what the key held before.
+      # True to return the previous value of the key.
 
       ttlMs @14 :UInt64;
-      # How long the key lives, from 1 on; 0 where it lives as long as its lease.
+      # The TTL of the key, at least 1. 0 if the key is attached to a lease instead.
 
       leaseId @15 :UInt64;
-      # The lease that it belongs to; 0 where it has a time of its own.
+      # The lease to attach the key to. 0 if the key has its own TTL instead.
     }
 
     leaseGrant :group {
-      # Creates a lease, whose id is the index of this command.
+      # Creates a lease. The lease id is the log index of this command.
 
       ttlMs @16 :UInt64;
-      # How long it lives after each keep-alive, from 1 on.
+      # The TTL of the lease, at least 1. Each keep-alive restarts it.
     }
 
     leaseKeepAlive :group {
-      # Lets a lease live for its full time from now on.
+      # Renews a lease for its full TTL.
 
       leaseId @17 :UInt64;
     }
 
     leaseRevoke :group {
-      # Ends a lease and removes its keys.
+      # Revokes a lease and deletes the keys that are attached to it.
 
       leaseId @18 :UInt64;
     }
 
     transaction :group {
-      # Reads and changes several keys at once, or nothing at all.
+      # Reads and writes several keys atomically.
 
       compares @19 :List(Compare);
-      # Those of all transactions in it, in the order of `operations`.
+      # The comparisons of this transaction and of all nested transactions, in the order in which
+      # the transactions appear in `operations`.
 
       operations @20 :List(Operation);
-      # The transaction itself, and behind it what it consists of: see Operation.
+      # The flattened tree of steps. The first element is this transaction itself. See Operation.
     }
 
     compact :group {
-      # Forgets the changes before a revision.
+      # Discards the history of changes before a revision.
 
       revision @21 :UInt64;
     }
 
     keepHistory :group {
-      # Says how many changes are kept. Where both are 0, none is.
+      # Sets the retention limits for the history of changes. If both are 0, no history is retained.
 
       changesMax @22 :UInt64;
-      # The most changes.
+      # The maximum number of retained changes.
 
       bytesMax @23 :UInt64;
-      # The most bytes of them.
+      # The maximum total size of the retained changes.
     }
 
     setAccess :group {
-      # Says who may do what. Without rules everybody may do what their role allows.
+      # Replaces the access rules. If there are no rules, only a client's role limits its access.
 
       rules @24 :List(AccessRule);
-      # All of them, in place of those that there are.
+      # The complete new list of rules.
 
       revision @25 :UInt64;
-      # That of the rules that they replace; 0 where there have been none. Of two who change them at
-      # once one is refused.
+      # The expected revision of the current rules, or 0 if rules were never set. If two clients
+      # change the rules concurrently, this check rejects one of the changes.
     }
 
     setQuota :group {
-      # Says how large the store may get.
+      # Sets the maximum size of the key-value store.
 
       quotaBytes @26 :UInt64;
-      # The most bytes; 0 for no bound.
+      # 0 for no limit.
     }
 
     leaseGrantAs :group {
-      # Creates a lease, whose id is the index of this command, and gives it another one, of 64 bits,
-      # by which clients of etcd's API know it.
+      # Creates a lease that also has a 64-bit id for clients of the etcd API. As with leaseGrant,
+      # the native lease id is the log index of this command.
 
       ttlMs @27 :UInt64;
-      # How long it lives after each keep-alive, from 1 on.
+      # The TTL of the lease, at least 1. Each keep-alive restarts it.
 
       etcdIdLow @28 :UInt32;
       etcdIdHigh @29 :UInt32;
-      # The other id, not 0, in two's complement.
+      # The low and high 32 bits of the etcd lease id, in two's complement. The id must not be 0.
 
       remainingSeconds @30 :UInt32;
-      # How long it lives at first, for one that comes from elsewhere; 0 for ttlMs.
+      # The initial remaining time of a lease that is imported from another cluster. 0 to use ttlMs.
     }
 
     raiseRevision :group {
-      # Goes on 10^9 above a revision of another store, and forgets all changes before. It does
-      # nothing where the last change is half that far above already. Answered with history.
+      # Raises the store's revision to `above` + 10^9, where `above` is a revision of another store,
+      # and discards all earlier history. Does nothing if the revision of the last change is already
+      # at least `above` + 5 * 10^8. The result is `history`.
 
       above @31 :UInt64;
       # At most 10^15.
 
       despiteKeys @32 :Bool;
-      # False to do nothing where there are keys.
+      # If false, the command does nothing unless the store is empty.
     }
   }
 }
 
 struct AccessRule {
-  # What somebody may do with the keys that start with a prefix. A list element: it never grows.
+  # Grants a client access to the keys that start with a prefix. Never add fields to this list
+  # element (see Item).
 
   may @0 :Permission;
 
   name @1 :Text;
-  # That of a certificate; "*" is anybody who has one.
+  # The name in the client's certificate. "*" matches any client that has a certificate.
 
   prefix @2 :Data;
-  # May be empty: every key.
+  # An empty prefix matches every key.
 
   enum Permission {
     read @0;
 
     write @1;
-    # To read, too.
+    # Includes permission to read.
   }
 }
 
 struct Compare {
-  # What must hold of each of some keys. One that does not exist has revisions, version and lease 0,
-  # and no value: no comparison of that holds.
+  # A condition of a transaction, which must hold for every key in a range. A missing key has 0 as
+  # its revision, createRevision, version and lease. Any comparison with the value of a missing key
+  # is false.
 
   target @0 :Target;
   relation @1 :Relation;
 
   number @2 :UInt64;
-  # What is compared with, but for values.
+  # The operand for every target except `value`.
 
   value @3 :Data;
-  # What values are compared with, byte by byte.
+  # The operand for the target `value`. Values are compared bytewise.
 
   key @4 :Data;
   end @5 :Data;
@@ -227,7 +240,7 @@ struct Compare {
   }
 
   enum Relation {
-    # What is found, in relation to what it is compared with.
+    # The comparison operator. The stored data is on its left side, and the operand on its right.
 
     equal @0;
     greater @1;
@@ -237,8 +250,9 @@ struct Compare {
 }
 
 struct Operation {
-  # A step of a transaction. A transaction within another one is a step as well. In a list each
-  # stands in front of its own steps: those for when all its compares hold, then the others.
+  # One step of a transaction. A step can be a nested transaction. The tree of steps is flattened
+  # into a list in pre-order: each transaction is followed by its `then` steps, and then by its
+  # `else` steps. The `then` steps run if all comparisons hold, and the `else` steps otherwise.
 
   union {
     range @0 :Range;
@@ -248,39 +262,38 @@ struct Operation {
   }
 
   struct Put {
-    # Sets a key.
-
     key @0 :Data;
     value @1 :Data;
 
     ttlMs @2 :UInt64;
-    # How long the key lives, from 1 on; 0 where it has no time of its own.
+    # The TTL of the key, at least 1. 0 if the key has no TTL of its own.
 
     leaseId @3 :UInt64;
-    # The lease that it belongs to; 0 for none.
+    # The lease to attach the key to, or 0 for none.
 
     returnPrevious @4 :Bool;
-    # Whether to answer with what the key held before.
+    # True to return the previous value of the key.
 
     keepValue @5 :Bool;
-    # To leave the value as it is; the key must exist.
+    # True to leave the value unchanged. The key must exist.
 
     keepLease @6 :Bool;
-    # To leave as it is what is to expire the key; the key must exist.
+    # True to leave the key's lease or TTL unchanged. The key must exist.
   }
 
   struct Delete {
-    # Removes keys.
+    # Deletes a range of keys.
 
     key @0 :Data;
     end @1 :Data;
 
     returnPrevious @2 :Bool;
-    # Whether to answer with what the keys held before.
+    # True to return the deleted keys with their values.
   }
 
   struct Branches {
-    # How many compares and steps belong to a transaction, without those of its steps.
+    # The numbers of comparisons, `then` steps and `else` steps of one transaction. The contents of
+    # nested transactions are not counted.
 
     compares @0 :UInt32;
     then @1 :UInt32;
@@ -289,34 +302,36 @@ struct Operation {
 }
 
 struct Range {
-  # Reads keys. What is found is filtered, sorted and cut, in this order.
+  # Reads a range of keys. The store first filters the keys, then sorts them, and then applies the
+  # limit.
 
   key @0 :Data;
   end @1 :Data;
 
   revision @2 :UInt64;
-  # Reads them as they were at this revision; 0 for the newest.
+  # The revision at which to read the keys, or 0 for the latest revision.
 
   limit @3 :UInt32;
-  # The most entries in the answer; 0 for the state machine's own limit.
+  # The maximum number of entries in the result, or 0 for the store's built-in limit.
 
   orderBy @4 :Order;
   descending @5 :Bool;
 
   withValues @6 :Bool;
-  # Whether entries carry values.
+  # True to include the values in the result.
 
   countOnly @7 :Bool;
-  # Whether to leave out all entries.
+  # True to omit all entries from the result.
 
   revisionMin @8 :UInt64;
   revisionMax @9 :UInt64;
   createRevisionMin @10 :UInt64;
   createRevisionMax @11 :UInt64;
-  # Only entries within these bounds; 0 for none.
+  # These four fields filter the entries by revision and by createRevision. 0 means no bound.
 
   withCount @12 :Bool;
-  # Whether to count all keys, also where the limit leaves some out: it takes as long as to read them.
+  # True to count all keys in the range, including those beyond the limit. Counting the keys takes
+  # as long as reading them.
 
   enum Order {
     key @0;
@@ -328,171 +343,175 @@ struct Range {
 }
 
 struct Condition {
-  # What must hold of the key for a command to take effect.
+  # A precondition on the command's key. The command takes effect only if the condition holds.
 
   union {
     none @0 :Void;
-    # Nothing.
+    # Always holds.
 
     revision @1 :UInt64;
-    # Its revision is this one; 0: it does not exist.
+    # The key must have this revision. 0 means that the key must not exist.
 
     value @2 :Data;
-    # It exists and holds exactly these bytes.
+    # The key must exist and have exactly this value.
 
     absent @3 :Void;
-    # It does not exist.
+    # The key must not exist.
 
     present @4 :Void;
-    # It exists.
+    # The key must exist.
   }
 }
 
 struct Query {
-  # What reads the state.
+  # A read from the key-value store.
 
   union {
     get :group {
-      # One key.
+      # Reads one key.
 
       key @0 :Data;
     }
 
     list :group {
-      # Keys with a prefix, ascending.
+      # Lists the keys that start with a prefix, in ascending order.
 
       prefix @1 :Data;
-      # May be empty: every key.
+      # An empty prefix matches every key.
 
       after @2 :Data;
-      # Only keys greater than this one; empty for all.
+      # The pagination cursor: only greater keys are returned. Empty to start at the first key.
 
       limit @3 :UInt32;
-      # The most items in the answer; 0 for the state machine's own limit.
+      # The maximum number of items in the result, or 0 for the store's built-in limit.
 
       withValues @4 :Bool;
-      # Whether items carry values.
+      # True to include the values in the result.
     }
 
     lease :group {
-      # One lease.
+      # Reads one lease and lists the keys that are attached to it.
 
       leaseId @5 :UInt64;
 
       after @6 :Data;
-      # Of its keys only those greater than this one; empty for all.
+      # The pagination cursor: only greater keys are returned. Empty to start at the first key.
 
       limit @7 :UInt32;
-      # The most keys in the answer; 0 for the state machine's own limit.
+      # The maximum number of keys in the result, or 0 for the store's built-in limit.
     }
 
     leases :group {
-      # The leases, ascending by id.
+      # Lists the leases, sorted by id.
 
       afterId @8 :UInt64;
-      # Only those with a greater id; 0 for all.
+      # The pagination cursor: only leases with a greater id are returned. 0 to start at the first
+      # lease.
 
       limit @9 :UInt32;
-      # The most leases in the answer; 0 for the state machine's own limit.
+      # The maximum number of leases in the result, or 0 for the store's built-in limit.
     }
 
     range @10 :Range;
-    # Several keys, also as they were.
+    # Reads a range of keys, optionally at an earlier revision.
 
     transaction :group {
-      # A transaction that writes nothing, as in Command.
+      # A read-only transaction, encoded like Command.transaction.
 
       compares @11 :List(Compare);
       operations @12 :List(Operation);
     }
 
     history @13 :Void;
-    # What is kept of the last changes.
+    # Reads the retention limits and the current size of the history of changes.
 
     access @14 :Void;
-    # Who may do what.
+    # Reads the access rules.
 
     quota @15 :Void;
-    # How large the store is, and may get.
+    # Reads the current size of the store and its quota.
     copy :group {
-      # Keys, ascending, with all that it takes to put them back.
+      # Exports a range of keys in ascending order, with the values, leases and deadlines that are
+      # needed to recreate them.
       key @16 :Data;
       end @17 :Data;
       revision @18 :UInt64;
-      # As in Range.
+      # `key`, `end` and `revision` have the same meaning as in Range.
     }
   }
 }
 
 struct Watch {
-  # What a client wants to be told of.
+  # Selects the keys and the kinds of changes that a watch reports.
 
   key @0 :Data;
   end @1 :Data;
 
   from @2 :UInt64;
-  # Changes from this revision on; 0 for those after now.
+  # The first revision to report, or 0 to report only future changes.
 
   withPrevious @3 :Bool;
-  # Whether to tell what a key held before.
+  # True to include the previous value of the key in each change.
 
   withoutPuts @4 :Bool;
   withoutDeletes @5 :Bool;
-  # What to leave out; expiries count as deletes.
+  # `withoutPuts` and `withoutDeletes` filter out changes by kind. An expiry counts as a delete.
 }
 
 struct Item {
-  # A key and what is known of it.
-  # It gets no more fields, for capnp-ts 0.9.3 reads a list wrongly whose elements are shorter than
-  # its schema says: what comes is a second list.
+  # A key with its value and metadata.
+  #
+  # Never add fields to this struct. It is a list element, and capnp-ts 0.9.3 misreads a list whose
+  # elements are shorter than the schema declares. Put new data in a second list instead.
 
   revision @0 :UInt64;
-  # The index that last wrote it.
+  # The revision of the last write to the key.
 
   createRevision @1 :UInt64;
-  # The index that created it.
+  # The revision at which the key was created.
 
   version @2 :UInt64;
-  # How often it was written since then, from 1 on.
+  # The number of writes to the key since it was created, starting at 1.
 
   key @3 :Data;
-  # Empty where the question named it.
+  # Empty if the request already specified this key.
 
   value @4 :Data;
-  # Empty where it was not asked for.
+  # Empty if the request did not ask for values.
 }
 
 struct Entry {
-  # A key and what is known of it.
+  # A key with its value and metadata. Unlike Item, it includes the lease id.
 
   revision @0 :UInt64;
   createRevision @1 :UInt64;
   version @2 :UInt64;
-  # As in Item.
+  # `revision`, `createRevision` and `version` have the same meaning as in Item.
 
   leaseId @3 :UInt64;
-  # The lease that it belongs to; 0 for none.
+  # The lease that the key is attached to, or 0 for none.
 
   key @4 :Data;
 
   value @5 :Data;
-  # Empty where it was not asked for.
+  # Empty if the request did not ask for values.
 }
 
 struct Change {
-  # What became of a key at a revision.
+  # One change to a key, as reported by a watch.
 
   op @0 :Op;
 
   entry @1 :Entry;
-  # What the key holds since; where it went, only `key` and `revision` are set.
+  # The key after the change. For a deletion or an expiry, only `key` and `revision` are set.
 
   previous @2 :Entry;
-  # What it held before that revision; null where it did not exist or that was not asked for.
+  # The key before this revision. Null if the key did not exist, or if withPrevious was not set.
   deadlineHigh @3 :UInt16;
   deadlineLow @4 :UInt32;
-  # The log time in milliseconds at which the key ends by a time of its own; 0 for none. In what
-  # room there is, as a list element never grows.
+  # The high 16 bits and low 32 bits of the log time at which the key's own TTL expires, in
+  # milliseconds. 0 if the key has no TTL. The value is split to fit into unused padding, because
+  # the size of a list element must not change.
 
   enum Op {
     put @0;
@@ -502,18 +521,19 @@ struct Change {
 }
 
 struct OperationResult {
-  # What a step of a transaction found, in the order in which the steps were taken. That of a
-  # transaction stands in front of those of its steps.
+  # The result of one step of a transaction. Results are listed in execution order. The result of a
+  # transaction comes before the results of its steps.
 
   union {
     range :group {
       entries @0 :List(Entry);
 
       count @1 :UInt64;
-      # How many keys there are, before filters and limit; 0 where that was not asked for.
+      # The number of keys in the range, before filters and the limit are applied. 0 if the request
+      # did not ask for a count.
 
       more @2 :Bool;
-      # True if the limit left some out.
+      # True if the limit truncated the result.
     }
 
     put :group {
@@ -521,258 +541,264 @@ struct OperationResult {
       # True if the key did not exist before.
 
       previous @4 :Entry;
-      # What it held before, where that was asked for and it existed; else null.
+      # The key before the write. Null unless returnPrevious was set and the key existed.
     }
 
     delete :group {
       count @5 :UInt64;
 
       previous @6 :List(Entry);
-      # What was removed, where that was asked for.
+      # The deleted keys, if returnPrevious was set.
     }
 
     transaction :group {
       succeeded @7 :Bool;
-      # Whether all its compares held.
+      # True if all comparisons of the transaction held.
 
       steps @8 :UInt32;
-      # How many results belong to it, without those of its steps.
+      # The number of step results that belong directly to this transaction. The results inside
+      # nested transactions are not counted.
     }
   }
 }
 
 struct History {
-  # What is kept of the last changes.
+  # The retention limits and the current size of the history of key changes.
 
   changesMax @0 :UInt64;
   bytesMax @1 :UInt64;
-  # The most that is kept.
+  # `changesMax` and `bytesMax` are the retention limits.
 
   changes @2 :UInt64;
   bytes @3 :UInt64;
-  # How much is kept.
+  # `changes` and `bytes` are the number and the total size of the retained changes.
 
   keptFrom @4 :UInt64;
-  # Changes from this revision on are kept, and keys can be read as they were at it and later.
+  # The oldest retained revision. Watches can start, and keys can be read, at this revision or
+  # later.
 }
 
 struct Copy {
-  # Keys, ascending, with all that it takes to put them back.
+  # The result of Query.copy: keys in ascending order, with the data that is needed to recreate
+  # them.
   entries @0 :List(CopiedEntry);
   more @1 :Bool;
-  # True if there is more behind the last one.
+  # True if more keys follow the last entry.
   logTimeMs @2 :UInt64;
-  # The log time now.
+  # The current log time.
   changesMax @3 :UInt64;
   bytesMax @4 :UInt64;
-  # As in History.
+  # `changesMax` and `bytesMax` are the retention limits, as in History.
 }
 
 struct CopiedEntry {
-  # A key, and what ends it. A list element: it never grows.
+  # A key with its value and its lease or deadline. Never add fields to this list element (see
+  # Item).
   leaseId @0 :UInt64;
-  # The lease that it belongs to; 0 for none.
+  # The lease that the key is attached to, or 0 for none.
   deadlineMs @1 :UInt64;
-  # The log time at which it ends by a time of its own; 0 for none.
+  # The log time at which the key's own TTL expires, or 0 if the key has no TTL.
   key @2 :Data;
   value @3 :Data;
 }
 
 struct Lease {
-  # A lease and what is known of it. A list element: it never grows.
+  # The state of a lease. Never add fields to this list element (see Item).
 
   id @0 :UInt64;
-  # The index of the command that granted it.
+  # The log index of the command that granted the lease.
 
   ttlMs @1 :UInt64;
-  # How long it lives after each keep-alive.
+  # The TTL of the lease. Each keep-alive restarts it.
 
   remainingMs @2 :UInt64;
-  # How long it still lives unless it is kept alive; 0 where its end is due.
+  # The time until the lease expires unless it is renewed. 0 if the deadline has already passed.
 
   keyCount @3 :UInt64;
-  # How many keys belong to it.
+  # The number of keys that are attached to the lease.
 }
 
 struct EtcdId {
-  # The id by which clients of etcd's API know a lease, where that is another one than its own; else
-  # 0. In two's complement. A list element: it never grows.
+  # The 64-bit id of a lease in the etcd API, in two's complement. 0 if etcd clients use the native
+  # lease id. Never add fields to this list element (see Item).
 
   low @0 :UInt32;
   high @1 :UInt32;
 }
 
 struct Result {
-  # The answer to a command or a query.
+  # The result of a command or a query.
 
   revision @0 :UInt64;
-  # Of put and increment: the revision that they made. Of delete and deletePrefix: the index of the
-  # command. Of get: the revision of the key, 0 where it does not exist. Of list: the last index that
-  # was applied. Of conditionFailed: the revision of the key, 0 where it does not exist. Of invalid: 0.
-  # Of lease, leases, leaseNotFound and leaseIdTaken: the last index that was applied, which is that
-  # of a command.
-  # Of transaction: the revision that it made; where it changed nothing, that of the last change, as
-  # of range, history, compacted and keyNotFound. Of futureRevision: the last one that there is. Of
-  # changes: all up to and with this revision has been told.
+  # The meaning of this field depends on the union member:
+  # - put, increment: the revision of the write.
+  # - delete (from delete or deletePrefix): the index of the command.
+  # - get, conditionFailed: the revision of the key, or 0 if the key does not exist.
+  # - list: the last applied index.
+  # - invalid: 0.
+  # - lease, leases, leaseNotFound, leaseIdTaken: the last applied index. For a command, this is the
+  #   index of that command.
+  # - transaction: the revision of the write. If the transaction changed nothing, the revision of
+  #   the store's last change.
+  # - range, history, compacted, keyNotFound: the revision of the store's last change.
+  # - futureRevision: the latest revision that exists.
+  # - changes: the watch has reported all changes up to and including this revision.
 
   union {
     put :group {
       # The key was set.
 
       created @1 :Bool;
-      # True if it did not exist before.
+      # True if the key did not exist before.
 
       previous @2 :Item;
-      # What it held before, where that was asked for and it existed; else null.
+      # The key before the write. Null unless returnPrevious was set and the key existed.
     }
 
     delete :group {
-      # Keys were removed.
+      # The result of delete or deletePrefix.
 
       count @3 :UInt64;
-      # How many, 0 where there were none.
+      # The number of deleted keys, which may be 0.
     }
 
     increment :group {
-      # The key was counted up or down.
-
       value @4 :Int64;
-      # What it holds now, from -(2^53 - 1) to 2^53 - 1.
+      # The new value of the key, from -(2^53 - 1) to 2^53 - 1.
     }
 
     conditionFailed :group {
-      # The condition did not hold and nothing was changed.
+      # The command's condition did not hold. Nothing was changed.
 
       current @5 :Item;
-      # What the key holds; null where it does not exist.
+      # The current state of the key, or null if the key does not exist.
     }
 
     invalid @6 :Text;
-    # The command or query cannot be carried out, and why: it changed nothing.
+    # An error message that explains why the command or query is invalid. Nothing was changed.
 
     get :group {
-      # One key.
-
       found @7 :Bool;
-      # Whether it exists.
+      # True if the key exists.
 
       createRevision @8 :UInt64;
-      # The index that created it.
+      # The revision at which the key was created.
 
       version @9 :UInt64;
-      # How often it was written since then, from 1 on.
+      # The number of writes to the key since it was created, starting at 1.
 
       value @10 :Data;
-      # What it holds.
     }
 
     list :group {
-      # Keys, ascending.
-
       items @11 :List(Item);
-      # What was found, as much as the limits allow.
+      # The matching keys in ascending order, up to the limits on the result.
 
       more @12 :Bool;
-      # True if there is more behind the last item.
+      # True if more keys follow the last item.
     }
 
     lease :group {
-      # One lease: as it is now, or as the command left it.
+      # The current state of one lease. For a command, this is the state after the command.
 
       lease @13 :Lease;
 
       items @14 :List(Item);
-      # Its keys without their values, ascending, where a query asked for them.
+      # For a query: the keys that are attached to the lease, in ascending order and without values.
 
       more @15 :Bool;
-      # True if there are more behind the last item.
+      # True if more keys follow the last item.
 
       etcdIdLow @34 :UInt32;
       etcdIdHigh @35 :UInt32;
-      # As in EtcdId.
+      # The low and high 32 bits of the lease's id in the etcd API. See EtcdId.
     }
 
     leases :group {
-      # Leases, ascending by id.
-
       leases @16 :List(Lease);
-      # What was found, as much as the limits allow.
+      # The leases, sorted by id, up to the limits on the result.
 
       more @17 :Bool;
-      # True if there is more behind the last one.
+      # True if more leases follow the last one in the list.
 
       etcdIds @36 :List(EtcdId);
-      # One for each lease; empty where none has another id.
+      # The etcd id of each element of `leases`, in the same order. Empty if none of these leases
+      # has a separate etcd id.
     }
 
     leaseNotFound :group {
-      # There is no such lease, and nothing was changed.
+      # The lease does not exist. Nothing was changed.
 
       leaseId @18 :UInt64;
     }
 
     range :group {
-      # Keys, in the order that was asked for.
+      # The result of a Range query, with the entries in the requested order.
 
       entries @19 :List(Entry);
 
       count @20 :UInt64;
-      # How many keys there are, before filters and limit; 0 where that was not asked for.
+      # The number of keys in the range, before filters and the limit are applied. 0 if the request
+      # did not ask for a count.
 
       more @21 :Bool;
-      # True if the limit left some out.
+      # True if the limit truncated the result.
     }
 
     transaction @22 :List(OperationResult);
-    # What a transaction found; its own result is the first.
+    # The results of a transaction and its steps. The first element is for the transaction itself.
 
     history @23 :History;
-    # What is kept of the last changes: as it is, or as a command left it.
+    # The current state of the history of changes. For a command, this is the state after the
+    # command.
 
     compacted :group {
-      # The revision that was asked for is no longer kept, and nothing was changed.
+      # The requested revision has been compacted. Nothing was changed.
 
       keptFrom @24 :UInt64;
-      # The first one that is.
+      # The oldest revision that is still available.
     }
 
     futureRevision @25 :Void;
-    # There has been no such revision yet, and nothing was changed.
+    # The requested revision does not exist yet. Nothing was changed.
 
     keyNotFound :group {
-      # A key whose value or lease was to be kept does not exist, and nothing was changed.
+      # A put with keepValue or keepLease refers to a key that does not exist. Nothing was changed.
 
       key @26 :Data;
     }
 
     changes @27 :List(Change);
-    # What a watch tells, in order. The changes of one revision may be spread over several of these
-    # results; `revision` gets there with the last one.
+    # The changes that a watch reports, in order. The changes of one revision may be split across
+    # several results. `revision` advances to that revision only in the last of those results.
 
     access @28 :List(AccessRule);
-    # Who may do what. `revision` is that of the command that said so, 0 where there was none.
+    # The access rules. `revision` is the revision at which they were set, or 0 if they were never
+    # set.
 
     quota :group {
-      # How large the store is, and may get.
+      # The current size of the store and its quota.
 
       quotaBytes @29 :UInt64;
-      # The most bytes; 0 for no bound.
+      # 0 for no limit.
 
       usedBytes @30 :UInt64;
-      # What it takes: keys and values with what surrounds them.
+      # The total size of all keys and values, including their overhead.
 
       isFull @31 :Bool;
-      # Whether writes are refused: from the quota on, until a twentieth of it is free.
+      # True if the store rejects writes. This starts when the store reaches its quota, and ends
+      # when 5% of the quota is free again.
     }
 
     leaseIdTaken :group {
-      # A number names another lease already, and nothing was changed: the id that the new one was to
-      # have, or the index of the command. Then it is to be sent again, as a new one.
+      # The lease was not granted, because another lease already has the id given here. Nothing was
+      # changed. The conflicting id is either the requested etcd id or the log index of the command.
+      # In the second case, the client should retry with a new command id, which gets a new index.
 
       etcdIdLow @32 :UInt32;
       etcdIdHigh @33 :UInt32;
     }
     copy @37 :Copy;
-    # Keys to put back. `revision` is that of the last change.
+    # Exported keys. `revision` is the revision of the store's last change.
   }
 }

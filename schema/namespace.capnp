@@ -1,6 +1,6 @@
-# The C++ namespaces of the files beside this one. It is the annotation that capnp's own c++.capnp
-# declares, by the same id: importing that file would need Debian's libcapnp-dev also where nobody
-# compiles C++, as for `capnp decode`.
+# Declares the annotation that sets the C++ namespace of the schemas in this folder. It is a copy of
+# the annotation in Cap'n Proto's c++.capnp, with the same id. Importing c++.capnp instead would
+# require Debian's libcapnp-dev even for uses without C++, such as `capnp decode`.
 
 @0xa14fa4ca483ed4b7;
 

@@ -1,22 +1,31 @@
-# What peers say to each other: the RPCs of the Raft paper, and the hello that opens every
-# connection.
+# The protocol between nodes: the RPCs of the Raft paper, and the handshake (Hello and HelloReply)
+# that opens every connection. The "dialer" is the side that opened the connection.
 #
-# Framing: the standard Cap'n Proto stream framing, unpacked, exactly one segment a message and no
-# far pointers, at most 16 MiB a frame and 4 KiB for the first one. A captured stream is readable
-# with `capnp decode schema/peer.capnp PeerMessage`.
+# Messages use the standard Cap'n Proto stream framing, unpacked. Each message has exactly one
+# segment and no far pointers. The maximum size is 4 KiB for the first frame of a connection, and 16
+# MiB for later frames. To read a captured stream, run:
 #
-# Every UInt64 is at most 2^53 - 1; a larger one closes the connection. Texts are UTF-8. The ids of
-# clusters and data directories are 16 bytes, or empty where they are not known.
+#   capnp decode schema/peer.capnp PeerMessage
 #
-# Evolution: union members, enum values and fields are only ever appended. A union member or enum
-# value that a build does not know closes the connection, so nothing new is sent before the protocol
-# versions of both hellos allow it; a field that a build does not know is skipped. No field has a
-# default other than zero, false or empty. A struct that is an element of a list gets no more fields
-# (the TypeScript library misreads shorter elements): append a second list instead.
+# Every UInt64 is at most 2^53 - 1. The receiver closes the connection if a value is larger. Text is
+# UTF-8. A cluster id or an instance id (the id of a data directory) has 16 bytes, or is empty if it
+# is unknown.
 #
-# Protocol versions, of which HelloReply names the one to speak: 1; 2 with stateHash, and the rejoin of
-# client.capnp; 3 with signOfLife and the role `bulk`; 4 with `forwarding` in the hello; 7 with stuck.
-# client.capnp says what came for clients.
+# Compatibility rules:
+# - Union members, enum values and fields may only be appended.
+# - The receiver closes the connection if it gets an unknown union member or enum value. Send a new
+#   one only if the negotiated protocol version allows it.
+# - The receiver ignores unknown fields.
+# - The default of every field must be zero, false or empty.
+# - Never add fields to a struct that is a list element, because capnp-ts misreads elements that are
+#   shorter than the schema declares. Append a second list instead.
+#
+# HelloReply reports the negotiated protocol version. These versions extend version 1 for peers (see
+# client.capnp for the additions for clients):
+# - Version 2 adds stateHash, and the rejoin action of client.capnp.
+# - Version 3 adds signOfLife and the role `bulk`.
+# - Version 4 adds Hello.forwarding.
+# - Version 7 adds stuck.
 
 @0xcf8ae336715091fe;
 
@@ -25,17 +34,22 @@ using Storage = import "storage.capnp";
 $Cpp.namespace("raft::peer");
 
 struct PeerMessage {
-  # The root of every frame between peers. Whoever accepts a connection reads the first frame
-  # without knowing who dialed, so ClientMessage has the same layout up to the pointer: checksum and
-  # union tag in the first word, this term (there: the request id) in the second, the struct of the
-  # union in pointer 0, hello with tag 0 and helloReply with tag 1.
+  # The root struct of every frame between peers.
+  #
+  # A node must parse the first frame of a connection before it knows if the dialer is a peer or a
+  # client. PeerMessage and ClientMessage therefore share this layout:
+  # - The first word holds the checksum and the union tag.
+  # - The second word holds `term` (`requestId` in ClientMessage).
+  # - Pointer 0 holds the struct of the union member.
+  # - hello has tag 0, and helloReply has tag 1.
 
   checksum @0 :UInt32;
-  # CRC-32 (zlib) of the whole frame, segment table included, with this field as zero.
+  # CRC-32 (zlib) of the whole frame, including the segment table, computed with this field set to
+  # zero.
 
   term @1 :UInt64;
-  # The sender's currentTerm; of a pre-vote request, and of the answer that grants it, the term that
-  # the election would have. 0 in the hello and its reply.
+  # The sender's currentTerm. In a pre-vote request, and in a response that grants the pre-vote, it
+  # is the term of the proposed election instead. 0 in hello and helloReply.
 
   union {
     hello @2 :Hello;
@@ -50,17 +64,17 @@ struct PeerMessage {
     installSnapshotRequest @11 :InstallSnapshotRequest;
     installSnapshotResponse @12 :InstallSnapshotResponse;
     stateHash @13 :StateHash;
-    # From protocol version 2 on.
+    # Since protocol version 2.
     signOfLife @14 :SignOfLife;
-    # From protocol version 3 on, and only to whoever dialed the connection: nothing else but the
-    # answer to the hello comes there.
+    # Since protocol version 3. Sent only to the dialer of the connection. Apart from helloReply, no
+    # other message is sent in that direction.
     stuck @15 :Stuck;
-    # From protocol version 7 on.
+    # Since protocol version 7.
   }
 }
 
 struct Hello {
-  # The first frame of whoever dials, peer or client.
+  # The handshake request: the first frame that a peer or a client sends after it connects.
 
   magicFirst @0 :UInt32;
   # 0x54464152: the bytes on the wire read "RAFT".
@@ -69,84 +83,93 @@ struct Hello {
   # 0x36323032: the bytes on the wire read "2026".
 
   protocolMin @2 :UInt16;
-  # The oldest protocol version that the dialer speaks, from 1 on.
+  # The oldest protocol version that the dialer supports, at least 1.
 
   protocolMax @3 :UInt16;
-  # The newest one, at least protocolMin.
+  # The newest protocol version that the dialer supports, at least protocolMin.
 
   role @4 :Role;
-  # What the messages after this one are: PeerMessage or ClientMessage.
+  # Determines the type of all later frames on the connection: PeerMessage or ClientMessage.
 
   clusterId @5 :Data;
-  # The cluster that the dialer belongs to or wants; 16 bytes, or empty where it does not know.
+  # The id of the cluster that the dialer belongs to or expects to reach, 16 bytes. Empty if
+  # unknown.
 
   clusterName @6 :Text;
-  # The name that people gave the cluster, for error messages; may be empty.
+  # The cluster name that the operator chose, for error messages. May be empty.
 
   nodeId @7 :UInt64;
-  # The dialer's id, 0 for a client.
+  # The dialer's node id, or 0 for a client.
 
   instanceId @8 :Data;
-  # The dialer's data directory, 16 bytes; empty for a client.
+  # The instance id of the dialer's data directory, 16 bytes. Empty for a client.
 
   address @9 :Text;
-  # HOST:PORT where the dialer is reached; empty for a client.
+  # The dialer's advertised address, as HOST:PORT. Empty for a client.
 
   targetNodeId @10 :UInt64;
-  # The id that the dialer expects to reach, 0 for any.
+  # The id of the node that the dialer expects to reach, or 0 for any node.
 
   configurationIndex @11 :UInt64;
-  # The index of the latest configuration that the dialer holds, 0 for a client or where it holds
-  # none: who knows a later, committed one without the dialer can tell it that it was removed.
+  # The log index of the dialer's latest configuration. 0 for a client, or if the dialer has no
+  # configuration. If the receiver has a newer committed configuration that excludes the dialer, it
+  # can report that the dialer was removed.
 
   formatMax @12 :UInt16;
-  # The newest format of log, snapshots and state that the dialer reads: see Configuration in
-  # storage.capnp. 0 from builds that know the first one only.
+  # The newest data format that the dialer can read (see Configuration in storage.capnp). 0 from
+  # releases that support only format 1.
 
   holdsFormat @13 :Bool;
-  # True while the cluster's format is to stay as it is, for the dialer's sake.
+  # True if the dialer postpones upgrades of the cluster's format (`--hold-format`).
 
   forwarding @14 :Forwarding;
-  # Of a client: what becomes of its commands, changes of members and transfers where the node does
-  # not lead. From protocol version 4 on: whoever sets it gives that as protocolMin.
+  # For a client: specifies how a node that is not the leader handles commands, membership changes
+  # and leadership transfers. Since protocol version 4. A dialer that sets this field must also set
+  # protocolMin to 4.
 
   caller @15 :CallerRole;
   callerName @16 :Text;
-  # With `done`: whose requests they are, by the certificate that the dialer has seen. Believed only of
-  # a dialer that has the certificate of a node.
+  # If `forwarding` is `done`, `caller` and `callerName` identify the original client, from the
+  # certificate that it presented to the dialer. The receiver trusts these fields only if the dialer
+  # has a node certificate.
 
   machineOldest @17 :UInt16;
   machineNewest @18 :UInt16;
-  # Of a node: the versions that its state machine can act as; both 0 where that says none.
+  # The range of versions that the dialer's state machine supports. Both fields are 0 for a client,
+  # or if the state machine declares no versions.
 
   holdsVersion @19 :Bool;
-  # True while the version in force is to stay as it is, for the dialer's sake.
+  # True if the dialer postpones upgrades of the state machine version (`--hold-version`).
 
   code @20 :Text;
-  # Of a node with a state machine of the application's: what tells its code from other code, as
-  # "WAY SUM NAME". Sums are compared only where they were made in the same way.
+  # A fingerprint of the dialer's state machine code, if the dialer runs a custom state machine. It
+  # has the form "WAY SUM NAME": the hashing method, the checksum and a human-readable name. Two
+  # checksums are compared only if they have the same method.
 
   process @21 :NodeProcess;
   # The dialer's process. Null from clients and from builds without clone detection.
 
   cloneNotice @22 :ClonePair;
-  # Two processes that the dialer has seen with the identity of the answering node, or null.
+  # Reports two processes that the dialer has seen with the identity of the receiving node.
+  # Otherwise null.
 
   cloneAck @23 :ClonePair;
-  # Acknowledges the last cloneNotice that the dialer received from the answering node, or null.
+  # Acknowledges the last cloneNotice that the dialer got from the receiving node. Otherwise null.
 
   dialedAddress @24 :Text;
-  # Of a discovery probe: HOST:PORT as the dialer's configuration has it. Otherwise empty.
+  # For a discovery probe: the HOST:PORT that was dialed, exactly as it is configured on the dialer.
+  # Otherwise empty.
 }
 
 struct NodeProcess {
-  # One run of a node. Copies of a data directory share an instance id, but not a process id.
+  # Identifies one process of a node, to detect clones. Processes that run on copies of one data
+  # directory have the same instance id, but different process ids.
 
   id @0 :Data;
   # 16 random bytes, chosen at each start.
 
   uptimeMs @1 :UInt64;
-  # The time since that start, on the monotonic clock of the process.
+  # The time since the process started, measured with its monotonic clock.
 }
 
 struct ClonePair {
@@ -158,17 +181,17 @@ struct ClonePair {
 
   earlierAddress @2 :Text;
   laterAddress @3 :Text;
-  # The addresses that the processes advertise, for messages.
+  # The advertised addresses of the two processes, for log and error messages.
 
   isConfirmed @4 :Bool;
   # True if both processes have acknowledged the pair. The later process must then exit.
 }
 
 enum CallerRole {
-  # What the certificate of a client lets it do, whatever the rules of the cluster.
+  # The role that a client's certificate grants, independently of the cluster's access rules.
 
   nobody @0;
-  # The client has shown no certificate.
+  # The client presented no certificate.
   noRole @1;
   reader @2;
   writer @3;
@@ -176,96 +199,101 @@ enum CallerRole {
 }
 
 enum Forwarding {
-  # Requests that only the leader can answer, at a node that does not lead.
+  # Specifies how a node that is not the leader handles requests that only the leader can serve.
 
   none @0;
-  # They are refused, and the leader is named.
+  # The node rejects the request and reports the current leader.
   wanted @1;
-  # The node hands them on to the leader, which the client cannot reach.
+  # The node forwards the request to the leader, because the client cannot reach the leader.
   done @2;
-  # The dialer is a node that hands them on: they are refused, and never handed on again.
+  # The dialer is a node that is already forwarding the request. The receiver rejects the request
+  # instead of forwarding it a second time.
 }
 
 enum Role {
-  # Who dials.
+  # The kind of connection that the dialer opens.
 
   peer @0;
   client @1;
   bulk @2;
-  # A peer that has a connection as `peer` to the same node, for the large messages alone: so that
-  # small ones do not wait for them. From protocol version 3 on, of which the answer to the other
-  # hello tells.
+  # A second connection from a peer, used only for large messages so that they do not delay small
+  # ones. It requires protocol version 3, which the dialer learns from the HelloReply on its `peer`
+  # connection to the same node.
 }
 
 struct HelloReply {
-  # The answer to a hello, from whoever accepted the connection.
+  # The handshake response, sent by the node that accepted the connection.
 
   refusal @0 :Refusal;
-  # `none` where the connection is accepted; otherwise it is closed after this frame.
+  # `none` if the handshake succeeded. Otherwise the node closes the connection after this frame.
 
   protocol @1 :UInt16;
-  # The version to speak: the newest that both know. 0 where there is none.
+  # The negotiated protocol version: the newest that both sides support. 0 if they have none in
+  # common.
 
   reason @2 :Text;
-  # What is wrong and how to mend it, for people; empty where accepted.
+  # A human-readable description of the refusal and its fix. Empty if the handshake succeeded.
 
   clusterId @3 :Data;
-  # The cluster of the answering node, 16 bytes; empty while it has no identity.
+  # The cluster id of the responding node, 16 bytes. Empty if it does not belong to a cluster yet.
 
   clusterName @4 :Text;
-  # Its name; may be empty.
+  # May be empty.
 
   nodeId @5 :UInt64;
-  # The id of the answering node.
+  # The id of the responding node.
 
   instanceId @6 :Data;
-  # Its data directory, 16 bytes.
+  # The instance id of the responding node's data directory, 16 bytes.
 
   address @7 :Text;
-  # HOST:PORT that it tells others to reach it by.
+  # The advertised address of the responding node, as HOST:PORT.
 
   logTimeMs @8 :UInt64;
-  # Its log time in milliseconds, for the request ids of a client.
+  # The responding node's log time, in milliseconds. Clients use it to generate request ids.
 
   version @9 :Text;
-  # The version of its program, for people.
+  # The software version of the responding node, for display.
 
   configurationIndex @10 :UInt64;
-  # With removedMember: the index of the committed configuration that the dialer is not part of.
+  # For the refusal removedMember: the log index of the committed configuration that excludes the
+  # dialer.
 
   formatMax @11 :UInt16;
-  # The newest format that the answering node reads, as in the hello.
+  # The newest data format that the responding node can read. See Hello.formatMax.
 
   holdsFormat @12 :Bool;
-  # As in the hello.
+  # True if the responding node postpones upgrades of the cluster's format (`--hold-format`).
 
   etcdUrl @13 :Text;
-  # Where the answering node serves the API of etcd, as http://HOST:PORT or https://HOST:PORT; empty
-  # for nowhere.
+  # The URL of the responding node's etcd API, as http://HOST:PORT or https://HOST:PORT. Empty if
+  # the node does not serve that API.
 
   machineOldest @14 :UInt16;
   machineNewest @15 :UInt16;
   holdsVersion @16 :Bool;
   code @17 :Text;
-  # As in the hello.
+  # These four fields describe the responding node's state machine. See the same fields in Hello.
 
   newcomer @18 :Storage.Newcomer;
-  # With notReady, of a node that has no id yet; else null. From protocol version 9 on.
+  # The bootstrap state of a node that has no id yet, sent with the refusal notReady. Otherwise
+  # null. Since protocol version 9.
 
   process @19 :NodeProcess;
   cloneNotice @20 :ClonePair;
-  # As in the hello, with the roles exchanged.
+  # `process` identifies the responding node's process. `cloneNotice` reports two processes that it
+  # has seen with the dialer's identity. See the same fields in Hello.
 
   cloneAck @21 :ClonePair;
-  # Acknowledges the cloneNotice of the hello, or null.
+  # Acknowledges Hello.cloneNotice. Otherwise null.
 
   reasonCode @22 :Text;
-  # The reason for programs: a code of src/base/reason_codes.ts, or "other". The receiver treats an
-  # unknown code as "other". Empty if the sender is a version without reason codes.
+  # The machine-readable reason for the refusal: a code from src/base/reason_codes.ts, or "other".
+  # The receiver treats an unknown code as "other". Empty from releases without reason codes.
 }
 
 enum Refusal {
-  # Why a connection is refused.
+  # The reason why a node rejects a handshake.
 
   none @0;
   wrongCluster @1;
@@ -278,162 +306,172 @@ enum Refusal {
   removedMember @8;
   formerCluster @9;
   wrongCertificate @10;
-  # The certificate of the dialer is not that of the node that it says it is. Said with TLS only.
+  # The dialer's certificate does not belong to the node that the dialer claims to be. TLS only.
 }
 
 struct RequestVoteRequest {
-  # §5.2: a candidate asks for a vote, or (dissertation §9.6) whether it would get one.
+  # A candidate's request for a vote (§5.2 of the Raft paper) or for a pre-vote (dissertation §9.6).
 
   lastLogIndex @0 :UInt64;
   # The index of the candidate's last entry, 0 for an empty log.
 
   lastLogTerm @1 :UInt64;
-  # The term of that entry, 0 for an empty log.
+  # The term of the candidate's last entry, 0 for an empty log.
 
   preVote @2 :Bool;
-  # True if this is a question that changes nobody's state.
+  # True for a pre-vote, which checks if the candidate could win and changes no state on the
+  # receiver.
 
   leadershipTransfer @3 :Bool;
-  # True if the leader asked for this election: it passes stickiness.
+  # True if the election is part of a leadership transfer. The receiver may then vote even though it
+  # has recently had contact with a leader (the exception to leader stickiness).
 }
 
 struct RequestVoteResponse {
-  # The answer to a RequestVoteRequest.
-
   voteGranted @0 :Bool;
-  # Whether the candidate has, or would have, the vote.
+  # True if the sender grants the vote or the pre-vote.
 
   preVote @1 :Bool;
-  # The preVote of the request.
+  # Copied from the request.
 }
 
 struct AppendEntriesRequest {
-  # §5.3: entries to append, or none as a heartbeat.
+  # Replicates log entries (§5.3 of the Raft paper). A request without entries is a heartbeat.
 
   prevLogIndex @0 :UInt64;
-  # The index of the entry before the first one here, 0 at the start of the log.
+  # The index of the entry that precedes `entries`, or 0 at the start of the log.
 
   prevLogTerm @1 :UInt64;
-  # The term of that entry, 0 at the start of the log.
+  # The term of the entry at prevLogIndex, or 0 at the start of the log.
 
   leaderCommit @2 :UInt64;
   # The leader's commitIndex.
 
   readSequence @3 :UInt64;
-  # The round of leadership confirmation that an answer counts for (dissertation §6.4).
+  # The number of the leader's current round of leadership confirmation for linearizable reads
+  # (dissertation §6.4). The follower's response counts towards the quorum for that round.
 
   entryCount @4 :UInt32;
-  # How many records `entries` holds; 0 if and only if it is empty.
+  # The number of records in `entries`. 0 if and only if `entries` is empty.
 
   entries @5 :Data;
-  # Whole log records, one after the other, as they lie on disk: little endian, each padded to a
-  # multiple of 8 bytes, consecutive indexes from prevLogIndex + 1 on.
-  #    0  UInt32  length, header and payload, without the padding
-  #    4  UInt32  CRC-32 of the bytes from offset 8 to the length
-  #    8  UInt64  index
-  #   16  UInt64  term
-  #   24  UInt64  log time in milliseconds
-  #   32  UInt8   kind: 1 no-op, 2 command, 3 configuration, 4 tick
-  #   33          7 zero bytes
-  #   40          payload
+  # Concatenated log records in their on-disk format, with consecutive indexes that start at
+  # prevLogIndex + 1. Each record is little endian and padded to a multiple of 8 bytes:
+  #
+  #   offset  type    field
+  #        0  UInt32  length of the header and the payload, without the padding
+  #        4  UInt32  CRC-32 of the bytes from offset 8 to the length
+  #        8  UInt64  index
+  #       16  UInt64  term
+  #       24  UInt64  log time in milliseconds
+  #       32  UInt8   kind: 1 no-op, 2 command, 3 configuration, 4 tick
+  #       33          7 zero bytes
+  #       40          payload
 
   session @6 :UInt32;
   # The replication session: the low 32 bits of the index of the configuration that added the
-  # follower. Answers repeat it, so that those to an earlier membership of the same id are told.
+  # follower. Responses echo this value. If a node id is removed and added again, the leader can
+  # therefore ignore late responses from the earlier membership.
 
   provenToken @7 :UInt32;
-  # The latest ageToken of this follower for which leaderCommit covers all that was committed before
-  # it was made: after it came, a quorum confirmed the leader. 0 for none.
+  # Lets the follower compute the age of its state for stale reads. This is the latest ageToken that
+  # the leader received from the follower before a quorum confirmed its leadership. leaderCommit
+  # therefore covers every entry that was committed before the follower created the token. 0 for
+  # none.
 
   isNotice @8 :Bool;
-  # Only a follower that refuses the request answers it. Never set with entries. Who does not know
-  # this field answers, which does no harm.
+  # True if the follower should respond only if it rejects the request. Never set in a request with
+  # entries. Older releases ignore this field and always respond, which is harmless.
 }
 
 struct AppendEntriesResponse {
-  # The answer to an AppendEntriesRequest.
-
   readSequence @0 :UInt64;
-  # The largest readSequence of this leader that the follower has seen.
+  # The highest readSequence that the follower has received from this leader.
 
   union {
     accepted :group {
       # The follower's log matches the leader's.
 
       matchIndex @1 :UInt64;
-      # prevLogIndex + entryCount of that request, as far as it is durable.
+      # prevLogIndex + entryCount of the request, limited to the entries that are durable on the
+      # follower.
 
       ageToken @8 :UInt32;
-      # Names a moment on the follower's own clock, before this answer: see provenToken. 0 for none.
+      # An opaque token for a time on the follower's clock before it sent this response. The leader
+      # returns it in AppendEntriesRequest.provenToken. 0 for none.
 
       isApplyBehind @9 :Bool;
-      # The follower's state machine is behind, so it could not serve as a leader yet.
+      # True if the follower's state machine lags so far behind its log that the follower could not
+      # serve as leader yet.
     }
 
     rejected :group {
-      # The follower's log does not hold (prevLogIndex, prevLogTerm).
+      # The follower's log has no entry at prevLogIndex with the term prevLogTerm.
 
       prevLogIndex @2 :UInt64;
-      # The prevLogIndex that was refused.
+      # The prevLogIndex of the rejected request.
 
       hintIndex @3 :UInt64;
-      # The largest index that may match.
+      # The highest index at which the follower's log may still match the leader's log.
 
       hintTerm @4 :UInt64;
-      # The follower's term at hintIndex.
+      # The term of the follower's entry at hintIndex.
     }
   }
 
   session @5 :UInt32;
-  # The session of the request.
+  # Copied from the request.
 
   promiseMs @6 :UInt16;
-  # For how long after the request the follower grants no vote but one that its leader asked for,
-  # in milliseconds; 0 for no promise. A leader holds a lease while a quorum's promises last.
+  # The follower promises to grant no vote for this many milliseconds after it received the request,
+  # except in a leadership transfer. 0 for no promise. The leader holds its lease while the promises
+  # of a quorum are valid.
 
   storageFull @7 :Bool;
-  # The follower's disk is full: its log has no room for more than it has prepared for.
+  # True if the follower's disk is full, so that its log can use only the space that is already
+  # preallocated.
 }
 
 struct ReadIndexRequest {
-  # A follower asks the leader for the index that a linearizable read must wait for.
+  # Sent by a follower to the leader, to get the log index that the follower must apply before it
+  # serves a linearizable read.
 
   readId @0 :UInt64;
-  # Unique among the requests of this follower since it started.
+  # Unique among the requests that this follower has sent since it started.
 }
 
 struct ReadIndexResponse {
-  # The answer to a ReadIndexRequest.
-
   readId @0 :UInt64;
-  # The readId of the request.
+  # Copied from the request.
 
   union {
     unavailable @1 :Void;
-    # Not the leader, or leadership was not confirmed.
+    # The responding node is not the leader, or could not confirm its leadership.
 
     readIndex @2 :UInt64;
-    # The index to wait for.
+    # The follower may serve the read after it has applied this index.
   }
 }
 
 struct InstallSnapshotRequest {
-  # §7: a chunk of a snapshot, for a follower that needs entries which the leader has compacted.
+  # One chunk of a snapshot (§7 of the Raft paper). The leader sends a snapshot if a follower needs
+  # entries that the leader has compacted.
 
   snapshotId @0 :Data;
-  # 16 bytes that name the snapshot file: chunks of different files do not fit together.
+  # 16 bytes that identify the snapshot file, so that the follower never combines chunks of
+  # different files.
 
   lastIncludedIndex @1 :UInt64;
-  # The last entry that the snapshot covers.
+  # The index of the last entry that the snapshot covers.
 
   lastIncludedTerm @2 :UInt64;
-  # The term of that entry.
+  # The term of the entry at lastIncludedIndex.
 
   totalBytes @3 :UInt64;
-  # The length of the whole snapshot.
+  # The size of the whole snapshot file.
 
   offset @4 :UInt64;
-  # Where this chunk starts in it.
+  # The byte offset of this chunk in the snapshot file.
 
   dataChecksum @5 :UInt32;
   # CRC-32 (zlib) of `data`.
@@ -442,86 +480,91 @@ struct InstallSnapshotRequest {
   # The replication session, as in AppendEntriesRequest.
 
   data @7 :Data;
-  # The bytes of the chunk; empty to ask how much the follower has stored.
+  # The bytes of the chunk. The leader sends an empty chunk to query how many bytes the follower has
+  # already stored.
 }
 
 struct InstallSnapshotResponse {
-  # The answer to an InstallSnapshotRequest.
-
   snapshotId @0 :Data;
-  # The snapshotId of the request.
+  # Copied from the request.
 
   lastIncludedIndex @1 :UInt64;
-  # The lastIncludedIndex of the request.
+  # Copied from the request.
 
   storedBytes @2 :UInt64;
-  # How much of that snapshot the follower has, from its start on: where to go on.
+  # The number of bytes that the follower has stored, from the start of the snapshot. The leader
+  # resumes the transfer at this offset.
 
   session @3 :UInt32;
-  # The session of the request.
+  # Copied from the request.
 
   status @4 :SnapshotStatus;
-  # How far the follower is.
 }
 
 enum SnapshotStatus {
-  # How far a follower is with a snapshot.
+  # The state of a snapshot transfer on the follower.
 
   receiving @0;
-  # It wants the bytes from storedBytes on.
+  # The follower expects the next chunk at the offset storedBytes.
 
   installed @1;
-  # Its log is equal to the leader's up to lastIncludedIndex, durably.
+  # The follower's log durably matches the leader's log up to lastIncludedIndex.
 
   refused @2;
-  # It cannot use it now: send it again, from the start and later.
+  # The follower cannot use the snapshot at present. The leader should retry later, from offset 0.
 }
 
 struct StateHash {
-  # What the sender's state was right after it applied an entry: every node tells every other one, and
-  # each compares. Nothing answers it, and a lost one is not sent again.
+  # Hashes of the sender's state immediately after it applied an entry, used to detect divergence.
+  # Every node sends its hashes to all other nodes, which compare them with their own. There is no
+  # response, and a lost message is not resent.
 
   index @0 :UInt64;
-  # The entry.
+  # The index of the entry after which the hashes were computed.
 
   tables @1 :UInt32;
-  # The hash of the remembered answers and of the sessions.
+  # The hash of the deduplication cache and the client sessions.
 
   tablesVersion @2 :UInt32;
-  # How that hash is made, from 1 on: those of different versions are not compared.
+  # The version of the algorithm for the hash `tables`, starting at 1. Hashes with different
+  # versions are not compared.
 
   machine @3 :UInt32;
-  # The hash of the state machine's state, 0 where the machine gives none.
+  # The hash of the state machine's state, or 0 if the state machine provides no hash.
 
   machineVersion @4 :UInt32;
-  # How that hash is made, from 1 on; 0 where the machine gives none.
+  # The version of the algorithm for the hash `machine`, starting at 1. 0 if the state machine
+  # provides no hash.
 
   deviatesSince @5 :UInt64;
-  # The entry at which the sender's state was found to differ from that of a majority; 0 where it was
-  # not. It stays until the sender's data directory was replaced.
+  # The log index at which the sender's state was found to diverge from the majority, or 0 if it has
+  # not diverged. The value remains set until the sender's data directory is replaced.
 }
 
 struct Stuck {
-  # The sender's state machine has failed at an entry: it applies nothing more, and says so several
-  # times in an election timeout. Who has applied that entry answers with a StateHash.
+  # Reports that the sender's state machine threw an exception at a log entry, and that the sender
+  # has stopped applying entries. The sender repeats this message several times per election
+  # timeout. A node that has applied the entry responds with a StateHash.
 
   index @0 :UInt64;
-  # The entry.
+  # The index of the entry that failed.
 
   reason @1 :Text;
-  # What the entry is, who sent it, and what the machine threw, for people.
+  # A human-readable description of the entry, its sender and the exception.
 
   passedBy @2 :UInt64;
-  # A node that is known to have applied that entry once, whatever became of it; 0 for none.
+  # The id of a node that is known to have applied the entry successfully, even if that node has
+  # since failed or left. 0 for none.
 }
 
 struct SignOfLife {
-  # Whoever accepted a connection of a peer says that it is there, and what has come in: twice in an
-  # election timeout, more often while much comes in. Who dialed judges the connection by that.
+  # A keepalive, sent by the node that accepted a peer connection. The dialer uses it to detect a
+  # dead or stalled connection. It is sent twice per election timeout, and more often while a lot of
+  # data is arriving.
 
   receivedBytes @0 :UInt64;
-  # All that came on this connection behind the hello.
+  # The total number of bytes received on this connection after the Hello.
 
   intervalMs @1 :UInt32;
-  # The next one comes within so many milliseconds, unless something is wrong.
+  # The maximum time until the next keepalive on a healthy connection, in milliseconds.
 }

@@ -1,8 +1,10 @@
-# What a data directory holds besides log records, and what a configuration entry carries. Each is one
-# message in the standard stream framing, one segment, no far pointers. Whoever stores one adds a
-# checksum of its own.
+# The metadata that a node stores in its data directory, and the payload of configuration entries.
+# Log records have their own format: see docs/internals/formats.md.
 #
-# Every UInt64 is at most 2^53 - 1. Fields are only ever appended.
+# Each message uses the standard Cap'n Proto stream framing, with one segment and no far pointers.
+# The messages contain no checksum, so the code that stores a message adds one.
+#
+# Every UInt64 is at most 2^53 - 1. Fields may only be appended.
 
 @0xdc109562fa23b5d3;
 
@@ -10,230 +12,258 @@ using Cpp = import "namespace.capnp";
 $Cpp.namespace("raft::storage");
 
 struct Identity {
-  # Who a node is: written when its data directory is made, and again when it is born.
+  # The content of the file `identity`, which identifies a node and its cluster. It is written when
+  # the data directory is created, and rewritten when a field such as `born` changes.
 
   formatVersion @0 :UInt32;
-  # The version of the data directory's format, from 1 on: at least the largest format of the
-  # configurations in it. A build refuses one that it does not know.
+  # The format of the data directory, starting at 1. It is at least as high as the format of every
+  # configuration in the directory. A node refuses to open a directory with an unsupported format.
 
   clusterId @1 :Data;
-  # 16 bytes; empty while a joining node has not learned it.
+  # 16 bytes. Empty until a joining node has learned the id of its cluster.
 
   clusterName @2 :Text;
-  # The name that people gave the cluster; may be empty.
+  # The cluster name that the operator chose. May be empty.
 
   nodeId @3 :UInt64;
-  # The id of this node, from 1 on.
+  # At least 1.
 
   instanceId @4 :Data;
-  # 16 random bytes, made once for this directory.
+  # 16 random bytes that identify this data directory. They are generated once.
 
   born @5 :Bool;
-  # True once the node has exchanged hellos with every member listed below; before that it neither
-  # votes nor campaigns.
+  # True after the node has completed initialization, which requires a handshake with every node in
+  # `members`. Until then, the node does not vote or start elections.
 
   members @6 :List(Member);
-  # The members as the node last knew them, by ascending id; while the cluster forms, the instance id
-  # of one that was not met yet is empty. The log has the last word.
+  # The last known members, sorted by id. During bootstrap, a member's instance id is empty until
+  # the first handshake with that member. A configuration in the log takes precedence over this
+  # list.
 
   removed @7 :Bool;
-  # True once the node was told that it was removed from the cluster: it never takes part again.
+  # True after the node was notified of its removal from the cluster. The node never participates
+  # again.
 
   recoveryClusterId @8 :Data;
-  # While the directory is being made the start of a new cluster: the id that this one gets, 16 bytes.
-  # A node does not start then. Empty otherwise.
+  # The id of the new cluster, 16 bytes, while a recovery converts this directory into the first
+  # member of that cluster. A node refuses to start while this is set. Otherwise empty.
 
   recoveryInstanceId @9 :Data;
-  # With it, the instance id that the directory gets, 16 bytes.
+  # The new instance id of this directory, 16 bytes. Set together with recoveryClusterId.
 
   formerClusterIds @10 :Data;
-  # The clusters that this one took the place of when their quorum was lost, the latest last, 16
-  # bytes each: whoever still belongs to one of them is told so.
+  # The ids of the clusters that this cluster replaced after they lost their quorum, oldest first,
+  # 16 bytes each. If a node of such a cluster connects, it is notified that its cluster was
+  # replaced.
 
   deviatesSince @11 :UInt64;
-  # The entry at which the state of this node was found to differ from that of a majority; 0 where it
-  # was not. Such a node serves nobody until its directory was replaced.
+  # The log index at which this node's state was found to diverge from the majority, or 0 if it has
+  # not diverged. A diverged node serves no clients until its data directory is replaced.
 
   replaces @12 :Data;
-  # Not empty while the node asks to rejoin on this directory: the instance ids of the directories
-  # before it that its cluster may know the node by, 16 bytes each, one after the other.
+  # The instance ids of this node's previous data directories, which the cluster may still have on
+  # record. The ids are concatenated, 16 bytes each. Set only while the node is requesting to rejoin
+  # with this directory.
 
   joinIndex @13 :UInt64;
-  # The configuration that took the node in, when it last asked to join; 0 where it never did. What
-  # earlier ones say of its id is of an earlier membership.
+  # The log index of the configuration that added this node at its most recent join, or 0 if it
+  # never joined. If an older configuration lists the same node id, it refers to an earlier
+  # membership.
 
   promisesNothing @14 :Bool;
-  # True while no leader may count on a promise of this node: it runs with lease reads off, and has
-  # for as long as its earlier promises last. So it need not wait for one to run out when it starts.
+  # True if no leader lease can depend on a promise of this node not to vote. This is the case if
+  # lease reads are disabled and all earlier promises have expired. The node then does not need to
+  # wait for a promise to expire when it starts.
 
   promiseMs @15 :UInt16;
-  # The longest promise of this node that a leader may count on, in milliseconds; it waits so long
-  # when it starts. 0 with promisesNothing, and where it is not known.
+  # The longest promise not to vote that this node may have given for a leader lease, in
+  # milliseconds. After a start, the node waits this long before it votes. 0 if promisesNothing is
+  # set, or if the duration is unknown.
 
   earlierClusterId @16 :Data;
-  # Not empty where the node founded its cluster by mistake, in an empty directory, while it was a
-  # member of this one, 16 bytes. With `removed`: it never takes part again.
+  # Set if the node started with an empty directory and bootstrapped a new cluster by mistake,
+  # although it was a member of an existing cluster. This is the id of the existing cluster, 16
+  # bytes. `removed` is also set, so the node never participates again. Otherwise empty.
 
   earlierMember @17 :Text;
-  # With it, where a member of that cluster is reached.
+  # The address of a member of the cluster earlierClusterId. Set together with that field.
 
   renumberTo @18 :UInt64;
-  # Not 0 from when the directory was made the start of a new cluster until the node has started: the
-  # index that the last entry gets then, so that no revision of the old cluster is given out again.
+  # The index that the last log entry gets at the next start, after this directory became the first
+  # member of a new cluster. The renumbering prevents the new cluster from reusing revisions of the
+  # old cluster. 0 if no renumbering is pending.
 
   codes @19 :List(CodeRun);
-  # The code that has written the log, ascending, where the state machine says no versions.
+  # Records which state machine code wrote each range of the log, sorted by index. Used only if the
+  # state machine declares no versions.
 
   isWitness @20 :Bool;
-  # From format 7 on: the node has no state machine; its snapshot is a base. It never changes.
+  # True if the node is a witness. A witness has no state machine, and its snapshot contains no data
+  # (see SnapshotHeader.isBase). This value never changes. Since format 7.
 
   isAgreed @21 :Bool;
-  # Each of the members had written down the list of them before this directory was made: the node is
-  # born without waiting for their hellos.
+  # True if all initial members had durably recorded the member list before this directory was
+  # created. The node then completes initialization without waiting for handshakes with them.
 
   keepsDrain @22 :Bool;
-  # The node has made its last repair by itself: if it was drained, it asks to rejoin as such.
+  # True if the node's last repair was automatic. If the node was drained before the repair, it
+  # requests to stay drained when it rejoins.
 
   automaticOriginId @23 :Data;
-  # The one of `formerClusterIds` whose backup was restored without an operator, 16 bytes. That
-  # cluster may be alive, so its nodes are not told to stop. Empty otherwise.
+  # The id in formerClusterIds whose backup was restored automatically, without an operator, 16
+  # bytes. That cluster may still be running, so this node does not instruct its nodes to stop.
+  # Otherwise empty.
 
   isRetired @24 :Bool;
-  # With `removed`: an operator has retired the whole cluster, as one side of a fork.
+  # True if an operator has retired the whole cluster to resolve a split brain. `removed` is also
+  # set.
 }
 
 struct Newcomer {
-  # A data directory that has no id yet. It is the file `newcomer`, and part of a reply to a hello.
+  # The bootstrap state of an uninitialized node, which has no node id yet. It is stored in the file
+  # `newcomer` and sent in HelloReply.
 
   instanceId @0 :Data;
-  # 16 random bytes: those that its identity will have.
+  # 16 random bytes. They become Identity.instanceId after the node gets an id.
 
   founders @1 :List(Member);
-  # Those with whom it would found a cluster, by ascending id; empty for none.
+  # The initial members with which this node proposes to bootstrap a cluster, sorted by id. Empty if
+  # it has no proposal.
 
   isWritten @2 :Bool;
-  # It has written the founders down, and founds no other cluster.
+  # True if the node has durably recorded `founders`. It then never bootstraps a different cluster.
 
   restores @3 :Bool;
-  # The first of the founders begins with a backup, and the others join it.
+  # True if the first node in `founders` restores a backup, and the other nodes then join that node.
 
   knownClusterId @4 :Data;
-  # A cluster of its name that it has met, 16 bytes: it founds none. Empty where it has met none.
+  # The id of an existing cluster with the same name that this node has discovered, 16 bytes. If it
+  # is set, the node never bootstraps a cluster. Otherwise empty.
 }
 
 struct CodeRun {
-  # A stretch of the log that one code of the application has written.
+  # A range of the log that was written with one build of the application's state machine code.
 
   firstIndex @0 :UInt64;
-  # Its first entry; it ends where the next one begins.
+  # The index of the first entry in the range. The range ends at the start of the next CodeRun.
 
   code @1 :Text;
-  # As in the hello of peer.capnp.
+  # The fingerprint of the state machine code. See Hello.code in peer.capnp.
 }
 
 struct Member {
-  # A node listed in a configuration.
-  # It gets no more fields, for capnp-ts 0.9.3 reads a list wrongly whose elements are shorter than
-  # its schema says: what comes is a second list.
+  # A node that is listed in a configuration.
+  #
+  # Never add fields to this struct. It is a list element, and capnp-ts 0.9.3 misreads a list whose
+  # elements are shorter than the schema declares. Put new data in a second list instead.
 
   id @0 :UInt64;
-  # Its id, from 1 on.
+  # The node id, at least 1.
 
   address @1 :Text;
-  # HOST:PORT where its peers and clients reach it.
+  # The HOST:PORT at which peers and clients connect to the node.
 
   instanceId @2 :Data;
-  # Its data directory, 16 bytes; empty where it is not known yet.
+  # The instance id of the node's data directory, 16 bytes. Empty if it is not known yet.
 }
 
 struct MemberId {
-  # A reference to a member.
+  # A node id, wrapped in a struct for use as a list element.
 
   id @0 :UInt64;
-  # Its id.
 }
 
 struct HardState {
-  # What must survive a crash besides the log (Figure 2 of the paper).
+  # The Raft state that must survive a crash in addition to the log (Figure 2 of the Raft paper).
 
   currentTerm @0 :UInt64;
-  # The latest term seen, 0 at first.
+  # The latest term that the node has seen. Initially 0.
 
   votedFor @1 :UInt64;
-  # The candidate that got the vote in currentTerm, 0 for none.
+  # The candidate for which the node voted in currentTerm, or 0 if it has not voted.
 }
 
 struct Configuration {
-  # Who takes part (§6 of the paper): the payload of a configuration entry.
+  # The cluster membership (§6 of the Raft paper). This is the payload of a configuration entry.
 
   voters @0 :List(Member);
-  # The members whose votes count, by ascending id.
+  # Sorted by id. During joint consensus, these are the new voters.
 
   votersOld @1 :List(Member);
-  # The voters before the change while it is under way (joint consensus); empty otherwise.
+  # The old voters during joint consensus. Otherwise empty.
 
   learners @2 :List(Member);
-  # Members that receive the log and have no vote.
+  # The members that receive the log but do not vote.
 
   promotions @3 :List(MemberId);
-  # The ids of the learners that the leader makes voters once they have caught up, ascending.
+  # The ids of the learners that the leader will promote to voters after they have caught up,
+  # sorted.
 
   format @4 :UInt32;
-  # The format of what follows in the log, of snapshots and of the state; 0 means 1. It only grows,
-  # once every member reads the next one. Format 1 writes neither this field nor those below: its
-  # configurations have no data section and four pointers.
+  # The data format of the following log entries, of snapshots and of the state. 0 means format 1.
+  # The format never decreases, and it increases only after every member can read the next format.
+  #
+  # Format 1 writes neither this field nor the fields below it. A configuration in format 1
+  # therefore has no data section and four pointers.
 
   drained @5 :List(MemberId);
-  # From format 2 on: the ids of the learners that gave their vote away for a while, ascending.
+  # The ids of the drained members, sorted. They are learners that have temporarily given up their
+  # vote. Since format 2.
 
   machineVersion @6 :UInt16;
-  # From format 6 on: the version of the application's state machine by which what follows is applied,
-  # and snapshots are written; 0 means 1. It only grows, once every member has the next one.
+  # The version of the application's state machine that applies the following entries and writes
+  # snapshots. 0 means version 1. The version never decreases, and it increases only after every
+  # member supports the next version. Since format 6.
 
   firstMachineVersion @7 :UInt16;
-  # From format 6 on: the version with whose state the machines of the cluster began; 0 means 1. It
-  # counts in the first configuration that has a later version than 1.
+  # The state machine version that created the cluster's initial state. 0 means version 1. This
+  # field is read only from the first configuration whose machineVersion is greater than 1. Since
+  # format 6.
 
   witness @8 :UInt64;
-  # From format 7 on: the id of the member that has no state machine; 0 for none. Earlier formats have
-  # one word of data.
+  # The id of the witness (the member without a state machine), or 0 for none. Since format 7. In
+  # earlier formats, the data section has at most one word.
 
   spares @9 :List(MemberId);
-  # From format 8 on: the ids of the learners that may be given a vote where one is lacking, ascending.
-  # Format 7 has two words of data and five pointers.
+  # The ids of the spares, sorted. A spare is a standby learner that can be promoted if the cluster
+  # needs another voter. Since format 8. A configuration in format 7 has two data words and five
+  # pointers.
 
   lastId @10 :UInt64;
-  # From format 8 on: the highest id that a member has had since; 0 while one still has it.
+  # The highest node id that any member has had since the upgrade to format 8. The leader assigns
+  # new ids above it, so that no id is reused. 0 if a current member still has that id. Since format
+  # 8.
 }
 
 struct SnapshotHeader {
-  # What a snapshot covers: the first frame of a snapshot file.
+  # The first frame of a snapshot file. It describes the part of the log that the snapshot covers.
 
   formatVersion @0 :UInt32;
-  # The version of the snapshot's format, from 1 on. A build refuses one that it does not know.
+  # The format of the snapshot, starting at 1. A node rejects a snapshot with an unsupported format.
 
   clusterId @1 :Data;
-  # The cluster that it was taken in, 16 bytes.
+  # The id of the cluster in which the snapshot was taken, 16 bytes.
 
   snapshotId @2 :Data;
-  # 16 random bytes, made when it was taken.
+  # 16 random bytes, generated when the snapshot was taken.
 
   lastIncludedIndex @3 :UInt64;
-  # The last entry that it covers.
+  # The index of the last entry that the snapshot covers.
 
   lastIncludedTerm @4 :UInt64;
-  # The term of that entry.
+  # The term of the entry at lastIncludedIndex.
 
   logTimeMs @5 :UInt64;
-  # The log time of that entry, in milliseconds.
+  # The log time of the entry at lastIncludedIndex, in milliseconds.
 
   configurationIndex @6 :UInt64;
-  # The index of the entry that carried the configuration.
+  # The index of the log entry that contained `configuration`.
 
   configuration @7 :Configuration;
   # The latest configuration at or before lastIncludedIndex.
 
   isBase @8 :Bool;
-  # From format 7 on: the file is the base of a witness's log. No state follows, and no state machine
-  # may begin with it. Its logTimeMs may be later than that of the entry.
+  # True if this is a witness's snapshot, called a base. A base records only a log position and
+  # contains no state, so a state machine must never be restored from it. Its logTimeMs may be later
+  # than the log time of the entry at lastIncludedIndex. Since format 7.
 }
