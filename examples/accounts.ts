@@ -15,14 +15,14 @@ import { joinChunks, type StateMachine } from "raft";
 const encode = (text: string) => new TextEncoder().encode(text);
 const decode = (bytes: Uint8Array) => new TextDecoder().decode(bytes);
 
-/** Where money comes from. */
+/** The account with unlimited funds. A deposit is a transfer from this account. */
 const NOTHING = "0";
 
-/** A command is `FROM TO AMOUNT`, a query a name. */
+/** A command has the form `FROM TO AMOUNT`. A query is an account name, and returns the balance. */
 export default class Accounts implements StateMachine {
   #balances = new Map<string, number>([[NOTHING, Infinity]]);
 
-  /** Keeps out of the log what `apply` could make nothing of. */
+  /** Rejects a malformed command before it is appended to the log. */
   refusal(command: Uint8Array): string | null {
     return /^\S+ \S+ \d+$/.test(decode(command)) ? null : "want: FROM TO AMOUNT";
   }

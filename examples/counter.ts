@@ -32,7 +32,7 @@ class Counter implements StateMachine {
   }
 }
 
-/** How long a request waits for the cluster. */
+/** Timeout for each request to the cluster. */
 const timeoutMs = Number(process.env["TIMEOUT_MS"] ?? 5_000);
 const [id = "1", ...nodes] = process.argv.slice(2);
 const raft = await Raft.start({

@@ -16,11 +16,14 @@ const [endpoints = "127.0.0.1:7238", schedule = "*/5 * * * * *"] = process.argv.
 const timeoutMs = Number(process.env["TIMEOUT_MS"] ?? 5_000);
 const store = new KeyValueClient(new RaftClient({ endpoints: endpoints.split(","), timeoutMs }));
 
-/** What ends each run of this process. */
+/**
+ * For each run in progress in this process, by key: the callback that marks the run as complete.
+ */
 const ends = new Map<string, () => void>();
 
 const coordinator: RunCoordinator = {
-  // The key names the task and the time at which it is due, so its span may be generous.
+  // The key contains the task name and the scheduled time, so each run has its own key. A long
+  // `withinMs` therefore does not suppress the next run.
   shouldRun: (key, withinMs) =>
     new Promise((resolve, reject) => {
       const job = (): Promise<void> => {

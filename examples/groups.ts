@@ -30,7 +30,7 @@ for (const clusterName of names.split(",")) {
   })
     .then((raft) => raft.ready())
     .then(() => console.log(`${clusterName} is ready`))
-    // One that cannot run leaves the others alone.
+    // If one cluster fails to start, the other clusters keep running.
     .catch((error) => console.error(`${clusterName} failed to start:`, error));
 }
 console.log("waiting for the other nodes");

@@ -15,15 +15,15 @@ import { arrayBuffer } from "node:stream/consumers";
 import { parseArgs } from "node:util";
 import { InvalidRequestError, KeyValueClient, Raft, RaftError } from "raft";
 
-/** A value of the store has no more. */
+/** The maximum size of a value in the key-value store. */
 const BODY_BYTES_MAX = 8 * 1024 * 1024;
-/** How long a request waits for the cluster. */
+/** Timeout for each request to the cluster. */
 const timeoutMs = Number(process.env["TIMEOUT_MS"] ?? 5_000);
 
 const { values: options } = parseArgs({
   options: {
     id: { type: "string", default: "1" },
-    /** Every node, in the order of their ids. */
+    /** The addresses of all nodes, ordered by node id. */
     nodes: { type: "string", default: "127.0.0.1:7301,127.0.0.1:7302,127.0.0.1:7303" },
     data: { type: "string", default: "http-data" },
     port: { type: "string", default: "8001" },
@@ -39,7 +39,9 @@ const raft = await Raft.start({
 await raft.ready();
 const store = new KeyValueClient(raft);
 
-/** Answers a request: `Deno.serve(handle)` and `Bun.serve({ fetch: handle })` would do as well. */
+/**
+ * Serves one HTTP request. It also works as `Deno.serve(handle)` or `Bun.serve({ fetch: handle })`.
+ */
 async function handle(request: Request): Promise<Response> {
   const { method, signal } = request;
   const limits = { signal, timeoutMs };
@@ -63,13 +65,14 @@ async function handle(request: Request): Promise<Response> {
   } catch (error) {
     if (!(error instanceof RaftError)) throw error;
     const { applied, code, message } = error;
-    // 503: not done, so try again. 504: a write may have been done.
+    // 503 means that the request was not applied and is safe to retry. 504 means that a write may
+    // have been applied.
     const status = error instanceof InvalidRequestError ? 400 : applied === "no" ? 503 : 504;
     return Response.json({ code, applied, message }, { status });
   }
 }
 
-/** A request of Node's server, as `fetch` has it. */
+/** Converts a request from Node's HTTP server to a Fetch API `Request`. */
 async function toRequest(incoming: IncomingMessage, signal: AbortSignal): Promise<Request> {
   const { method = "GET", url = "/" } = incoming;
   const body = method === "GET" || method === "HEAD" ? null : await arrayBuffer(incoming);

@@ -12,7 +12,10 @@ import { type Prng, simulateStateMachine, StateMachineSimulationError } from "ra
 const encode = (value: unknown) => new TextEncoder().encode(JSON.stringify(value));
 const decode = (bytes: Uint8Array) => new TextDecoder().decode(bytes);
 
-/** Sells the seats of a theatre: `buy` answers with the number of a new one, `return` frees one. */
+/**
+ * Sells theatre seats. The command `buy` returns the number of a new seat. The command `return`
+ * frees the seat that was sold first.
+ */
 class Seats implements StateMachine {
   sold = new Set<number>();
   next = 1;
@@ -38,12 +41,12 @@ class Seats implements StateMachine {
 
   async restoreSnapshot(chunks: AsyncIterable<Uint8Array>): Promise<void> {
     this.sold = new Set(JSON.parse(decode(await joinChunks(chunks))));
-    // The mistake: that is the next seat only while nobody has returned one.
+    // The deliberate bug: this value is correct only if no seat has been returned.
     this.next = this.sold.size + 1;
   }
 }
 
-/** The same with the next seat in the snapshot. */
+/** Fixes the bug in `Seats` by storing the next seat number in the snapshot. */
 class MendedSeats extends Seats {
   override *takeSnapshot(): Generator<Uint8Array, void> {
     yield encode({ sold: [...this.sold], next: this.next });

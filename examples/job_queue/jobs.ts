@@ -14,11 +14,11 @@ import { JobClient } from "./queue.ts";
 const { values: options, positionals: urls } = parseArgs({
   allowPositionals: true,
   options: {
-    /** Some of the nodes; the client finds the others. */
+    /** The addresses of one or more nodes. The client discovers the other nodes. */
     nodes: { type: "string", default: "127.0.0.1:7201,127.0.0.1:7202,127.0.0.1:7203" },
   },
 });
-/** How long a request waits for the cluster. */
+/** Timeout for each request to the cluster. */
 const timeoutMs = Number(process.env["TIMEOUT_MS"] ?? 5_000);
 const client = new RaftClient({ endpoints: options.nodes.split(","), timeoutMs });
 const jobs = new JobClient(client);
@@ -32,7 +32,8 @@ try {
   }
 } catch (error) {
   if (!(error instanceof RaftError)) throw error;
-  // "no": safe to add again. "unknown": the job may be there.
+  // If `applied` is "no", it is safe to add the job again. If it is "unknown", the job may already
+  // be in the queue.
   console.error(`${error.message} (applied: ${error.applied})`);
   process.exitCode = 1;
 }

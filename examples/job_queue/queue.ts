@@ -8,19 +8,22 @@ import { type ApplyContext, joinChunks, type Proposer, type StateMachine } from 
 export interface Job {
   id: number;
   url: string;
-  /** How often it was taken: tells who has it now from those who had it before. */
+  /**
+   * The number of times that a worker has taken the job. It distinguishes the current worker from
+   * earlier workers whose deadline has passed.
+   */
   tries: number;
-  /** The log time at which it is taken from who has it. */
+  /** The time at which the current worker loses the job, in log time (the cluster's own clock). */
   deadlineMs: number;
-  /** How it ended. */
+  /** The outcome of the job. Empty until the job is done. */
   result: string;
 }
 
-/** All jobs, each in one of the lists. */
+/** The state of the queue. Each job is in exactly one list. */
 export interface Jobs {
   waiting: Job[];
   taken: Job[];
-  /** The latest only. */
+  /** The most recently finished jobs, up to `DONE_MAX`. */
   done: Job[];
 }
 
@@ -35,18 +38,20 @@ const DONE_MAX = 1_000;
 const encode = (value: unknown) => new TextEncoder().encode(JSON.stringify(value));
 const decode = (bytes: Uint8Array) => JSON.parse(new TextDecoder().decode(bytes));
 
-/** Whoever reaches a node may send anything. */
+/** Validates a parsed command, because any client that can connect may send arbitrary data. */
 function isCommand({ do: what, url, forMs, result }: Record<string, unknown>): boolean {
   if (what === "add") return typeof url === "string";
   if (what === "take") return typeof forMs === "number";
   return what === "finish" && typeof result === "string";
 }
 
-/** Has no clock and no randomness: what it does follows from the commands alone. */
+/**
+ * The state machine. It must be deterministic, so it never uses the system clock or random numbers.
+ */
 export class JobQueue implements StateMachine {
   #jobs: Jobs = { waiting: [], taken: [], done: [] };
 
-  /** Whether a job waits, as far as this copy knows. */
+  /** True if this node's copy of the queue has a waiting job. The copy may be out of date. */
   get hasWaiting(): boolean {
     return this.#jobs.waiting.length > 0;
   }
@@ -57,7 +62,7 @@ export class JobQueue implements StateMachine {
     const command: Command = decode(bytes);
     switch (command.do) {
       case "add":
-        // No other entry of the log has this index, so no other job has this id.
+        // Log indexes are unique, so the index of this entry serves as the job id.
         waiting.push({ id: index, url: command.url, tries: 0, deadlineMs: 0, result: "" });
         return encode(index);
       case "take": {
@@ -77,7 +82,10 @@ export class JobQueue implements StateMachine {
     }
   }
 
-  /** Keeps out of the log what `apply` cannot read: there it would stop every node. */
+  /**
+   * Rejects a malformed command before it is appended to the log. Otherwise `apply` would throw,
+   * and every node would stop applying entries.
+   */
   refusal(bytes: Uint8Array): string | null {
     try {
       return isCommand(decode(bytes)) ? null : "No such command";
@@ -86,7 +94,10 @@ export class JobQueue implements StateMachine {
     }
   }
 
-  /** The leader has `tick` called everywhere when this time has come. */
+  /**
+   * Returns the earliest deadline of a taken job, or null. At that time, the leader appends an
+   * entry that calls `tick` on every node.
+   */
   nextDeadlineMs(): number | null {
     const { taken } = this.#jobs;
     return taken.length === 0 ? null : Math.min(...taken.map(({ deadlineMs }) => deadlineMs));
@@ -108,7 +119,10 @@ export class JobQueue implements StateMachine {
     this.#jobs = decode(await joinChunks(chunks));
   }
 
-  /** Whoever had these jobs died or hangs: others may have them. */
+  /**
+   * Requeues the jobs whose deadline has passed, because their workers have crashed or hung. Gives
+   * up on a job after `TRIES_MAX` tries.
+   */
   #takeBack(nowMs: number): void {
     for (const job of this.#jobs.taken.filter(({ deadlineMs }) => deadlineMs <= nowMs)) {
       if (job.tries >= TRIES_MAX) {
@@ -128,7 +142,10 @@ export class JobQueue implements StateMachine {
   }
 }
 
-/** Asks for changes of the queue: by a node's `raft.client`, or by a `RaftClient` from outside. */
+/**
+ * Sends commands and queries to the job queue. Pass `raft.client` of an embedded node, or a
+ * `RaftClient` to connect from another process.
+ */
 export class JobClient {
   readonly #cluster: Proposer;
 
@@ -136,22 +153,25 @@ export class JobClient {
     this.#cluster = cluster;
   }
 
-  /** Adds a job; returns its id. */
+  /** Adds a job and returns its id. */
   add(url: string): Promise<number> {
     return this.#propose({ do: "add", url });
   }
 
-  /** Takes the job that waits longest, for a time; null where none waits. */
+  /** Takes the first waiting job and reserves it for `forMs`. Returns null if no job is waiting. */
   take(forMs: number): Promise<Job | null> {
     return this.#propose({ do: "take", forMs });
   }
 
-  /** Says how a job ended; returns false where it was taken back before. */
+  /**
+   * Records the result of a job. Returns false if this worker has already lost the job because its
+   * deadline passed.
+   */
   finish({ id, tries }: Job, result: string): Promise<boolean> {
     return this.#propose({ do: "finish", id, tries, result });
   }
 
-  /** How all jobs stand. */
+  /** Returns the waiting, taken and recently finished jobs. */
   async list(): Promise<Jobs> {
     return decode((await this.#cluster.query(new Uint8Array())).result);
   }

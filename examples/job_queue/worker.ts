@@ -15,10 +15,10 @@ import { JobClient, JobQueue } from "./queue.ts";
 const { values: options } = parseArgs({
   options: {
     id: { type: "string", default: "1" },
-    /** Every node, in the order of their ids. */
+    /** The addresses of all nodes, ordered by node id. */
     nodes: { type: "string", default: "127.0.0.1:7201,127.0.0.1:7202,127.0.0.1:7203" },
     data: { type: "string", default: "job-data" },
-    /** How long a worker may have a job. */
+    /** The time that a worker has to finish a job before another worker may take it. */
     "job-ms": { type: "string", default: "10000" },
   },
 });
@@ -43,7 +43,7 @@ const stop = new AbortController();
 for (const signal of ["SIGINT", "SIGTERM"]) process.once(signal, () => stop.abort());
 raft.stopped.then(() => stop.abort());
 
-/** Takes a job and does it. Where this fails, somebody takes the job again after its time. */
+/** Takes one job and runs it. If this fails, the job returns to the queue after its deadline. */
 async function work(): Promise<void> {
   const job = await jobs.take(jobMs);
   if (job === null) return;
@@ -55,7 +55,7 @@ async function work(): Promise<void> {
 
 while (!stop.signal.aborted) {
   if (!queue.hasWaiting) {
-    // Sleeps until this node's copy of the queue has changed.
+    // Wait until this node applies more log entries, which may add a job.
     await once(raft, "applied", { signal: stop.signal }).catch(() => {});
     continue;
   }

@@ -7,28 +7,32 @@ import { rmSync } from "node:fs";
 
 type Value = number | string | Uint8Array;
 
-/** What the stores need of SQLite. Each call returns when it is done. */
+/** The SQLite operations that the stores in storage.ts need. All calls are synchronous. */
 export interface Database {
   run(sql: string, ...values: Value[]): void;
-  /** The rows that a query finds; whoever asks knows their columns. */
+  /** Returns all rows of a query. The caller supplies the type `Row`, which is not checked. */
   all<Row>(sql: string, ...values: Value[]): Row[];
   close(): void;
 }
 
-/** Opens a database that no other process uses: the lock of the data directory sees to that. */
+/**
+ * Opens a database for exclusive use. The node's lock on the data directory guarantees that no
+ * other process uses the file.
+ */
 export async function openDatabase(path: string): Promise<Database> {
   const database = await connect(path);
-  // With these a commit is one sync of the disk, and returns behind it.
+  // With these settings, a commit costs one fsync and returns only after the data is durable.
   for (const setting of ["locking_mode = EXCLUSIVE", "journal_mode = WAL", "synchronous = FULL"]) {
     database.all(`PRAGMA ${setting}`);
   }
-  // On macOS a sync leaves the bytes in the cache of the drive, unless more is asked for.
+  // On macOS, a plain fsync leaves the data in the drive's cache. This setting flushes that cache.
   database.all("PRAGMA fullfsync = ON");
   return database;
 }
 
 async function connect(path: string): Promise<Database> {
-  // By their names in variables, as nobody has the types of both.
+  // The module names are in variables so that TypeScript does not resolve them. A project usually
+  // has the type declarations of at most one of the two modules.
   const [builtInName, packageName] = ["node:sqlite", "node-sqlite3-wasm"];
   const builtIn = await import(builtInName).catch(() => null);
   if (builtIn !== null) {
@@ -42,7 +46,7 @@ async function connect(path: string): Promise<Database> {
   const { default: { Database } } = await import(packageName).catch((cause) => {
     throw new Error(`This runtime has no SQLite: npm install ${packageName}`, { cause });
   });
-  // A process that was killed leaves its lock behind.
+  // Remove the stale lock that remains if the previous process was killed.
   rmSync(`${path}.lock`, { recursive: true, force: true });
   const database = new Database(path);
   return {

@@ -15,7 +15,7 @@ const raft = await Raft.start({
   dataPath: process.argv[2] ?? "sqlite-data",
   listen: { host: "127.0.0.1", port: 0 },
   formation: { kind: "bootstrap" },
-  // So often that you see snapshots in the file soon.
+  // These values are unusually low, so that snapshots appear in the file soon after the start.
   snapshotEvery: 100,
   trailingEntries: 10,
   ...sqliteStorage(),
@@ -25,7 +25,7 @@ let isStopping = false;
 for (const signal of ["SIGINT", "SIGTERM"]) process.once(signal, () => isStopping = true);
 
 const store = new KeyValueClient(raft);
-// However long the disk takes.
+// Disable the request timeout, so that a slow disk does not end the program.
 const options = { timeoutMs: Infinity };
 while (!isStopping) console.log((await store.increment("count", options)).value);
 await raft.stop();

@@ -26,7 +26,7 @@ import { type Database, openDatabase } from "./database.ts";
 
 const TABLES = [
   "log (entry INTEGER PRIMARY KEY, term INTEGER, kind INTEGER, record BLOB)",
-  // One row each, with the id 1.
+  // `log_start` and `hard_state` each have a single row, with id 1.
   "log_start (id INTEGER PRIMARY KEY, firstIndex INTEGER)",
   "hard_state (id INTEGER PRIMARY KEY, currentTerm INTEGER, votedFor INTEGER)",
   "snapshots (name TEXT PRIMARY KEY, bytes BLOB)",
@@ -39,7 +39,10 @@ interface LogRow {
 
 type Stores = Required<Pick<RaftOptions, "openLog" | "openHardState" | "openSnapshots">>;
 
-/** The options that have a node keep everything in the file `storage.db` of its data directory. */
+/**
+ * Returns options for `Raft.start` that store the log, the hard state and the snapshots in the file
+ * `storage.db` in the node's data directory.
+ */
 export function sqliteStorage(): Stores {
   let file: SqliteFile | null = null;
   const open = async (path: string) => {
@@ -53,13 +56,13 @@ export function sqliteStorage(): Stores {
   };
 }
 
-/** One file for three stores, which is closed with the last of them. */
+/** The database file that the three stores share. It is closed after the last store is closed. */
 export class SqliteFile {
   readonly database: Database;
   isOpen = true;
   #storeCount = 0;
   #hasChanged = false;
-  /** Who waits for the next commit. */
+  /** Callbacks to call after the next commit. */
   #waiting: ((error: StorageError | null) => void)[] = [];
   #failure: StorageError | null = null;
 
@@ -73,13 +76,13 @@ export class SqliteFile {
     return new SqliteFile(database);
   }
 
-  /** Counts a store that uses it. */
+  /** Increments the reference count. Each store calls this when it opens. */
   join(): this {
     this.#storeCount += 1;
     return this;
   }
 
-  /** Lets a store go, behind all that waits. */
+  /** Commits pending changes, then decrements the reference count. Closes the file at zero. */
   async leave(): Promise<void> {
     await this.committed().catch(() => {});
     this.#storeCount -= 1;
@@ -91,12 +94,17 @@ export class SqliteFile {
     this.isOpen = false;
   }
 
-  /** Fails where something failed before: nobody knows what is durable then. */
+  /**
+   * Throws if an earlier write or commit failed. After such a failure, it is unknown which changes
+   * are durable.
+   */
   check(): void {
     if (this.#failure !== null) throw this.#failure;
   }
 
-  /** Changes something, which counts from the next commit on. */
+  /**
+   * Runs a statement in the open transaction, or in a new one. The next commit makes it durable.
+   */
   change(sql: string, ...values: (number | Uint8Array)[]): void {
     this.check();
     try {
@@ -108,7 +116,7 @@ export class SqliteFile {
     }
   }
 
-  /** Makes every change so far durable. */
+  /** Makes all pending changes durable. */
   commit(): void {
     this.check();
     if (!this.#hasChanged) return;
@@ -120,7 +128,10 @@ export class SqliteFile {
     }
   }
 
-  /** The same for all who ask in this turn, who are told in their order. */
+  /**
+   * Schedules a commit, which all callers in this event loop iteration share. After the commit, the
+   * callbacks run in the order in which they were added.
+   */
   commitSoon(done: (error: StorageError | null) => void): void {
     this.#waiting.push(done);
     if (this.#waiting.length > 1) return;
@@ -128,7 +139,7 @@ export class SqliteFile {
       try {
         this.commit();
       } catch {
-        // They are told.
+        // The error is stored in `#failure` and passed to the callbacks below.
       }
       const waiting = this.#waiting;
       this.#waiting = [];
@@ -143,7 +154,7 @@ export class SqliteFile {
   }
 }
 
-/** A row for each entry; the contract is that of `Log`. */
+/** Stores each log entry as one row. The `Log` interface documents the required behaviour. */
 export class SqliteLog implements Log {
   readonly recovery: LogRecovery;
   firstIndex: number;
@@ -244,7 +255,7 @@ export class SqliteLog implements Log {
   }
 }
 
-/** One row. */
+/** Stores the current term and vote in a single row. */
 export class SqliteHardState implements HardStateStore {
   state: HardState;
   readonly #file: SqliteFile;
@@ -270,8 +281,8 @@ export class SqliteHardState implements HardStateStore {
 }
 
 /**
- * A row for each object. Each is a transaction of its own: where there is no room for a snapshot,
- * log and hard state go on.
+ * Stores each snapshot object as one row. Each write is a separate transaction, so the log and the
+ * hard state keep working if there is not enough disk space for a snapshot.
  */
 export class SqliteSnapshots implements ObjectStore {
   readonly #file: SqliteFile;

@@ -11,12 +11,15 @@ import { logContract } from "raft/testing/log_contract";
 import { snapshotContract } from "raft/testing/snapshot_contract";
 import { SqliteFile, SqliteHardState, SqliteLog, SqliteSnapshots } from "./storage.ts";
 
-/** A folder for the files of one test, each a copy of the one before. */
+/**
+ * Creates the fixture for one test: a temporary folder for database files, with functions that
+ * simulate a crash or a failed statement.
+ */
 function createWorld<Store>(Store: new (file: SqliteFile) => Store) {
   const folder = mkdtempSync(join(tmpdir(), "sqlite-"));
   const files: SqliteFile[] = [];
   let number = 0;
-  /** How the next statement begins that fails. */
+  /** The next SQL statement that starts with this text fails. Null if no failure is pending. */
   let broken: string | null = null;
   const path = () => join(folder, `${number}.db`);
   const open = async () => {
@@ -32,7 +35,7 @@ function createWorld<Store>(Store: new (file: SqliteFile) => Store) {
   };
   return {
     open,
-    /** Leaves the old file open, and opens a copy of what it has written so far. */
+    /** Simulates a crash: copies the database files without closing them, and opens the copy. */
     restart: () => {
       const old = path();
       number += 1;

@@ -19,7 +19,10 @@ const decode = (bytes: Uint8Array) => new TextDecoder().decode(bytes);
 export default class Stock implements StateMachine {
   #state = { count: 0 };
 
-  /** What it does not know stays out of the log: the commands of later releases too. */
+  /**
+   * Rejects an unknown command before it is appended to the log. This includes the commands that
+   * later releases add.
+   */
   refusal(command: Uint8Array): string | null {
     return /^(add|take) \d+$/.test(decode(command)) ? null : "want: add N, or take N";
   }

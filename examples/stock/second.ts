@@ -21,7 +21,10 @@ export default class Stock implements VersionedStateMachine {
     return decode(command).startsWith("reserve ") ? 2 : 1;
   }
 
-  /** Until then answers and snapshots are those of the first release, without the new field. */
+  /**
+   * Called when the cluster switches to version 2. Before that, the state has no `reserved` field,
+   * so results and snapshots are identical to those of the first release.
+   */
   upgrade(): void {
     this.#state.reserved = 0;
   }
