@@ -5,7 +5,7 @@
  */
 import type { Address } from "./types.ts";
 
-/** A parsed address. An IPv6 host is stored without brackets. */
+/** An IPv6 host is stored without brackets. */
 export interface HostAndPort {
   readonly host: string;
   readonly port: number;
@@ -13,10 +13,7 @@ export interface HostAndPort {
 
 export const PORT_MAX = 65_535;
 
-/**
- * Splits `text` into host and port without validating them. Returns null if it has no `:PORT`
- * suffix.
- */
+/** Splits `text` without validating the parts. Returns null if it has no `:PORT` suffix. */
 export function splitAtPort(text: string): HostAndPort & { readonly isBracketed: boolean } | null {
   const match = /^(?:\[([^\]]*)\]|(.*)):(\d+)$/.exec(text);
   if (match === null) return null;
@@ -24,10 +21,7 @@ export function splitAtPort(text: string): HostAndPort & { readonly isBracketed:
   return { host: match[1] ?? match[2] ?? "", port: Number(match[3]), isBracketed };
 }
 
-/**
- * Parses `HOST:PORT`, in which HOST is a name, an IPv4 address or a bracketed IPv6 address. Returns
- * null if the address is invalid.
- */
+/** Returns null if the address is invalid. An IPv6 host must be in brackets. */
 export function splitAddress(address: Address): HostAndPort | null {
   const parts = splitAtPort(address);
   if (parts === null) return null;
@@ -36,37 +30,30 @@ export function splitAddress(address: Address): HostAndPort | null {
   return isHost && port >= 1 && port <= PORT_MAX ? { host, port } : null;
 }
 
-/** Returns the host part of `address`, or the whole string if it has no port. */
+/** Returns the whole string if it has no port. */
 export function hostOf(address: string): string {
   return splitAtPort(address)?.host ?? address;
 }
 
-/** Removes the trailing dot of a fully qualified DNS name. */
 export function withoutFinalDot(host: string): string {
   return host.replace(/\.$/, "");
 }
 
-/** The IP addresses that `localhost` resolves to. */
 export const LOOPBACKS: readonly string[] = ["127.0.0.1", "::1"];
 
-/** True if `host` is `localhost`, ignoring case and a trailing dot. */
 export function isLocalhost(host: string): boolean {
   return /^localhost\.?$/i.test(host);
 }
 
-/** True if `host` is `localhost` or a loopback IP address. */
 export function isLoopbackHost(host: string): boolean {
   return isLocalhost(host) || host === "::1" || /^(?:::ffff:)?127\./i.test(host);
 }
 
-/**
- * Like `isLoopbackHost`, but also true for conventional loopback aliases such as `ip6-localhost`.
- */
+/** Like `isLoopbackHost`, but also true for aliases such as `ip6-localhost`. */
 export function isNameOfLoopback(host: string): boolean {
   return isLoopbackHost(host) || /(?:^|[.-])(?:localhost|loopback)\d?(?:\.|$)/i.test(host);
 }
 
-/** Formats an address as `HOST:PORT`, with brackets around an IPv6 host. */
 export function joinAddress({ host, port }: HostAndPort): Address {
   return host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`;
 }

@@ -1,8 +1,6 @@
 /**
- * The types and helpers for advice: text that tells the user how to resolve an error or a warning.
- *
- * Each feature keeps its advice in a `*_advice.ts` file beside its code. This file also holds the
- * advice that `src/base` or several unrelated layers use.
+ * Advice is text that tells the user how to resolve an error or a warning. Each feature keeps its
+ * advice in a `*_advice.ts` file. This file holds the helpers and the shared advice.
  *
  * @module
  */
@@ -25,20 +23,15 @@ export type Words = string | {
   readonly witnessProgram?: string;
 };
 
-/** Returns the variant of the text for library users. */
 export function programWords(words: Words): string {
   return typeof words === "string" ? words : words.program;
 }
 
-/** Returns the variant of the text for CLI users. */
 export function commandWords(words: Words): string {
   return typeof words === "string" ? words : words.command;
 }
 
-/**
- * Builds the advice for library users to start a node with `options`, in a server variant and a
- * witness variant.
- */
+/** Builds the library advice to start a server or a witness with `options`. */
 export function startWithOptions(
   before: string,
   options: string,
@@ -49,10 +42,7 @@ export function startWithOptions(
   };
 }
 
-/**
- * Builds the advice for a step that only the CLI can perform, so library users are also given the
- * CLI command. `before` is the start of the sentence.
- */
+/** Builds the advice for a step that only the CLI can perform. `before` starts the sentence. */
 export function byCommand(before: string, command: string): Words {
   return {
     program: `${before}, with the command line: ${command}`,
@@ -64,7 +54,7 @@ export const START_ONCE =
   "if a development server reloads your module, start the node only once, on " +
   "first use, and store the promise on globalThis: see docs/reference/library.md in this package";
 
-/** Advice for a failure to listen on an address, keyed by the system error code. */
+/** Keyed by the system error code. */
 export const LISTEN_FIX: ReadonlyMap<string, Words> = new Map<string, Words>([
   ["EADDRINUSE", {
     program: "another process, possibly a running node, listens on this address: choose another " +
@@ -81,38 +71,28 @@ export const LISTEN_FIX: ReadonlyMap<string, Words> = new Map<string, Words>([
   ["EACCES", "ports below 1024 require privileges: choose a higher port"],
 ]);
 
-/**
- * Suggests an id for a new member: the highest of `ids` plus one. Gaps are not filled, because an
- * id in a gap may belong to a recently removed member.
- */
+/** Suggests an id for a new member. Gaps are skipped: they may belong to removed members. */
 export function freeId(ids: readonly NodeId[]): NodeId {
   return Math.max(0, ...ids) + 1;
 }
 
-/**
- * The settings for advice to restart a node on an empty data directory. Apart from the id and the
- * directory, they are the node's current settings.
- */
+/** The settings that the advice suggests for restarting a node on an empty data directory. */
 export interface NewStart {
-  /** A node id that the cluster does not use, or the placeholder `NEW` if no free id is known. */
+  /** An unused node id, or the placeholder `NEW` if none is known. */
   readonly id: NodeId | "NEW";
-  /** An unused path for the new data directory. */
   readonly data: string;
   readonly clusterName: string;
-  /** `address` is advertised to other nodes, and `listen` is the local bind address. */
+  /** `address` is the advertised address, and `listen` is the bind address. */
   readonly address: Address;
   readonly listen: Address;
   /** The remaining command-line arguments of the node. */
   readonly flags: readonly string[];
-  /**
-   * True if the node needs a new certificate, because its current one is for a different node id.
-   */
   readonly needsCertificate: boolean;
 }
 
 /**
- * Returns the advice steps for starting a node on an empty data directory. `before` is the start of
- * the first sentence. `how` holds the flag and the addresses with which the node finds the cluster.
+ * Returns the steps for starting a node on an empty data directory. `before` starts the first
+ * sentence. `how` holds the flag and the addresses with which the node finds the cluster.
  */
 export function startAnew(
   before: string,
@@ -123,7 +103,7 @@ export function startAnew(
     ...["--id", String(id), "--data", data, `--${how[0]}`, how[1], "--listen", listen],
     ...(address === listen ? [] : ["--advertise", address]),
     ...(clusterName === "" ? [] : ["--cluster", clusterName]),
-    // Update the TLS paths for the new id: `raft tls issue` writes to a directory named `node-ID`.
+    // `raft tls issue` writes to a directory named `node-ID`, so the TLS paths need the new id.
     ...start.flags.map((flag, at, flags) =>
       flags[at - 1]?.startsWith("--tls-") ? flag.replace(/\bnode-\d+(?=\/|$)/, `node-${id}`) : flag
     ),
@@ -151,20 +131,13 @@ export interface Holder {
   readonly isUp: boolean;
 }
 
-/**
- * Describes the member's address and whether it is reachable. This text starts the error about a
- * conflicting id or address.
- */
 export function whereItRuns({ id, address, isUp }: Holder): string {
   return isUp
     ? `Node ${id} is running at ${address}`
     : `Node ${id} is registered at ${address} and is unreachable`;
 }
 
-/**
- * Returns the error text for a node that uses the id of the existing member `holder`. `instance` is
- * the id of that member's data directory, if known.
- */
+/** `instance` is the id of the data directory of `holder`, if known. */
 export function idInUse(holder: Holder, instance = ""): string {
   const lost =
     ": a node that lost its data must not reuse its id, because it has no record of its votes";
@@ -173,7 +146,6 @@ export function idInUse(holder: Holder, instance = ""): string {
 }
 
 /**
- * Returns the advice for a node whose id or address conflicts with the existing member `holder`.
  * `member` is an address at which the cluster is reachable. The advice never suggests removing a
  * running node.
  */
@@ -187,8 +159,7 @@ export function idInUseFix(
     "moved or not mounted";
   const lost = `only if node ${id} is permanently down and its data directory is lost`;
   if (!isUp && holder.address === start.address) {
-    // The new node runs at the member's own address, so the member is down and not just
-    // partitioned.
+    // The new node runs at the member's address, so the member is down and not just partitioned.
     const at = `-e ${shellText(member)}`;
     const program = `${lost}: remove member ${id} with changeMembership`;
     const replace = `raft member replace ${id} ${start.id} ${shellText(start.address)} ${at}`;
@@ -205,8 +176,7 @@ export function idInUseFix(
       ...startAnew(then, { ...start, id, needsCertificate: false, how }),
     ];
   }
-  // A new node cannot use the member's address. Suggest its listen address instead, if that is a
-  // different, specific address.
+  // A new node cannot use the member's address. Suggest its listen address, if that is usable.
   const isOwn = start.listen !== holder.address &&
     !/^(?:0\.0\.0\.0|::)$/.test(hostOf(start.listen));
   const address = isOwn ? start.listen : "HOST:PORT";
@@ -234,7 +204,7 @@ export const OTHER_CODE_FIX =
 export const TLS_ONLY = "this node takes encrypted connections only: give a certificate " +
   "(--tls-dir, option tls)";
 
-/** Quotes a string, if necessary, for use as one shell argument. Control characters become `?`. */
+/** Quotes a shell argument if necessary. Control characters become `?`. */
 export function shellText(path: string): string {
   if (/^[\w%+=:,./@-]+$/.test(path)) return path;
   return `'${path.replace(/\p{Cc}/gu, "?").replaceAll("'", "'\\''")}'`;

@@ -6,34 +6,26 @@
  */
 
 /**
- * Thrown if this library detects a bug in itself. The node stops before the bug can do harm. Please
- * report the error. It does not extend `RaftError`, so that handlers for `RaftError` do not hide
- * it.
+ * Thrown if this library detects a bug in itself. The node stops. Please report the error. It does
+ * not extend `RaftError`, so that handlers for `RaftError` do not hide it.
  */
 export class AssertionError extends Error {
   /** The class name, stable under minification. */
   override readonly name = "AssertionError";
   /** The stable, machine-readable error code. */
   readonly code = "assertion_failed";
-  /**
-   * Always `unknown`. Each pending request fails with a separate error that reports its own
-   * outcome.
-   */
+  /** Always `unknown`. Each pending request fails with its own error and outcome. */
   readonly applied = "unknown";
   /** Always null, because this error does not belong to a single command. */
   readonly commandId = null;
 }
 
 /**
- * Throws an `AssertionError` if `condition` is false. The message should include the values that
- * were compared.
+ * Throws an `AssertionError` if `condition` is false. The message should include the compared
+ * values. Pass it as a function, because formatting a number costs 50 to 350 ns.
  *
- * Build such a message lazily, by passing a function. Formatting costs 50 ns for an integer and 350
- * ns for a fraction, which is far more than the check itself.
- *
- * On the per-request hot path even a function is too expensive, because only the top JIT tier
- * avoids allocating the closure on each call. There, pass a string with `{}` placeholders, followed
- * by up to three values.
+ * On the per-request hot path, even allocating that closure is too expensive. There, pass a string
+ * with `{}` placeholders, followed by up to three values.
  */
 export function assert(
   condition: boolean,
@@ -52,10 +44,7 @@ function failure(message: string | (() => string), values: unknown[]): Assertion
   return new AssertionError(`Assertion failed: ${text}`);
 }
 
-/**
- * Throws an `AssertionError`. Call it after an exhaustive `switch`: the `never` parameter makes the
- * compiler check that every case is handled.
- */
+/** Call this after a `switch`, so that the compiler checks that every case is handled. */
 export function unreachable(value: never): never {
   throw new AssertionError(`Unreachable: value is ${JSON.stringify(value)}`);
 }

@@ -1,7 +1,6 @@
 /**
- * Helpers for comparing and concatenating byte arrays, and for reading and writing integers in
- * them. Log records and hand-encoded messages use little-endian integers. Ids use big-endian
- * integers.
+ * Helpers for byte arrays. Integers are little-endian unless the name says otherwise. Only ids use
+ * big-endian integers.
  *
  * @module
  */
@@ -15,13 +14,11 @@ export function isSameBytes(one: Uint8Array, other: Uint8Array): boolean {
   return true;
 }
 
-/** True if all bytes in the range [`start`, `end`) are zero. */
 export function isZero(bytes: Uint8Array, start: number, end: number): boolean {
   for (let at = start; at < end; at += 1) if (bytes[at] !== 0) return false;
   return true;
 }
 
-/** Concatenates byte arrays into a new array. */
 export function joinBytes(parts: readonly Uint8Array[]): Bytes {
   const joined = new Uint8Array(parts.reduce((sum, { length }) => sum + length, 0));
   let at = 0;
@@ -32,21 +29,16 @@ export function joinBytes(parts: readonly Uint8Array[]): Bytes {
   return joined;
 }
 
-/** Reads a little-endian unsigned 32-bit integer. */
 export function getUint32(bytes: Uint8Array, offset: number): number {
   return (bytes[offset]! | (bytes[offset + 1]! << 8) | (bytes[offset + 2]! << 16) |
     (bytes[offset + 3]! << 24)) >>> 0;
 }
 
-/**
- * Reads a little-endian unsigned 64-bit integer. The caller must check that the result is at most
- * `INTEGER_MAX`.
- */
+/** The caller must check that the result is at most `INTEGER_MAX`. */
 export function getUint64(bytes: Uint8Array, offset: number): number {
   return getUint32(bytes, offset) + getUint32(bytes, offset + 4) * TWO_POW_32;
 }
 
-/** Writes a little-endian unsigned 32-bit integer. */
 export function putUint32(bytes: Uint8Array, offset: number, value: number): void {
   bytes[offset] = value;
   bytes[offset + 1] = value >>> 8;
@@ -54,7 +46,7 @@ export function putUint32(bytes: Uint8Array, offset: number, value: number): voi
   bytes[offset + 3] = value >>> 24;
 }
 
-/** Writes an unsigned integer below 2^53 as 64 little-endian bits. */
+/** `value` must be below 2^53. */
 export function putUint64(bytes: Uint8Array, offset: number, value: number): void {
   putUint32(bytes, offset, value >>> 0);
   putUint32(bytes, offset + 4, Math.floor(value / TWO_POW_32));
@@ -73,11 +65,8 @@ export function putUint32BigEndian(bytes: Uint8Array, offset: number, value: num
 }
 
 /**
- * Returns a plain Uint8Array view of the same memory, without copying.
- *
- * The runtime's I/O calls return Buffers. `Buffer.slice` shares memory, whereas `Uint8Array.slice`
- * copies, so code that keeps a slice of a Buffer could see it change later. The runtime adapters
- * therefore convert every Buffer before they return it.
+ * Returns a plain Uint8Array view of the same memory. The runtime adapters convert every Buffer
+ * with it, because `Buffer.slice` shares memory, whereas `Uint8Array.slice` copies.
  */
 export function plainBytes(bytes: Uint8Array): Uint8Array {
   if (bytes.constructor === Uint8Array) return bytes;

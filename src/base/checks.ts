@@ -1,9 +1,7 @@
 /**
- * Run-time validation of the arguments that an application passes to the library. TypeScript types
- * are not enforced at run time, and an invalid value would cause a failure much later and in
- * unrelated code. For example, a timeout that is not a number would never expire.
- *
- * The `check…` functions throw an `InvalidRequestError` if the value is invalid.
+ * Run-time validation of the arguments that an application passes to the library. An invalid value
+ * would otherwise cause a failure much later, in unrelated code. The `check…` functions throw an
+ * `InvalidRequestError`.
  *
  * @module
  */
@@ -24,18 +22,14 @@ const CONSISTENCIES = ["linearizable", "lease", "stale"];
 
 const encoder = new TextEncoder();
 
-/** The allowed values of a number. Both bounds are inclusive. */
+/** Both bounds are inclusive. */
 export interface NumberRange {
   readonly min: number;
-  /** Default: Infinity. */
   readonly max?: number;
   readonly isInteger?: boolean;
 }
 
-/**
- * True if `value` is a Uint8Array, including one from another JavaScript realm, as some test
- * runners create.
- */
+/** Also accepts a Uint8Array from another JavaScript realm, as some test runners create. */
 export function isBytes(value: unknown): value is Uint8Array {
   return value instanceof Uint8Array ||
     Object.prototype.toString.call(value) === "[object Uint8Array]";
@@ -50,7 +44,6 @@ export function describeValue(value: unknown): string {
   return Array.isArray(value) ? "an array" : `an object (${value.constructor?.name ?? "no class"})`;
 }
 
-/** Throws an `InvalidRequestError` unless `value` is a number within `range`. */
 export function checkNumber(name: string, value: unknown, range: NumberRange): void {
   const { min, max = Infinity, isInteger = false } = range;
   const isInRange = typeof value === "number" && value >= min && value <= max;
@@ -60,17 +53,12 @@ export function checkNumber(name: string, value: unknown, range: NumberRange): v
   throw invalid(name, value, `${what} ${span}`);
 }
 
-/** Throws an `InvalidRequestError` unless `value` is one of the strings in `words`. */
 export function checkWord(name: string, value: unknown, words: readonly string[]): void {
   if (typeof value === "string" && words.includes(value)) return;
   const last = words.at(-1);
   throw invalid(name, value, `${words.slice(0, -1).map(quote).join(", ")} or ${quote(last!)}`);
 }
 
-/**
- * Throws an `InvalidRequestError` unless `value` is a non-negative integer, such as a log index or
- * a count.
- */
 export function checkIndex(name: string, value: unknown): void {
   checkNumber(name, value, { min: 0, isInteger: true });
 }
@@ -79,29 +67,19 @@ export function checkText(name: string, value: unknown): void {
   if (typeof value !== "string") throw invalid(name, value, "a string");
 }
 
-/**
- * Throws an `InvalidRequestError` unless `value` is a non-null object. `wanted` describes the
- * expected value in the error message.
- */
 export function checkObject(name: string, value: unknown, wanted: string = "an object"): void {
   if (typeof value !== "object" || value === null) throw invalid(name, value, wanted);
 }
 
 /** The option names that a library call accepts. The lists are in client/known_options.ts. */
 export interface KnownOptions {
-  /** The name of the call, as shown in warnings and errors. */
   readonly call: string;
   readonly names: ReadonlySet<string>;
-  /** Reports an option that is not in `names`, by logging a warning or by throwing. */
+  /** Reports an unknown option. It logs a warning, or throws if the option is unsafe to ignore. */
   tell(name: string, options: Readonly<Record<string, unknown>>): void;
 }
 
-/**
- * Reports each option that the call does not accept, such as a misspelled one.
- *
- * @throws {InvalidRequestError} If `options` is not an object, or an unknown option is unsafe to
- *   ignore.
- */
+/** Reports each option that the call does not accept, such as a misspelled one. */
 export function checkNames(options: object, known: KnownOptions): void {
   checkObject("the options", options);
   for (const name in options) {
@@ -109,12 +87,6 @@ export function checkNames(options: object, known: KnownOptions): void {
   }
 }
 
-/**
- * Validates the options common to all requests. An invalid `timeoutMs` or `signal` would otherwise
- * never end the request.
- *
- * @throws {InvalidRequestError} If `options` is not an object, or one of these options is invalid.
- */
 export function checkOptions(
   options: { readonly timeoutMs?: number; readonly signal?: AbortSignal | undefined },
   known?: KnownOptions,
@@ -132,7 +104,6 @@ export function checkOptions(
   }
 }
 
-/** Throws an `InvalidRequestError` unless `value` is an object that has all the given methods. */
 export function checkMethods(name: string, value: unknown, methods: readonly string[]): void {
   checkObject(name, value);
   for (const method of methods) {
@@ -147,27 +118,15 @@ export function checkBytes(name: string, value: unknown): void {
   if (!isBytes(value)) throw invalid(name, value, "a Uint8Array");
 }
 
-/**
- * Converts a key or a value to bytes. A string is encoded as UTF-8.
- *
- * @throws {InvalidRequestError} If `value` is neither a string nor a Uint8Array.
- */
 export function toBytes(value: BytesOrText): Uint8Array {
   if (typeof value === "string") return shortAscii(value) ?? encoder.encode(value);
   if (isBytes(value)) return value;
   throw invalid("a key or a value", value, "a string or a Uint8Array");
 }
 
-/**
- * Up to this length, V8 fills a byte array in a loop about ten times faster than TextEncoder
- * encodes the string.
- */
+/** Up to this length, a loop is about ten times faster than TextEncoder on V8. */
 const SHORT_TEXT_BYTES_MAX = 64;
 
-/**
- * Fast path for encoding a short ASCII string, which most keys are. Returns null for any other
- * string.
- */
 function shortAscii(text: string): Uint8Array | null {
   if (text.length > SHORT_TEXT_BYTES_MAX) return null;
   const bytes = new Uint8Array(text.length);
@@ -179,7 +138,6 @@ function shortAscii(text: string): Uint8Array | null {
   return bytes;
 }
 
-/** Throws an `InvalidRequestError` unless `value` is a valid `HOST:PORT` string. */
 export function checkAddress(name: string, value: unknown): void {
   if (typeof value !== "string" || splitAddress(value) === null) {
     throw invalid(name, value, "HOST:PORT");
@@ -187,17 +145,14 @@ export function checkAddress(name: string, value: unknown): void {
 }
 
 /**
- * Returns a copy of bytes passed by the application, which may reuse its buffer before the bytes
- * are sent. Does not use `slice`, because `Buffer.slice` shares memory.
- *
- * @throws {InvalidRequestError} If `value` is not a Uint8Array.
+ * Copies bytes from the application, which may reuse its buffer before they are sent. `slice` would
+ * not work, because `Buffer.slice` shares memory.
  */
 export function takeBytes(name: string, value: Uint8Array): Bytes {
   checkBytes(name, value);
   return new Uint8Array(value);
 }
 
-/** Throws an `InvalidRequestError` unless `value` is a non-empty array. */
 export function checkList(name: string, value: unknown): void {
   if (!Array.isArray(value) || value.length === 0) {
     const found = Array.isArray(value) ? "it is empty" : describeValue(value);
@@ -205,7 +160,6 @@ export function checkList(name: string, value: unknown): void {
   }
 }
 
-/** Creates the error for an invalid argument. `wanted` describes the expected value. */
 export function invalid(name: string, value: unknown, wanted: string): InvalidRequestError {
   return new InvalidRequestError(`Cannot use ${name} ${describeValue(value)}: expected ${wanted}`);
 }
@@ -214,7 +168,6 @@ function quote(word: string): string {
   return `"${word}"`;
 }
 
-/** Validates the `consistency` and `maxAgeMs` options of a read. */
 export function checkFreshness(
   freshness: { readonly consistency?: string; readonly maxAgeMs?: number },
 ): void {
@@ -223,12 +176,7 @@ export function checkFreshness(
   if (maxAgeMs !== undefined) checkNumber("maxAgeMs", maxAgeMs, { min: 0 });
 }
 
-/**
- * Validates membership changes. Returns them with an omitted `address` or `instanceId` set to the
- * empty string.
- *
- * @throws {InvalidRequestError} If a change is invalid.
- */
+/** Returns the changes with an omitted `address` or `instanceId` set to the empty string. */
 export function checkMemberChanges(changes: readonly MemberChangeRequest[]): MemberChange[] {
   if (!Array.isArray(changes)) throw invalid("changes", changes, "an array");
   return changes.map((change: MemberChangeRequest) => {
@@ -245,10 +193,7 @@ export function checkMemberChanges(changes: readonly MemberChangeRequest[]): Mem
   });
 }
 
-/**
- * Validates the target of a leadership transfer. Null is allowed, and selects the most up-to-date
- * voter.
- */
+/** Validates the target of a leadership transfer. Null selects the most up-to-date voter. */
 export function checkTarget(target: NodeId | null): void {
   if (target !== null) checkNumber("target", target, { min: 1, isInteger: true });
 }

@@ -1,8 +1,6 @@
 /**
- * The errors that a caller can handle. The `applied` field of each error reports whether the
- * request took effect. Broken invariants are assertions instead (see assert.ts). The errors at the
- * end of this file are for failures of the environment, such as a failed disk or a corrupt file,
- * and they stop the node.
+ * The errors that a caller can handle. Broken invariants are assertions instead (see assert.ts).
+ * The errors at the end of this file report failures of the environment, and stop the node.
  *
  * @module
  */
@@ -19,13 +17,12 @@ export interface RaftErrorOptions extends ErrorOptions, CodedReason {
   readonly fix?: readonly Words[];
 }
 
-/** The message and advice of an error, with the variants for both library users and CLI users. */
 interface Said {
   readonly message: Words;
   readonly fix: readonly Words[];
 }
 
-/** The texts of the errors that are worded differently for library users and CLI users. */
+/** Holds only the errors whose text differs between library users and CLI users. */
 const saidBy = new WeakMap<Error, Said>();
 const commandIds = new WeakMap<RaftError, Uint8Array>();
 
@@ -85,24 +82,16 @@ export abstract class RaftError extends Error {
   }
 }
 
-/**
- * Attaches a command id to `error` and returns the error. Needed if the error's `cause` is not a
- * client's request report, which would already contain the id.
- */
+/** Attaches a command id to an error whose `cause` is not a request report with that id. */
 export function ofCommand(error: RaftError, commandId: Uint8Array): RaftError {
   commandIds.set(error, commandId);
   return error;
 }
 
-/**
- * Returns the message and advice of `error`, with the variants for both library users and CLI
- * users.
- */
 export function saidOf(error: Error & { readonly fix?: readonly string[] }): Said {
   return saidBy.get(error) ?? { message: error.message, fix: error.fix ?? [] };
 }
 
-/** Returns the advice of `error`, worded for CLI users. */
 export function commandFixOf(error: Error): string[] {
   return saidOf(error).fix.map(commandWords);
 }
@@ -118,9 +107,9 @@ export class NotLeaderError extends RaftError {
   override readonly code = "not_leader";
   /** `unknown` for a retry with a `commandId`, because an earlier attempt may have been applied. */
   override readonly applied: "no" | "unknown";
-  /** The id of the current leader, or null if the node does not know it. */
+  /** The id of the current leader, or null if it is unknown. */
   readonly leaderId: NodeId | null;
-  /** The address of the current leader, or null if the node does not know it. */
+  /** The address of the current leader, or null if it is unknown. */
   readonly leaderAddress: Address | null;
 
   /** Creates the error with a hint about the current leader. */
@@ -303,10 +292,7 @@ export class AnswerForgottenError extends RaftError {
   override readonly applied = "yes";
 }
 
-/**
- * Thrown if an argument or an option is invalid. The message names the argument and the expected
- * value.
- */
+/** Thrown if an argument or an option is invalid. The message names it and the expected value. */
 export class InvalidRequestError extends RaftError {
   /** The class name, stable under minification. */
   override readonly name = "InvalidRequestError";
@@ -326,10 +312,7 @@ export class InvalidRequestError extends RaftError {
  */
 export type Lack = "nothing" | "room" | "share" | "upgrade";
 
-/**
- * Thrown if a request is valid but unsafe in the current state of the cluster. `why` lists the
- * reasons, and `fix` lists suggested steps.
- */
+/** Thrown if a request is valid but unsafe in the current state of the cluster. */
 export class RefusedError extends RaftError {
   /** The class name, stable under minification. */
   override readonly name = "RefusedError";
@@ -337,17 +320,12 @@ export class RefusedError extends RaftError {
   override readonly code = "refused";
   /** The request had no effect. */
   override readonly applied = "no";
-  /**
-   * The reasons for the refusal, including the relevant figures. Each element is one line of text.
-   */
+  /** The reasons for the refusal, one line of text per element. */
   readonly why: readonly string[];
   /** The missing resource that caused the refusal, or `nothing`. */
   readonly lacks: Lack;
 
-  /**
-   * Creates the error. `message` names the refused request, and `why` explains what harm it would
-   * have done.
-   */
+  /** Creates the error. `message` names the refused request. */
   constructor(
     message: string,
     why: readonly string[],
@@ -471,10 +449,7 @@ export class DeniedError extends RaftError {
   }
 }
 
-/**
- * Thrown if a node fails to handle the request for an unexpected reason. See the node's log
- * messages for details.
- */
+/** Thrown if a node fails to handle the request for an unexpected reason. See the node's log. */
 export class InternalError extends RaftError {
   /** The class name, stable under minification. */
   override readonly name = "InternalError";
@@ -559,10 +534,7 @@ export class StorageError extends RaftError {
   override readonly applied = "no";
 }
 
-/**
- * Returns the top three frames of the stack trace of `thrown`, or an empty array if it has no
- * stack.
- */
+/** Returns the top three stack frames of `thrown`. */
 export function placesOf(thrown: unknown): string[] {
   const stack = (thrown as Partial<Error> | null)?.stack;
   if (typeof stack !== "string") return [];

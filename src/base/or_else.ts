@@ -4,7 +4,6 @@
  * @module
  */
 
-/** Returns the result of the synchronous `call`, or `fallback` if it throws. */
 export function orElse<Result, Fallback>(
   call: () => Result,
   fallback: Fallback,

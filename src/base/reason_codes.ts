@@ -1,6 +1,6 @@
 /**
- * Reason codes identify why a connection or a request failed. Code must branch on the reason code
- * and never on the message text, so that messages can be reworded.
+ * Reason codes identify why a connection or a request failed. Code must branch on them and never on
+ * the message text, which may be reworded.
  *
  * @module
  */
@@ -14,9 +14,7 @@ export type RefusalCode =
   | "tls_required"
   /** The connecting side uses TLS, but the other side does not support TLS 1.3. */
   | "tls_unsupported"
-  /**
-   * A certificate was issued by a certificate authority (CA) that the other side does not trust.
-   */
+  /** The other side does not trust the certificate authority (CA) of a certificate. */
   | "untrusted_authority"
   /** A certificate or its CA certificate is not valid yet. */
   | "certificate_not_yet_valid"
@@ -77,22 +75,17 @@ export interface CodedReason {
   readonly reasonArgs?: readonly string[] | undefined;
 }
 
-/** Extracts the reason fields of a failure, so that they can be copied to a wrapping error. */
+/** Extracts the reason fields, for copying to a wrapping error. */
 export function codedReasonOf({ reasonCode, reasonArgs }: CodedReason): CodedReason {
   if (reasonCode === undefined) return {};
   return reasonArgs === undefined ? { reasonCode } : { reasonCode, reasonArgs };
 }
 
-/**
- * True if a certificate was rejected as expired or not yet valid. Correcting a clock or renewing
- * the certificate can fix this.
- */
 export function isAboutDates(code: ReasonCode | undefined): boolean {
   return code === "certificate_not_yet_valid" || code === "certificate_expired" ||
     code === "authority_expired";
 }
 
-/** True if an error, or an error in its chain of causes, has the reason code. */
 export function hasReasonCode(error: unknown, code: ReasonCode): boolean {
   if (!(error instanceof Error)) return false;
   return (error as CodedReason).reasonCode === code || hasReasonCode(error.cause, code);

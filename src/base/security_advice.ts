@@ -12,37 +12,32 @@ export function certificateFix(id: NodeId): Words {
   );
 }
 
-/** The variant of `certificateFix` for a node whose id is assigned by the cluster. */
 const HOST_CERTIFICATE_FIX: Words = byCommand(
   "give the node a certificate that contains no node id and is valid for its advertised host",
   "raft tls host HOST",
 );
 
-/** Returns the command that renews a certificate. `holder` is a node id or a host name. */
+/** `holder` is a node id or a host name. */
 export function renewalCommand(holder: NodeId | string): string {
   if (typeof holder === "string") return `raft tls host ${shellText(holder)} --renew`;
   return holder === ANY_ID ? renewalCommand("HOST") : `raft tls issue ${holder} --renew`;
 }
 
-/** Advice for a user who needs TLS but may have no certificates yet. */
 export const MAKE_CERTIFICATES_FIX: Words = byCommand(
   "if you have no certificates yet, issue them on the machine that has ca.key",
   "raft tls client NAME; for a node: raft tls issue ID --san HOST",
 );
 
-/** Advice for a certificate that expires soon. */
 export function certificateRenewalFix(holder: NodeId | string): string {
   return `renew it on the machine that has ca.key ("${renewalCommand(holder)}"); the node ` +
     "reloads the files automatically";
 }
 
-/** Advice to check the local clock, for a certificate that is not valid at the time `nowMs`. */
 export function clockFix(nowMs: number): string {
   const time = `${new Date(nowMs).toISOString().slice(0, -5)}Z`;
   return `the clock of this machine may be wrong: it shows ${time}; correct it if necessary`;
 }
 
-/** Advice for a node whose certificate or issuing CA has expired or is not valid yet. */
 export function certificateDatesFix(
   holder: NodeId | string,
   { hasExpired, isOfAuthority, nowMs }: {
@@ -59,13 +54,11 @@ export function certificateDatesFix(
   return [isOfAuthority ? EXPIRED_AUTHORITY_FIX : own, clockFix(nowMs)];
 }
 
-/** Advice for an expired CA certificate. */
 export const EXPIRED_AUTHORITY_FIX: Words = byCommand(
   "renew the CA certificate, and copy it to every node and client",
   "raft tls ca --renew",
 );
 
-/** Advice for a CA certificate that expires soon. */
 export const AUTHORITY_RENEWAL_FIX =
   'renew it, and copy it to every node and client: "raft tls ca --renew"';
 
@@ -77,7 +70,6 @@ export const PLAIN_FIX = "give the node certificates (--tls-dir, option tls), or
 export const NO_TLS = "this node does not use TLS: connect without a certificate, or give the " +
   "node one (--tls-dir, option tls)";
 
-/** Advice for a client that connects without a certificate to a cluster with access rules. */
 export const SHOW_CERTIFICATE_FIX: Words = {
   program: "connect with a certificate: the option tls",
   command: "connect with a certificate: --tls-dir DIR",
@@ -89,7 +81,6 @@ export const NODES_WITHOUT_TLS_FIX: Words = {
   command: "restart the nodes with certificates: raft start --tls-dir DIR",
 };
 
-/** Advice for a client whose request the access rules do not allow. */
 export function allowFix({ name, may }: { readonly name: string; readonly may: string }): Words {
   return {
     program: `ask an operator to use setAccess to let "${name}" ${may} this prefix`,

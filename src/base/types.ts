@@ -6,9 +6,8 @@
  */
 
 /**
- * A byte array that this library created. It is never backed by shared memory, and its type
- * declares that. TypeScript 5.7 and later therefore accepts it without a cast in `new
- * Response(bytes)`, `new Blob([bytes])` and `crypto.subtle`.
+ * A byte array that this library created. It is never backed by shared memory, so TypeScript 5.7
+ * and later accepts it without a cast in `Response`, `Blob` and `crypto.subtle`.
  */
 export type Bytes = ReturnType<Uint8Array["slice"]>;
 
@@ -21,9 +20,7 @@ export type Index = number;
 /** An election term. The first is 1; 0 means "no term yet". */
 export type Term = number;
 
-/**
- * The id of a member: a positive integer that does not change while the member is in the cluster.
- */
+/** The id of a member: a positive integer that never changes. */
 export type NodeId = number;
 
 /** The id of a cluster: 16 random or derived bytes, as 32 lowercase hexadecimal digits. */
@@ -38,10 +35,7 @@ export type SnapshotId = string;
 /** `HOST:PORT`, where HOST is a name, an IPv4 address or a bracketed IPv6 address. */
 export type Address = string;
 
-/**
- * A log time in milliseconds. Log time is the cluster's own clock, which the leader records in each
- * log entry.
- */
+/** Milliseconds on the cluster's own clock, which the leader records in each log entry. */
 export type LogTimeMs = number;
 
 /** The kinds of log entries. The numbers are stored on disk and sent on the wire. */
@@ -52,9 +46,7 @@ export const EntryKind = {
   command: 2,
   /** A cluster configuration (§6 of the paper). It takes effect as soon as it is appended. */
   configuration: 3,
-  /**
-   * An empty entry that advances log time. Applying it expires everything that is due by that time.
-   */
+  /** An empty entry that advances log time, so that everything that is due expires. */
   tick: 4,
 } as const;
 
@@ -75,10 +67,7 @@ export interface Member {
   readonly id: NodeId;
   /** The address at which peers and clients connect to the member. */
   readonly address: Address;
-  /**
-   * The id of the member's data directory. A node with the same node id but a different data
-   * directory is rejected.
-   */
+  /** The id of the member's data directory. A node with a different directory is rejected. */
   readonly instanceId: InstanceId;
 }
 
@@ -96,14 +85,11 @@ export interface Configuration {
   /** The ids of the learners that the leader will promote to voters after they catch up. Sorted. */
   readonly promotions: readonly NodeId[];
   /**
-   * The sorted ids of the learners that gave up their vote temporarily because they were drained.
-   * This distinguishes a node that was never undrained from a permanent read replica. Requires
-   * format 2.
+   * The sorted ids of the learners that were drained, and so gave up their vote only temporarily.
+   * Requires format 2.
    */
   readonly drained: readonly NodeId[];
-  /**
-   * The data format that the cluster uses from this configuration on. See {@linkcode FORMAT_MAX}.
-   */
+  /** The data format that the cluster uses from this configuration on. */
   readonly format: Format;
   /** The state machine version that applies from this configuration on. Omitted for version 1. */
   readonly machineVersion?: MachineVersion;
@@ -114,9 +100,8 @@ export interface Configuration {
    */
   readonly firstMachineVersion?: MachineVersion;
   /**
-   * The id of the witness. Omitted if there is none. A witness has no state machine, and stores
-   * entries only while the other members need it to. It is a voter if the number of other voters is
-   * even, and a learner otherwise.
+   * The id of the witness, if there is one. A witness has no state machine, and stores entries only
+   * while the other members need it to. It votes if the number of other voters is even.
    */
   readonly witness?: NodeId;
   /**
@@ -131,17 +116,14 @@ export interface Configuration {
   readonly lastId?: NodeId;
 }
 
-/** Returns a configuration that has these voters and no other members. */
 export function configurationOf(voters: readonly Member[], format: Format): Configuration {
   return { voters, votersOld: [], learners: [], promotions: [], drained: [], format };
 }
 
-/** Returns the state machine version that applies to the entries after this configuration. */
 export function machineVersionOf(configuration: Configuration): MachineVersion {
   return configuration.machineVersion ?? MACHINE_VERSION_MIN;
 }
 
-/** Returns a copy of the configuration with the given state machine version. */
 export function withMachineVersion(
   { machineVersion: _, ...configuration }: Configuration,
   machineVersion: MachineVersion,
@@ -158,9 +140,7 @@ export function withMachineVersion(
  */
 export type MachineVersion = number;
 
-/**
- * The first state machine version. It is the default for a state machine that declares no versions.
- */
+/** The default for a state machine that declares no versions. */
 export const MACHINE_VERSION_MIN: MachineVersion = 1;
 
 /** The inclusive range of versions that a state machine supports. */
@@ -171,15 +151,13 @@ export interface MachineVersions {
   readonly newest: MachineVersion;
 }
 
-/** The version range of a state machine that declares no versions. */
 export const ONE_MACHINE_VERSION: MachineVersions = { oldest: 1, newest: 1 };
 
 /**
  * The version of the data format, which defines what the log, snapshots and state may contain.
  *
- * A cluster starts with format 1, and upgrades after every member can read the newer format. It
- * never downgrades. Newer data is written only after the log entry that records the upgrade, so
- * nodes that run an older release never receive it.
+ * A cluster starts with format 1, upgrades after every member can read the newer format, and never
+ * downgrades. Newer data is written only after the log entry that records the upgrade.
  */
 export type Format = number;
 
@@ -187,20 +165,16 @@ export type Format = number;
 export const FORMAT_MIN: Format = 1;
 
 /**
- * The newest format that this build reads. It is written after the cluster has upgraded to it. When
- * you add a format, describe it in docs/internals/formats.md, list the features that need it in
- * docs/guides/upgrades-and-restarts.md, and create its test fixture with
+ * The newest format that this build reads. When you add a format, update docs/internals/formats.md
+ * and docs/guides/upgrades-and-restarts.md, and create its test fixture with
  * scripts/write_format_fixture.ts.
  */
 export const FORMAT_MAX: Format = 8;
 
-/** The first format in which a configuration records the state machine version. */
 export const VERSIONED_FORMAT: Format = 6;
 
-/** The first format that supports a witness. */
 export const WITNESS_FORMAT: Format = 7;
 
-/** The first format that supports spares and automatically assigned node ids. */
 export const SPARE_FORMAT: Format = 8;
 
 /** A placeholder id in a change that adds a member. The cluster then assigns the real id. */
@@ -243,20 +217,14 @@ export type MemberAction =
   | "setAddress"
   /** The member returns with a new data directory. Only that node itself requests this. */
   | "rejoin"
-  /**
-   * Adds a witness: a member without a state machine. It votes if the number of other voters is
-   * even.
-   */
+  /** Adds a witness: a member without a state machine. */
   | "addWitness"
   /** Adds a spare: a learner that can be promoted to replace a missing voter. */
   | "addSpare"
   /** The member loses its vote until it has caught up again. Only a damaged node requests this. */
   | "suspend";
 
-/**
- * A change to one member. Several changes can be made atomically (joint consensus, §6 of the
- * paper).
- */
+/** A change to one member. Several changes can be made atomically (§6 of the paper). */
 export interface MemberChange {
   /** The kind of change. */
   readonly action: MemberAction;
@@ -264,16 +232,11 @@ export interface MemberChange {
   readonly id: NodeId;
   /** The member's address, for the `add…` actions and `setAddress`. Empty for other actions. */
   readonly address: Address | "";
-  /**
-   * The id of the data directory, for the `add…` actions. If empty, it is set when the node joins.
-   */
+  /** The data directory's id, for the `add…` actions. If empty, it is set when the node joins. */
   readonly instanceId: InstanceId | "";
 }
 
-/**
- * A membership change as an application requests it. Fields that the action does not need are
- * optional.
- */
+/** A {@linkcode MemberChange} in which the fields that only some actions need are optional. */
 export type MemberChangeRequest =
   & Pick<MemberChange, "action" | "id">
   & Partial<Pick<MemberChange, "address" | "instanceId">>;
@@ -295,8 +258,7 @@ export interface JsonObject {
 export const INTEGER_MAX = Number.MAX_SAFE_INTEGER;
 
 /**
- * A fingerprint of the code of an application's state machine, in the form `METHOD CHECKSUM NAME`.
- * Two checksums are comparable only if they were computed by the same method. The name is for
- * display.
+ * A fingerprint of a state machine's code, in the form `METHOD CHECKSUM NAME`. Only checksums with
+ * the same method are comparable. The name is for display.
  */
 export type Code = string;

@@ -1,29 +1,25 @@
 /**
- * A priority queue ordered by deadline. It is a binary heap in which each item stores its own
- * index.
+ * A binary heap ordered by deadline.
  *
- * Most deadlines are extended many times before they expire, for example by a session keep-alive or
- * by rewriting a key. Extensions are therefore handled lazily: the heap is ordered by the deadline
- * that an item had when it was queued, and the current deadline is checked only when the item
- * reaches the top. A deadline that moves earlier is repositioned immediately. Each item appears in
- * the heap only once.
+ * Most deadlines are extended many times before they expire, so an extension is handled lazily,
+ * when the item reaches the top. A deadline that moves earlier is repositioned immediately.
  *
  * Callers see the items in the order of their current deadlines, with ties broken by a comparator.
- * This order does not depend on earlier operations, so a replica restored from a snapshot sees the
- * same order as the other replicas.
+ * The order does not depend on earlier operations, so it is the same on a replica that was restored
+ * from a snapshot.
  *
  * @module
  */
 import { assert } from "../assert.ts";
 import type { LogTimeMs } from "../types.ts";
 
-/** An item of a `DeadlineQueue`. Only the queue may modify `queuedMs` and `queuePlace`. */
+/** Only the queue may modify `queuedMs` and `heapIndex`. */
 export interface QueuedDeadline {
-  /** The log time at which the item expires. Call `moved` on the queue after changing it. */
+  /** Call `moved` on the queue after changing this. */
   readonly deadlineMs: LogTimeMs;
-  /** The deadline by which the heap currently orders this item. Never later than `deadlineMs`. */
+  /** The deadline by which the heap orders this item. It is never later than `deadlineMs`. */
   queuedMs: LogTimeMs;
-  /** The item's index in the heap array, or -1 if it is not queued. */
+  /** -1 if the item is not queued. */
   queuePlace: number;
 }
 
@@ -40,7 +36,6 @@ export class DeadlineQueue<Item extends QueuedDeadline> {
     return this.#heap.length;
   }
 
-  /** Adds an item, which must not be in the queue already. */
   add(item: Item): void {
     assert(item.queuePlace === -1, () => `an item is queued twice, at ${item.queuePlace}`);
     item.queuedMs = item.deadlineMs;
@@ -48,7 +43,6 @@ export class DeadlineQueue<Item extends QueuedDeadline> {
     this.#rise(item, this.#heap.length - 1);
   }
 
-  /** Removes an item, which must be in the queue. */
   remove(item: Item): void {
     const place = this.#placeOf(item);
     item.queuePlace = -1;
@@ -58,7 +52,6 @@ export class DeadlineQueue<Item extends QueuedDeadline> {
     this.#sink(last, last.queuePlace);
   }
 
-  /** Updates the queue after the deadline of `item` has changed. */
   moved(item: Item): void {
     const place = this.#placeOf(item);
     if (item.deadlineMs >= item.queuedMs) return;
@@ -66,7 +59,6 @@ export class DeadlineQueue<Item extends QueuedDeadline> {
     this.#rise(item, place);
   }
 
-  /** Returns the item that expires first, or undefined if the queue is empty. */
   first(): Item | undefined {
     for (;;) {
       const item = this.#heap[0];
@@ -88,7 +80,6 @@ export class DeadlineQueue<Item extends QueuedDeadline> {
     return this.#precedes(a, b);
   }
 
-  /** Stores `item` at index `place`, then moves it towards the root until the heap order holds. */
   #rise(item: Item, place: number): void {
     const heap = this.#heap;
     let at = place;
@@ -103,9 +94,6 @@ export class DeadlineQueue<Item extends QueuedDeadline> {
     item.queuePlace = at;
   }
 
-  /**
-   * Stores `item` at index `place`, then moves it towards the leaves until the heap order holds.
-   */
   #sink(item: Item, place: number): void {
     const heap = this.#heap;
     let at = place;

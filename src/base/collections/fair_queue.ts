@@ -1,7 +1,6 @@
 /**
- * A request queue that serves clients round-robin. If more requests are waiting than fit into a
- * batch, a client with one request does not wait behind thousands from another client. The requests
- * of each client stay in FIFO order.
+ * A request queue that serves clients round-robin, so that one request does not wait behind
+ * thousands from another client. The requests of each client stay in FIFO order.
  *
  * @module
  */
@@ -12,7 +11,7 @@ const TAKEN_KEPT_MAX = 1024;
 
 interface Request {
   readonly sink: {
-    /** The client that the request belongs to for fair scheduling. Default: the sink itself. */
+    /** Identifies the client. Default: the sink itself. */
     readonly client?: object;
   };
 }
@@ -26,7 +25,7 @@ interface Lane<Item> {
 
 export class FairQueue<Item extends Request> {
   readonly #lanes = new Map<object, Lane<Item>>();
-  /** The per-client queues in round-robin order. */
+  /** The lanes in round-robin order. */
   #order: Lane<Item>[] = [];
   /** The index in `#order` of the client to serve next. */
   #next = 0;
@@ -49,14 +48,13 @@ export class FairQueue<Item extends Request> {
     this.#size += items.length;
   }
 
-  /** Returns the next request without removing it. The queue must not be empty. */
+  /** The queue must not be empty. */
   peek(): Item {
     const lane = this.#order[this.#next];
     assert(lane !== undefined, "nobody waits");
     return lane.items[lane.head]!;
   }
 
-  /** Removes and returns the next request, and advances to the next client. */
   take(): Item {
     const item = this.peek();
     const lane = this.#order[this.#next]!;

@@ -5,9 +5,8 @@
  */
 
 /**
- * A FIFO queue backed by a Set, which keeps insertion order. A new Set iterator must skip the slots
- * of all deleted items to reach the first item, which is slow in a long queue. This class therefore
- * reuses one iterator until it is exhausted.
+ * A new Set iterator must skip the slots of all deleted items, which is slow in a long queue. This
+ * class therefore reuses one iterator until it is exhausted.
  */
 export class Fifo<Item> {
   readonly #items = new Set<Item>();
@@ -18,7 +17,6 @@ export class Fifo<Item> {
     return this.#items.size;
   }
 
-  /** The oldest item, or null if the queue is empty. */
   get first(): Item | null {
     if (this.#first !== null && this.#items.has(this.#first)) return this.#first;
     let next = this.#iterator.next();
@@ -33,7 +31,6 @@ export class Fifo<Item> {
     this.#items.add(item);
   }
 
-  /** Removes an item from any position. Returns false if the item was not in the queue. */
   delete(item: Item): boolean {
     return this.#items.delete(item);
   }

@@ -5,40 +5,34 @@
  */
 import { assert } from "../assert.ts";
 
-/** The initial number of slots in the ring buffer. The capacity is always a power of two. */
+/** The capacity of the ring must be a power of two. */
 const FIRST_CAPACITY = 64;
 
 /**
- * Assigns increasing ids to requests, starting at 1, and looks requests up by id.
+ * Assigns increasing ids to requests. Nearly all responses arrive in id order, so the requests are
+ * stored in a ring buffer. A Map would be slower and would rehash constantly.
  *
- * Nearly all responses arrive in id order, so the requests are stored in a ring buffer indexed by
- * id. A Map would cost three engine calls per request and would rehash constantly.
- *
- * An old request, such as a command that waits for minutes, moves to an overflow Map if it would
- * force a mostly empty ring to grow. Memory use therefore depends on the number of pending
- * requests, not on their age.
+ * An old request moves to an overflow Map if it would force a mostly empty ring to grow. Memory use
+ * therefore depends on the number of pending requests, not on their age.
  */
 export class RequestWindow<Request extends object> {
   /** The requests with ids from `#first` upwards, each at the index `id % length`. */
   #ring: (Request | null)[] = new Array(FIRST_CAPACITY).fill(null);
-  /** The overflow map: pending requests with ids below `#first`, in ascending order. */
+  /** The pending requests with ids below `#first`, in ascending order. */
   readonly #leftBehind = new Map<number, Request>();
   /** The lowest request id in the ring, or `#next` if the ring is empty. */
   #first = 1;
   #next = 1;
   #size = 0;
 
-  /** The number of pending requests. */
   get size(): number {
     return this.#size;
   }
 
-  /** The id that the next added request will get. */
   get next(): number {
     return this.#next;
   }
 
-  /** Adds a request under the id {@linkcode next}, and increments that id. */
   add(request: Request): void {
     while (this.#next - this.#first === this.#ring.length) this.#makeRoom();
     this.#ring[this.#next & (this.#ring.length - 1)] = request;
@@ -46,10 +40,7 @@ export class RequestWindow<Request extends object> {
     this.#size += 1;
   }
 
-  /**
-   * Skips ids so that the next request gets `requestId`, which must not be lower than
-   * {@linkcode next}.
-   */
+  /** Skips ids so that the next request gets `requestId`. */
   skipTo(requestId: number): void {
     if (requestId === this.#next) return;
     assert(requestId > this.#next, () => `${requestId} comes after ${this.#next - 1}`);
@@ -58,14 +49,12 @@ export class RequestWindow<Request extends object> {
     this.#next = requestId;
   }
 
-  /** Returns the pending request with this id, or null if there is none. */
   get(requestId: number): Request | null {
     if (requestId < this.#first) return this.#leftBehind.get(requestId) ?? null;
     if (requestId >= this.#next) return null;
     return this.#ring[requestId & (this.#ring.length - 1)]!;
   }
 
-  /** Removes and returns the pending request with this id. Returns null if there is none. */
   take(requestId: number): Request | null {
     const request = this.get(requestId);
     if (request === null) return null;
@@ -79,7 +68,7 @@ export class RequestWindow<Request extends object> {
     return request;
   }
 
-  /** Returns the ids of all pending requests in ascending order. */
+  /** Returns the ids in ascending order. */
   requestIds(): number[] {
     const requestIds = [...this.#leftBehind.keys()];
     for (let requestId = this.#first; requestId < this.#next; requestId += 1) {
@@ -89,13 +78,11 @@ export class RequestWindow<Request extends object> {
     return requestIds;
   }
 
-  /** Advances `#first` past empty slots. */
   #advance(): void {
     const mask = this.#ring.length - 1;
     while (this.#first < this.#next && this.#ring[this.#first & mask] === null) this.#first += 1;
   }
 
-  /** Moves the oldest request from the ring to the overflow map. */
   #leaveBehind(): void {
     const at = this.#first & (this.#ring.length - 1);
     this.#leftBehind.set(this.#first, this.#ring[at]!);
@@ -103,10 +90,6 @@ export class RequestWindow<Request extends object> {
     this.#advance();
   }
 
-  /**
-   * Doubles the ring if at least half of its slots are in use. Otherwise moves the oldest request
-   * to the overflow map.
-   */
   #makeRoom(): void {
     const ring = this.#ring;
     const mask = ring.length - 1;

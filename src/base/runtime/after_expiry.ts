@@ -1,7 +1,6 @@
 /**
  * Detects the expiry of the peer's certificate on an open connection. The wall clock is read only
- * once, when the connection starts and the certificate is verified. A monotonic timer runs from
- * then on, so a clock jump can neither close the connection early nor keep it open too long.
+ * once, so a later clock jump has no effect.
  *
  * @module
  */
@@ -13,11 +12,8 @@ export interface ExpiryOptions {
 }
 
 /**
- * Calls `expired` when the certificate of a newly opened connection expires. Returns a function
- * that cancels the timer.
- *
- * If the certificate has already expired since the handshake, `expired` is called synchronously, so
- * that no request is handled first.
+ * Returns a function that cancels the timer. If the certificate has already expired, `expired` is
+ * called synchronously, so that no request is handled first.
  */
 export function afterExpiry(
   { expiresAtMs }: Pick<PeerCertificate, "expiresAtMs">,

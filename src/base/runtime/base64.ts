@@ -9,7 +9,6 @@ const EQUALS_SIGN = 61;
 
 const decoder = new TextDecoder();
 
-/** Maps a 6-bit value to its character code. */
 const CHARACTERS: Uint8Array = new TextEncoder().encode(ALPHABET);
 
 /** Maps a character code to its 6-bit value, or to 255 if the character is invalid. */
@@ -19,10 +18,7 @@ for (let digit = 0; digit < 64; digit += 1) DIGITS[ALPHABET.charCodeAt(digit)] =
 DIGITS["-".charCodeAt(0)] = 62;
 DIGITS["_".charCodeAt(0)] = 63;
 
-/**
- * Encodes bytes as padded base64. It is five times faster than `btoa`, which needs the bytes as a
- * string first.
- */
+/** Encodes with padding, five times faster than `btoa`. */
 export function toBase64(bytes: Uint8Array): string {
   const text = new Uint8Array(4 * Math.ceil(bytes.length / 3)).fill(EQUALS_SIGN);
   let to = 0;
@@ -53,11 +49,10 @@ export function fromBase64(text: string): Uint8Array | number {
     if (digit === 255) return at;
     held = held << 6 | digit;
     if (at % 4 === 0) continue;
-    // No mask is needed: storing into a Uint8Array drops the high bits that were already written.
+    // No mask is needed, because a Uint8Array drops the high bits.
     bytes[to] = held >> (6 - 2 * (at % 4));
     to += 1;
   }
-  // A padded string must have a length that is a multiple of 4. A final group of one character is
-  // too short to encode a byte.
+  // A padded length must be a multiple of 4, and a final group needs at least two characters.
   return end % 4 === 1 || (end < text.length && text.length % 4 !== 0) ? end : bytes;
 }

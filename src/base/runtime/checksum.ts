@@ -1,34 +1,23 @@
 /**
- * CRC-32 with the polynomial of zlib and Ethernet. Uses node:zlib, which Node, Deno and Bun all
- * provide.
+ * CRC-32 with the polynomial of zlib and Ethernet.
  *
  * @module
  */
 // A named import would fail on an unsupported runtime before its version is checked.
 import zlib from "node:zlib";
 
-/**
- * Returns the CRC-32 of `bytes` as an unsigned 32-bit integer.
- *
- * @param seed The checksum of the preceding bytes, for incremental computation.
- */
+/** Returns an unsigned integer. `seed` is the checksum of the preceding bytes. */
 export function crc32(bytes: Uint8Array, seed = 0): number {
   return zlib.crc32(bytes, seed) >>> 0;
 }
 
-/**
- * Up to this length, computing the CRC in JavaScript is faster than creating a subarray and calling
- * zlib.
- */
+/** Up to this length, JavaScript is faster than creating a subarray and calling zlib. */
 const SHORT_BYTES_MAX = 128;
 
-/**
- * The slicing-by-8 lookup table, built lazily. It has 8 rows of 256 values. Row N holds the CRC
- * contribution of a byte that is followed by N more bytes.
- */
+/** The slicing-by-8 table. Row N holds the contribution of a byte that N more bytes follow. */
 let table: Int32Array | null = null;
 
-/** Returns the CRC-32 of the range [`start`, `end`), whose length must be a multiple of 8 bytes. */
+/** The length of the range must be a multiple of 8 bytes. */
 export function crc32OfWords(bytes: Uint8Array, start: number, end: number, seed = 0): number {
   if (end - start > SHORT_BYTES_MAX) return crc32(bytes.subarray(start, end), seed);
   const rows = table ??= makeTable();

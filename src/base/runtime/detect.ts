@@ -31,14 +31,10 @@ export async function detectRuntime(): Promise<Runtime> {
   return createNodeRuntime();
 }
 
-/** The network adapter shared by all clients of this process. It is loaded on first use. */
+/** Shared by all clients of this process. */
 let network: Promise<Network> | null = null;
 
-/**
- * Returns synchronously the parts of the runtime that a client needs. The clock and the random
- * source are the same on all runtimes. The network adapter is loaded lazily, on the first
- * connection.
- */
+/** Synchronously returns what a client needs. The network adapter is loaded on first use. */
 export function detectDialingRuntime(): DialingRuntime {
   checkRuntimeVersion();
   return {
@@ -51,18 +47,10 @@ export function detectDialingRuntime(): DialingRuntime {
   };
 }
 
-/**
- * Returns read-only file access for a client, without loading the full file system adapter that a
- * node needs.
- */
 export async function detectReadableFiles(): Promise<ReadableFiles> {
   return (await import("./shared/readable_files.ts")).readableFiles;
 }
 
-/**
- * Loads only the network adapter of the current runtime, because a client needs no file system
- * adapter.
- */
 async function loadNetwork(): Promise<Network> {
   if ("Bun" in globalThis) {
     const { BunNetwork } = await import("./bun/bun_network.ts");
@@ -73,23 +61,20 @@ async function loadNetwork(): Promise<Network> {
 }
 
 /**
- * Returns a way to run all pending microtasks synchronously, or undefined on Deno, which has none.
- * It makes simulations about a third faster. Under Node's test runner, whose async hooks slow down
- * every `await`, it makes them five times faster.
+ * Returns undefined on Deno, which cannot drain microtasks. Draining makes simulations about a
+ * third faster, and five times faster under the async hooks of Node's test runner.
  */
 export async function detectMicrotaskDrain(): Promise<MicrotaskDrain | undefined> {
   if ("Deno" in globalThis) return undefined;
   if ("Bun" in globalThis) {
-    // Avoid `import`, because bundlers and the other runtimes' type checkers cannot resolve
-    // `bun:jsc`.
+    // Avoid `import`, because bundlers and other type checkers cannot resolve `bun:jsc`.
     const { default: process } = await import("node:process");
     const engine = process.getBuiltinModule("bun:jsc") as { drainMicrotasks(): void };
     return { drain: engine.drainMicrotasks, enter: (callback) => callback() };
   }
   const { setFlagsFromString } = await import("node:v8");
-  // This flag exposes a V8 intrinsic, which has no effect if called from inside a microtask. The
-  // flag must stay set, because V8 discards the bytecode of an unused function and later parses its
-  // source again.
+  // The intrinsic has no effect inside a microtask. The flag must stay set, because V8 discards the
+  // bytecode of an unused function and later parses its source again.
   setFlagsFromString("--allow-natives-syntax");
   const drain = new Function("%PerformMicrotaskCheckpoint()") as () => void;
   return { drain, enter: (callback) => void setImmediate(callback) };

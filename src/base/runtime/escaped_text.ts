@@ -1,9 +1,7 @@
 /**
- * Lossless conversion between strings and bytes that may be invalid UTF-8. It is needed because
- * command-line arguments can be arbitrary bytes, but JavaScript receives them as strings.
- *
- * Each invalid byte is mapped to a lone surrogate from U+DC80 to U+DCFF, which cannot occur in
- * valid text. This is the same as Python's "surrogateescape".
+ * Lossless conversion between strings and bytes that may be invalid UTF-8, such as command-line
+ * arguments. Each invalid byte is mapped to a lone surrogate from U+DC80 to U+DCFF, as in Python's
+ * "surrogateescape".
  *
  * @module
  */
@@ -15,10 +13,7 @@ const escaped = /([\u{dc80}-\u{dcff}])/u;
 /** The character that runtimes substitute for invalid UTF-8. */
 export const REPLACEMENT = "\ufffd";
 
-/**
- * Marks invalid bytes whose original value could not be recovered. It is neither a valid character
- * nor an escaped byte.
- */
+/** Marks invalid bytes whose original value could not be recovered. */
 export const LOST_BYTES = "\ud800";
 
 const encoder = new TextEncoder();
@@ -33,15 +28,11 @@ export function toText(bytes: Uint8Array): string | null {
   }
 }
 
-/**
- * Returns the length of the UTF-8 sequence that starts with `byte`, assuming that it is a valid
- * lead byte.
- */
+/** Returns the length of the UTF-8 sequence that starts with the lead byte `byte`. */
 function characterBytes(byte: number): number {
   return byte < 0x80 ? 1 : byte < 0xe0 ? 2 : byte < 0xf0 ? 3 : 4;
 }
 
-/** Decodes UTF-8, and escapes each invalid byte as a lone surrogate. */
 export function escapeBytes(bytes: Uint8Array): string {
   const text = toText(bytes);
   if (text !== null) return text;
@@ -57,7 +48,6 @@ export function escapeBytes(bytes: Uint8Array): string {
   return characters.join("");
 }
 
-/** The inverse of {@linkcode escapeBytes}. A string without escapes is encoded as plain UTF-8. */
 export function unescapeBytes(text: string): Uint8Array {
   if (text.isWellFormed()) return encoder.encode(text);
   const pieces = text.split(escaped).map((piece, position) =>
@@ -66,7 +56,6 @@ export function unescapeBytes(text: string): Uint8Array {
   return joinBytes(pieces);
 }
 
-/** True if `text` contains a lone surrogate that is not an escaped byte, such as `LOST_BYTES`. */
 export function hasLostBytes(text: string): boolean {
   return !text.isWellFormed() &&
     !text.split(escaped).every((piece, position) => position % 2 === 1 || piece.isWellFormed());

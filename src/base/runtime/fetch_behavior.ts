@@ -5,7 +5,6 @@
  */
 import type { Runtime } from "./runtime.ts";
 
-/** A proxy that an environment variable configures. */
 export interface EnvironmentProxy {
   readonly variable: string;
   /** `HOST[:PORT]`, without credentials. */
@@ -23,10 +22,7 @@ export function streamsWithLength({ name, version }: Pick<Runtime, "name" | "ver
   return name === "node" || (name === "bun" && (major > 1 || minor >= 4));
 }
 
-/**
- * Returns the proxy that `fetch` uses for a URL, or null. The result is only for error messages:
- * the runtime selects the proxy itself.
- */
+/** The result is only for error messages, because the runtime selects the proxy itself. */
 export function proxyFor(
   url: URL,
   { runtime, environment }: {

@@ -4,7 +4,6 @@
  * @module
  */
 
-/** Returns the directory that contains `path`, or `.` if the path has no directory part. */
 export function parentDirectory(path: string): string {
   const trimmed = path.replace(/\/+$/, "");
   if (trimmed === "") return "/";
@@ -13,7 +12,6 @@ export function parentDirectory(path: string): string {
   return at === 0 ? "/" : trimmed.slice(0, at);
 }
 
-/** Returns the part of `path` after the last slash. */
 export function baseName(path: string): string {
   return path.slice(path.lastIndexOf("/") + 1);
 }

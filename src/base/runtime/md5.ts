@@ -7,13 +7,10 @@ import { createHash } from "node:crypto";
 import { nextTurn } from "./next_turn.ts";
 import type { Clock } from "./runtime.ts";
 
-/**
- * The number of bytes hashed per event loop iteration. Hashing is sliced because WebCrypto has no
- * asynchronous MD5.
- */
+/** Bytes hashed per event loop iteration, because WebCrypto has no asynchronous MD5. */
 const SLICE_BYTES = 262_144;
 
-/** Returns the digest in base64, or null if the runtime forbids MD5, as it does in FIPS mode. */
+/** Returns null if the runtime forbids MD5, as it does in FIPS mode. */
 export async function md5Base64(
   bytes: Uint8Array,
   clock: Pick<Clock, "defer">,

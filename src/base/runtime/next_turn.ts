@@ -1,13 +1,11 @@
 /**
- * Promise-based helpers for yielding to the event loop during long-running work, and for sleeping.
+ * Helpers for yielding to the event loop and for sleeping.
  *
  * @module
  */
 import type { Clock } from "./runtime.ts";
 
-/**
- * Yields to the event loop: resolves after the events that are already pending have been handled.
- */
+/** Resolves after the events that are already pending have been handled. */
 export function nextTurn(clock: Pick<Clock, "defer">): Promise<void> {
   return new Promise((resolve) => clock.defer(resolve));
 }

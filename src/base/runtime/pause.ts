@@ -5,7 +5,7 @@
  */
 import type { Clock } from "./runtime.ts";
 
-/** Resolves after `delayMs`, or earlier if `signal` is aborted. Never rejects. */
+/** Never rejects, even if `signal` is aborted. */
 export function pause(
   delayMs: number,
   { clock, signal }: { readonly clock: Clock; readonly signal: AbortSignal },

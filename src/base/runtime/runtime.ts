@@ -29,21 +29,15 @@ export interface Runtime {
 
 /** The subset of `Runtime` for code that only opens outbound connections, such as a client. */
 export interface DialingRuntime extends Pick<Runtime, "clock" | "random"> {
-  /** Outbound networking. */
   readonly network: Pick<Network, "connect" | "examineTls" | "routes">;
 }
 
-/**
- * An opaque handle from {@linkcode Clock.setTimer}. Pass it to `clearTimer` to cancel the timer.
- */
+/** An opaque handle from {@linkcode Clock.setTimer}. */
 export type TimerHandle = unknown;
 
 /** Clocks and timers. The library reads the time only through this interface. */
 export interface Clock {
-  /**
-   * Returns a monotonic time in fractional milliseconds. It never jumps, and is unrelated to the
-   * wall clock.
-   */
+  /** Returns a monotonic time in fractional milliseconds, unrelated to the wall clock. */
   nowMs(): number;
   /**
    * Returns the wall-clock time in milliseconds since the Unix epoch. It may be wrong or jump, so
@@ -54,12 +48,9 @@ export interface Clock {
   setTimer(callback: () => void, delayMs: number): TimerHandle;
   /** Cancels a timer. Does nothing if the timer has already fired. */
   clearTimer(timer: TimerHandle): void;
-  /**
-   * Allows the process to exit before the timer fires. If this method is absent, timers always keep
-   * the process alive.
-   */
+  /** Allows the process to exit before the timer fires. */
   unref?(timer: TimerHandle): void;
-  /** Reverses `unref`, so that the timer keeps the process alive again. */
+  /** Reverses `unref`. */
   ref?(timer: TimerHandle): void;
   /**
    * Calls `callback` at the end of the current event loop iteration, after the events that are
@@ -92,24 +83,15 @@ export interface TlsOptions {
 
 /** The verified identity of the peer of a TLS connection. */
 export interface PeerCertificate {
-  /**
-   * The subject's common name (CN). It is the last one if there are several, and "" if there is
-   * none.
-   */
+  /** The subject's last common name (CN), or "" if there is none. */
   readonly commonName: string;
-  /**
-   * The subject's organization (O). It is the last one if there are several, and "" if there is
-   * none.
-   */
+  /** The subject's last organization (O), or "" if there is none. */
   readonly organization: string;
   /** The organizational units (OU) of the subject. */
   readonly units: readonly string[];
   /** The DNS names and IP addresses in the subject alternative name (SAN) extension. */
   readonly hosts: readonly string[];
-  /**
-   * True if the certificate can authenticate a server: its extended key usage is absent or includes
-   * serverAuth.
-   */
+  /** True if the extended key usage is absent or includes serverAuth. */
   readonly isForServers: boolean;
   /**
    * The expiry time in milliseconds since the Unix epoch. For the peer of a connection, it is the
@@ -138,10 +120,7 @@ export interface TlsFacts {
    * trusted list.
    */
   readonly authority: CertificateFacts;
-  /**
-   * True if the certificate chains to a CA in the trusted list, so a peer that trusts the same CAs
-   * will accept it.
-   */
+  /** True if the certificate chains to a CA in the trusted list. */
   readonly isTrusted: boolean;
   /**
    * The known CA certificates of the chain that currently validates the certificate, from its
@@ -184,9 +163,7 @@ export interface Network {
 
 /** DNS and routing lookups on the local host. */
 export interface Routes {
-  /**
-   * Resolves a host name to its addresses, in order of preference. Rejects if it has no address.
-   */
+  /** Returns the addresses of a host, in order of preference. Rejects if there are none. */
   lookUp(host: string): Promise<readonly string[]>;
   /**
    * Resolves a host name to listen on. It always waits for the system resolver, whereas `lookUp`
@@ -210,10 +187,7 @@ export interface ListenOptions {
   readonly tls?: TlsOptions;
   /** If true, a TLS listener also accepts plaintext connections. Their `certificate` is null. */
   readonly isTlsOptional?: boolean;
-  /**
-   * Returns the ALPN protocol names of a TLS listener, in order of preference. It is called for
-   * each connection.
-   */
+  /** Called for each TLS connection. Returns the ALPN protocol names, in order of preference. */
   readonly protocols?: () => readonly string[];
   /**
    * Awaited before each TLS handshake. It may call {@linkcode Listener.setTls} to change the
@@ -222,10 +196,7 @@ export interface ListenOptions {
    * @ignore
    */
   readonly beforeHandshake?: () => Promise<unknown>;
-  /**
-   * Encodes the message for a connection that is rejected for a TLS reason. See
-   * {@linkcode RefusalWriter}.
-   */
+  /** Encodes the message for a connection that is rejected for a TLS reason. */
   readonly refusal?: RefusalWriter;
   /**
    * An alternative to `refusal` for a TLS listener. If true, data from rejected connections is
@@ -270,10 +241,7 @@ export interface ConnectOptions {
    * automatically verifies the certificate against this name.
    */
   readonly resolvedFrom?: string;
-  /**
-   * Encodes the message for a server that is rejected for a TLS reason. See
-   * {@linkcode RefusalWriter}.
-   */
+  /** Encodes the message for a server that is rejected for a TLS reason. */
   readonly refusal?: RefusalWriter;
   /**
    * Cancels the connection attempt, which then rejects. It has no effect after the connection is
@@ -343,10 +311,7 @@ export interface ByteStream {
    *   and the caller must not modify it.
    */
   write(bytes: Uint8Array): boolean;
-  /**
-   * Allows the process to exit while the connection is open, until `close` is called. If this
-   * method is absent, connections always keep the process alive.
-   */
+  /** Allows the process to exit while the connection is open, until `close` is called. */
   unref?(): void;
   /** Stops reading, which applies backpressure to the sender. */
   pause(): void;
@@ -379,10 +344,7 @@ export class NetworkError extends RaftError {
   override readonly name = "NetworkError";
   /** The machine-readable error code, such as `ECONNREFUSED`. */
   override readonly code: string;
-  /**
-   * Always `no`. This error ends a connection or a node's startup, and is never the result of a
-   * request.
-   */
+  /** Always `no`, because this error is never the result of a request. */
   override readonly applied = "no";
 
   /** Creates the error. Pass the underlying system error as `options.cause`. */
@@ -392,16 +354,14 @@ export class NetworkError extends RaftError {
   }
 }
 
-/** Creates the error for a failed `listen`, with advice that depends on the error code. */
 export function listenError(code: string, message: string, options?: ErrorOptions): NetworkError {
   const fix = LISTEN_FIX.get(code);
   return new NetworkError(code, message, { ...options, fix: fix === undefined ? [] : [fix] });
 }
 
-/** Read-only access to whole files. Both methods reject with a {@linkcode FileError}. */
+/** Both methods reject with a {@linkcode FileError}. */
 export interface ReadableFiles {
   read(path: string): Promise<Uint8Array>;
-  /** Returns the names of the entries in a directory. */
   readDirectory(path: string): Promise<string[]>;
 }
 
@@ -462,10 +422,7 @@ export interface FileSystem {
   stamp?(path: string): Promise<string | null>;
   /** Calls fsync on a directory, which makes its entries durable. */
   syncDirectory(path: string): Promise<void>;
-  /**
-   * Takes an exclusive lock on `path` for this process, as is done for the data directory. Rejects
-   * with a `LockedError` if the lock is held.
-   */
+  /** Takes an exclusive lock on `path`. Rejects with a `LockedError` if the lock is held. */
   lock(path: string): Promise<FileLock>;
   /** Returns the holder of the lock on `path`, or null if it is not locked. Has no side effects. */
   lockHolder(path: string): Promise<LockHolder | null>;
@@ -481,61 +438,50 @@ export interface FileSystem {
 
 export const ROOT_ID = 0;
 
-/** A numeric user id and group id. */
 export interface FileOwner {
   readonly userId: number;
   readonly groupId: number;
 }
 
-/** The ownership and access rights of a directory and its contents. */
 export interface DirectoryOwners {
-  /** The directory's absolute path, with symbolic links resolved. */
+  /** Absolute, with symbolic links resolved. */
   readonly path: string;
-  /** The directory's owner, or null if the directory is inaccessible. */
+  /** Null if the directory is inaccessible. */
   readonly owner: FileOwner | null;
   /**
-   * The user whose rights `entries` describes: the current user, or the directory's owner if the
-   * process runs as root.
+   * The user whose rights `entries` describes: the current user or, for root, the directory's
+   * owner.
    */
   readonly user: FileOwner;
-  /** True if the process runs as root. */
   readonly isRoot: boolean;
   /**
-   * The ancestor directories, starting at the first one that the user cannot enter. Empty if the
-   * directory is accessible.
+   * The ancestors, starting at the first one that the user cannot enter. Empty if there is none.
    */
   readonly closedAbove: readonly string[];
-  /** The names of all entries in the directory, or null if it cannot be listed. */
+  /** Null if the directory cannot be listed. */
   readonly names: readonly string[] | null;
   /** The directory itself as `.`, followed by the selected entries and their contents. */
   readonly entries: readonly OwnedEntry[];
 }
 
-/** The ownership of a file or a directory. For a symbolic link, it describes the target. */
+/** For a symbolic link, this describes the target. */
 export interface OwnedEntry {
-  /** The path relative to the inspected directory. */
+  /** Relative to the inspected directory. */
   readonly name: string;
   readonly isFolder: boolean;
-  /** The owner's user id, or null for a dangling symbolic link. */
+  /** Null for a dangling symbolic link. */
   readonly userId: number | null;
-  /** The resolved target if the entry is a symbolic link, otherwise null. */
+  /** Null unless the entry is a symbolic link. */
   readonly leadsTo: string | null;
-  /** True if the file has more than one hard link. */
   readonly hasOtherNames: boolean;
-  /**
-   * True if the user can read the entry. This and `mayWrite` are always true for the user's own
-   * entries.
-   */
+  /** This and `mayWrite` are always true for the user's own entries. */
   readonly mayRead: boolean;
   readonly mayWrite: boolean;
 }
 
 /** A running process that holds a lock. */
 export interface LockHolder {
-  /**
-   * The process id, or null if it is unknown, for example because the process runs in another
-   * container.
-   */
+  /** The process id, or null if it is unknown, for example in another container. */
   readonly pid: number | null;
 }
 

@@ -1,5 +1,5 @@
 /**
- * Incremental SHA-256. Uses node:crypto, which Node, Deno and Bun all provide.
+ * Incremental SHA-256.
  *
  * @module
  */

@@ -8,12 +8,11 @@
  */
 import { InvalidRequestError } from "../errors.ts";
 
-/** The display name of a JavaScript runtime. */
 export type RuntimeName = "Node" | "Deno" | "Bun";
 
 type Version = readonly [major: number, minor: number, patch: number];
 
-/** The versions from `from` up to, but not including, `before`. */
+/** `before` is exclusive. */
 interface VersionRange {
   readonly from: Version;
   readonly before?: Version;
@@ -29,7 +28,6 @@ const SUPPORTED: Readonly<Record<RuntimeName, readonly VersionRange[]>> = {
   Bun: [{ from: [1, 2, 0] }],
 };
 
-/** The globals that report the version of a runtime. */
 interface VersionGlobals {
   readonly Deno?: { readonly version?: { readonly deno?: string } };
   readonly Bun?: { readonly version?: string };
@@ -41,14 +39,14 @@ function isBefore(version: readonly number[], limit: Version): boolean {
   return differing >= 0 && version[differing]! < limit[differing]!;
 }
 
-/** Returns the supported versions of a runtime as an npm version range. */
+/** Returns an npm version range. */
 export function supportedRange(name: RuntimeName): string {
   return SUPPORTED[name]
     .map(({ from, before }) => `${before === undefined ? ">=" : "^"}${from.join(".")}`)
     .join(" || ");
 }
 
-/** Throws if the version is known to be unsupported. A version in an unknown format is accepted. */
+/** A version in an unknown format is accepted. */
 function checkVersion(name: RuntimeName, text: string | undefined): void {
   const version = /^(\d+)\.(\d+)\.(\d+)/.exec(text ?? "")?.slice(1).map(Number);
   if (version === undefined) return;
@@ -63,15 +61,10 @@ function checkVersion(name: RuntimeName, text: string | undefined): void {
   );
 }
 
-/**
- * Checks the version of the runtime that runs this program.
- *
- * @throws {InvalidRequestError} If the version is too old.
- */
+/** Throws an `InvalidRequestError` if the runtime is too old. */
 export function checkRuntimeVersion(globals: object = globalThis): void {
   const { Deno: deno, Bun: bun, process } = globals as VersionGlobals;
-  // Check Deno and Bun first. They also report a Node version, which does not reflect their
-  // features.
+  // Check Deno and Bun first, because they also report a Node version.
   if (deno !== undefined) checkVersion("Deno", deno.version?.deno);
   else if (bun !== undefined) checkVersion("Bun", bun.version);
   else checkVersion("Node", process?.versions?.node);

@@ -1,12 +1,12 @@
 /**
- * The real clock and random number generator. They use only APIs that Node, Deno and Bun all have.
+ * The real clock and a cryptographically secure random number generator.
  *
  * @module
  */
 import { clearTimeout, setImmediate, setTimeout } from "node:timers";
 import type { Clock, Random, TimerHandle } from "./runtime.ts";
 
-/** The longest delay that `setTimeout` accepts. With a longer delay it fires immediately. */
+/** With a longer delay, `setTimeout` fires immediately. */
 const TIMEOUT_MS_MAX = 2 ** 31 - 1;
 
 /** A timer that calls `setTimeout` as many times as needed to reach its deadline. */
@@ -38,8 +38,7 @@ class SystemTimer {
   }
 
   #arm(): void {
-    // Add 1 ms so that the timer does not fire early. The runtimes round the start time down to a
-    // whole millisecond.
+    // Add 1 ms, because the runtimes round the start time down to a whole millisecond.
     const delayMs = Math.max(0, Math.ceil(this.#deadlineMs - performance.now())) + 1;
     this.#timeout = setTimeout(() => this.#fire(), Math.min(delayMs, TIMEOUT_MS_MAX));
     if (!this.#isReferenced) this.#timeout.unref();
@@ -52,19 +51,16 @@ class SystemTimer {
   }
 }
 
-/** The real clock. A pending timer keeps the process alive unless `unref` is called for it. */
 export class SystemClock implements Clock {
-  /** Returns the milliseconds since the process started, with a fractional part. */
   nowMs(): number {
     return performance.now();
   }
 
-  /** Returns the milliseconds since the Unix epoch. */
   wallMs(): number {
     return Date.now();
   }
 
-  /** Calls `callback` once, no earlier than `delayMs` from now and at most about 2 ms later. */
+  /** The timer fires at most about 2 ms late. */
   setTimer(callback: () => void, delayMs: number): TimerHandle {
     return new SystemTimer(callback, performance.now() + delayMs);
   }
@@ -73,17 +69,14 @@ export class SystemClock implements Clock {
     if (timer instanceof SystemTimer) timer.clear();
   }
 
-  /** Lets the process exit while the timer is pending. */
   unref(timer: TimerHandle): void {
     if (timer instanceof SystemTimer) timer.unref();
   }
 
-  /** Makes the pending timer keep the process alive. */
   ref(timer: TimerHandle): void {
     if (timer instanceof SystemTimer) timer.ref();
   }
 
-  /** Calls `callback` after the event loop has handled the I/O events that are ready. */
   defer(callback: () => void): void {
     setImmediate(callback);
   }
@@ -92,24 +85,16 @@ export class SystemClock implements Clock {
 /** The maximum number of bytes that one `getRandomValues` call can fill. */
 const CALL_BYTES_MAX = 65_536;
 
-/**
- * The size of the pool that serves small requests. Pooling spreads the high fixed cost of a
- * `getRandomValues` call over many requests.
- */
+/** Small requests are served from a pool, because `getRandomValues` has a high fixed cost. */
 const POOL_BYTES = 1024;
 
-/** A cryptographically secure random number generator. */
 export class SystemRandom implements Random {
   readonly #pool = new Uint8Array(POOL_BYTES);
   readonly #integer = new Uint32Array(1);
   readonly #integerBytes = new Uint8Array(this.#integer.buffer);
-  /**
-   * The number of pool bytes already used. Starts at `POOL_BYTES`, so that the first call fills the
-   * pool.
-   */
+  /** The pool starts as used up, so that the first call fills it. */
   #used = POOL_BYTES;
 
-  /** Returns a uniformly distributed integer from 0 to 2^32 − 1. */
   uint32(): number {
     this.#fillFromPool(this.#integerBytes);
     return this.#integer[0]!;
@@ -118,8 +103,7 @@ export class SystemRandom implements Random {
   fill(target: Uint8Array): Uint8Array {
     if (target.length <= POOL_BYTES / 8) return this.#fillFromPool(target);
     for (let start = 0; start < target.length; start += CALL_BYTES_MAX) {
-      // Use a temporary buffer, because `getRandomValues` rejects some memory, such as a shared
-      // buffer.
+      // `getRandomValues` rejects some memory, such as a shared buffer.
       const part = new Uint8Array(Math.min(CALL_BYTES_MAX, target.length - start));
       target.set(crypto.getRandomValues(part), start);
     }

@@ -8,7 +8,6 @@
 /** The first byte of every TLS connection. No plaintext message of this project starts with it. */
 const TLS_HANDSHAKE = 0x16;
 
-/** True if the first bytes of a connection start a TLS handshake. */
 export function beginsWithTls(first: Uint8Array): boolean {
   return first[0] === TLS_HANDSHAKE;
 }

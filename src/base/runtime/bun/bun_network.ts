@@ -1,13 +1,11 @@
 /**
  * The `Network` implementation for Bun.
  *
- * Listening uses Bun's native API, which needs 10 to 15% less CPU time per message than node:net,
- * with or without TLS. Connecting uses node:net, because Bun's native API cannot cancel a slow
- * connection attempt. After a plaintext connection is established, its native socket is taken over
- * from node:net.
+ * Listening uses Bun's native API, which needs 10 to 15% less CPU time per message than node:net.
+ * Connecting uses node:net, because the native API cannot cancel a connection attempt. The native
+ * socket of a plaintext connection is then taken over from node:net.
  *
- * The Bun APIs are declared here and in bun_stream.ts, so that the code also type-checks on the
- * other runtimes.
+ * The Bun APIs are declared locally, so that the code type-checks on the other runtimes.
  *
  * @module
  */
@@ -27,7 +25,6 @@ import { openFilesMax } from "../shared/system_machine.ts";
 import { createBunLookUp } from "./bun_look_up.ts";
 import { type BunSocket, type BunSocketHandler, BunStream, socketHandler } from "./bun_stream.ts";
 
-/** The DNS lookup function, shared by all `BunNetwork` instances of the process. */
 const lookUp = createBunLookUp(process.versions["bun"] ?? "");
 
 /** The Bun versions on which taking over a native socket from node:net has been tested. */
@@ -38,10 +35,6 @@ interface WrappedSocket {
   readonly _handle?: BunSocket & { reload?(options: { readonly socket: BunSocketHandler }): void };
 }
 
-/**
- * Wraps an outbound node:net socket as a stream. Uses the underlying native socket on tested Bun
- * versions, and node:net otherwise.
- */
 function streamOfDialed(socket: net.Socket): ByteStream {
   const own = (socket as WrappedSocket)._handle;
   const isTried = TRIED_VERSIONS.test(process.versions["bun"] ?? "");
@@ -60,7 +53,6 @@ export class BunNetwork implements Network {
     const filesMax = await openFilesMax();
     const { Bun } = globalThis as unknown as { Bun: BunSockets };
     try {
-      // Load the TLS code lazily, only for listeners that use it.
       const acceptor = tls === undefined
         ? null
         : new (await import("./bun_tls.ts")).BunTlsAcceptor({ ...options, tls });
@@ -87,18 +79,15 @@ export class BunNetwork implements Network {
   }
 }
 
-/** Types for the TCP listener API of the `Bun` global. */
 interface BunSockets {
   listen(options: {
     readonly hostname: string;
     readonly port: number;
     readonly exclusive: boolean;
-    /** If true, the socket stays writable after the remote side's FIN. */
     readonly allowHalfOpen: boolean;
     readonly socket: BunSocketHandler;
   }): {
     readonly port: number;
-    /** Stops listening. Existing connections stay open. */
     stop(): void;
   };
 }

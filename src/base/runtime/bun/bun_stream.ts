@@ -1,6 +1,6 @@
 /**
- * A `ByteStream` over a native Bun socket. It shares no code with socket_stream.ts, but follows the
- * rules for closing a connection that are described there.
+ * A `ByteStream` over a native Bun socket. It follows the rules for closing a connection that
+ * socket_stream.ts describes.
  *
  * @module
  */
@@ -14,12 +14,8 @@ import { watchSocket } from "../shared/stalled_connections.ts";
 import { networkError } from "../shared/system_error.ts";
 
 interface BunStreamOptions {
-  /** The peer's certificate, if the socket uses TLS. */
   readonly certificate?: PeerCertificate | null;
-  /**
-   * True for an outbound connection. Only inbound connections are closed with a TCP reset, and are
-   * monitored for a peer that has stopped reading.
-   */
+  /** True if outbound. Only inbound connections are reset and monitored for stalls. */
   readonly isDialed?: boolean;
 }
 
@@ -28,34 +24,24 @@ export class BunStream implements ByteStream, BunSocketEvents {
   readonly certificate: PeerCertificate | null;
   readonly #socket: BunSocket;
   readonly #isDialed: boolean;
-  /**
-   * The chunks that the kernel has not accepted yet. They are written on the next `drain` event.
-   */
+  /** The chunks that the kernel has not accepted yet. */
   readonly #queue: Uint8Array[] = [];
   #queuedBytes = 0;
   #handler: ByteStreamHandler | null = null;
-  /** True after `handler.closed` was called. The handler gets no further calls. */
+  /** True after `handler.closed` was called. */
   #ended = false;
   /** True after `close` or `destroy` was called. No more data is written or delivered. */
   #closing = false;
-  /** True after the underlying socket has closed. */
   #gone = false;
-  /** True if the FIN has been sent, or will be sent as soon as the write queue is empty. */
+  /** True if the FIN has been sent, or will be sent after the queued data. */
   #finishing = false;
   #lingerTimer: ReturnType<typeof setTimeout> | null = null;
-  /** Stops monitoring the connection for stalls. */
   readonly #unwatch: () => void;
-  /**
-   * The chunks that arrived before `start` was called. Reading is paused until they are delivered.
-   */
+  /** The chunks that arrived before `start`. Reading is paused until they are delivered. */
   readonly #early: Uint8Array[] = [];
-  /** Set when the stream ends. It stores the result in case no handler is attached yet. */
+  /** Stores how the stream ended, in case no handler is attached yet. */
   #ending: { readonly error: Error | null } | null = null;
 
-  /**
-   * Takes ownership of an open socket, and registers for its events through
-   * {@linkcode BunSocket.data}.
-   */
   constructor(socket: BunSocket, { certificate = null, isDialed = false }: BunStreamOptions = {}) {
     this.#socket = socket;
     this.#isDialed = isDialed;
@@ -73,7 +59,7 @@ export class BunStream implements ByteStream, BunSocketEvents {
 
   start(handler: ByteStreamHandler): void {
     if (this.#early.length === 0 && this.#ending === null) return void (this.#handler = handler);
-    // Deliver asynchronously, so that the handler is not called before `start` returns.
+    // The handler must not be called before `start` returns.
     queueMicrotask(() => {
       this.#handler = handler;
       this.resume();
@@ -98,7 +84,6 @@ export class BunStream implements ByteStream, BunSocketEvents {
     if (!this.#closing) this.#socket.pause();
   }
 
-  /** Resumes reading after `pause`. */
   resume(): void {
     if (!this.#closing) this.#socket.resume();
   }
@@ -117,7 +102,7 @@ export class BunStream implements ByteStream, BunSocketEvents {
     this.#closing = true;
     if (this.#gone) return;
     // Close an outbound connection normally, as node:net does. A reset would discard the kernel's
-    // send buffer, and the peer would see an error.
+    // send buffer.
     if (this.#isDialed) this.#socket.close();
     else this.#socket.terminate();
   }
@@ -129,10 +114,9 @@ export class BunStream implements ByteStream, BunSocketEvents {
     this.pause();
   }
 
-  /** Writes as much of the queue as the kernel accepts. */
   drained(): void {
     for (let bytes = this.#queue[0]; bytes !== undefined; bytes = this.#queue[0]) {
-      // `write` returns -1 if the socket is closed. The `close` callback reports that separately.
+      // `write` returns -1 on a closed socket, which the `close` callback reports.
       const taken = Math.max(0, this.#socket.write(bytes));
       this.#queuedBytes -= taken;
       if (taken < bytes.length) {
@@ -144,14 +128,12 @@ export class BunStream implements ByteStream, BunSocketEvents {
     if (this.#finishing) this.#socket.shutdown();
   }
 
-  /** Called when the remote side's FIN arrives. */
   otherSideEnded(): void {
     this.#linger();
     this.#end(null);
     this.#finish();
   }
 
-  /** Sends the FIN after all queued data has been written. */
   #finish(): void {
     if (this.#finishing || this.#gone) return;
     this.#finishing = true;
@@ -159,9 +141,9 @@ export class BunStream implements ByteStream, BunSocketEvents {
   }
 
   /**
-   * Starts the linger timeout, which limits the time for flushing the queue and for the peer to
-   * close its side. If the queue is empty by then, the socket is closed without a reset, as in
-   * node:net. The kernel can then still deliver its send buffer to a slow reader.
+   * Limits the time for flushing the queue and for the peer to close its side. If the queue is
+   * empty by then, the socket is closed without a reset, so that the kernel can still deliver its
+   * send buffer.
    */
   #linger(): void {
     if (this.#lingerTimer !== null || this.#gone) return;
@@ -179,8 +161,7 @@ export class BunStream implements ByteStream, BunSocketEvents {
     const failure = error === null
       ? null
       : networkError(`Connection to "${this.remoteAddress}" failed`, error);
-    // Defer, because Bun calls this synchronously from `terminate`, which the handler may have
-    // called.
+    // Defer, because the handler may have called `terminate`, which calls this synchronously.
     queueMicrotask(() => this.#end(this.#closing ? null : failure));
   }
 
@@ -192,15 +173,13 @@ export class BunStream implements ByteStream, BunSocketEvents {
   }
 }
 
-/** Returns the remote `HOST:PORT`, or `?:0` if the peer has already reset the connection. */
 export function remoteAddressOf(socket: BunSocket): string {
   return joinAddress({ host: socket.remoteAddress ?? "?", port: socket.remotePort ?? 0 });
 }
 
 /**
- * Runs a callback, and rethrows any exception as an uncaught error. Such an exception is a bug and
- * must stop the process, as it does with node:net. Bun would otherwise pass it to the socket's
- * `error` callback.
+ * Rethrows an exception as an uncaught error, because it is a bug that must stop the process. Bun
+ * would otherwise pass it to the socket's `error` callback.
  */
 function guard(callback: () => void): void {
   try {
@@ -212,7 +191,6 @@ function guard(callback: () => void): void {
   }
 }
 
-/** The receiver of the events of one socket. */
 export interface BunSocketEvents {
   received(chunk: Uint8Array): void;
   drained(): void;
@@ -220,10 +198,7 @@ export interface BunSocketEvents {
   closed(error: Error | null): void;
 }
 
-/**
- * Creates Bun's socket callbacks, which forward each event to `socket.data`. `enter` is called for
- * each new socket, and must set `socket.data`.
- */
+/** Forwards each event to `socket.data`, which `enter` must set for each new socket. */
 export function socketHandler(enter: (socket: BunSocket) => void): BunSocketHandler {
   return {
     binaryType: "uint8array",
@@ -232,23 +207,21 @@ export function socketHandler(enter: (socket: BunSocket) => void): BunSocketHand
     drain: (socket) => socket.data.drained(),
     end: (socket) => guard(() => socket.data.otherSideEnded()),
     close: (socket, error) => socket.data.closed(error ?? null),
-    // Nothing to do: system errors are reported through `close`, and `guard` catches exceptions.
+    // System errors are reported through `close`, and `guard` catches exceptions.
     error: () => {},
   };
 }
 
-/** A native Bun TCP socket. */
 export interface BunSocket {
-  /** The receiver of this socket's events. It is set before the first event can occur. */
+  /** The receiver of this socket's events. */
   data: BunSocketEvents;
   readonly localPort: number;
-  /** The remote address and port are undefined after the connection was reset. */
+  /** The remote address and port are undefined after a reset. */
   readonly remoteAddress: string | undefined;
   readonly remotePort: number | undefined;
   /** The total number of bytes that the kernel has accepted. */
   readonly bytesWritten: number;
   setNoDelay(on: boolean): void;
-  /** Enables TCP keepalive probes after `delayMs` of idle time. */
   setKeepAlive(on: boolean, delayMs: number): void;
   /** Returns the number of bytes that the kernel accepted, or -1 if the socket is closed. */
   write(bytes: Uint8Array): number;
@@ -264,16 +237,12 @@ export interface BunSocket {
   terminate(): void;
 }
 
-/** The callbacks that Bun shares between all sockets of a listener. */
 export interface BunSocketHandler {
-  /**
-   * Requests plain Uint8Arrays. Converting a Buffer to one would cost more than Bun's copy does.
-   */
+  /** Converting a Buffer to a plain Uint8Array would cost more than Bun's copy does. */
   readonly binaryType: "uint8array";
   open(socket: BunSocket): void;
-  /** Receives a private copy of the data. Bun passes exceptions from this callback to `error`. */
+  /** Receives a private copy of the data. */
   data(socket: BunSocket, chunk: Uint8Array): void;
-  /** Called when the kernel's send buffer has free space again. */
   drain(socket: BunSocket): void;
   /** Called when the remote side's FIN arrives. */
   end(socket: BunSocket): void;

@@ -22,10 +22,9 @@ import {
   socketHandler,
 } from "./bun_stream.ts";
 
-/** The protocol version number of TLS 1.3. */
+/** TLS 1.3. */
 const MIN_VERSION = 0x0304;
 
-/** A listener's own certificate and key, and the CAs that it trusts. */
 interface Security {
   readonly secure: SecureOptions;
   readonly authorities: Handshake["authorities"];
@@ -35,7 +34,6 @@ function securityOf(options: TlsOptions): Security {
   return { secure: secureOptions(options), authorities: readAuthorities(options.ca) };
 }
 
-/** Performs the TLS handshake on the connections that a listener accepts. */
 export class BunTlsAcceptor {
   readonly #options: ListenOptions;
   #security: Security;
@@ -46,7 +44,6 @@ export class BunTlsAcceptor {
     this.#security = securityOf(options.tls);
   }
 
-  /** Replaces the certificates for new connections. */
   setTls(options: TlsOptions): void {
     this.#security = securityOf(options);
   }
@@ -57,21 +54,14 @@ export class BunTlsAcceptor {
   }
 }
 
-/**
- * Handles the events of an accepted socket until it is known to be plaintext or its TLS handshake
- * has finished.
- */
+/** Handles an accepted socket until it proves to be plaintext or finishes its TLS handshake. */
 class Entrance implements BunSocketEvents {
   readonly opening: OpeningStream;
   readonly #socket: UpgradableSocket;
-  /**
-   * The socket through which to close the connection. After the TLS upgrade, closing the raw socket
-   * has no effect.
-   */
+  /** After the TLS upgrade, closing the raw socket has no effect. Close this socket instead. */
   #last: BunSocket;
   readonly #options: ListenOptions;
   readonly #security: () => Security;
-  /** The first handshake error, if any. */
   #error: Error | null = null;
   /** The chunks received while waiting for `beforeHandshake`, or null if not waiting. */
   #hello: Uint8Array[] | null = null;
@@ -108,8 +98,7 @@ class Entrance implements BunSocketEvents {
   closed(error: Error | null): void {
     this.#hello = null;
     const reason = this.#error ?? error;
-    // Defer, because Bun calls this synchronously from `terminate`, which the handler may have
-    // called.
+    // Defer, because the handler may have called `terminate`, which calls this synchronously.
     queueMicrotask(() =>
       this.opening.lost(
         reason === null
@@ -119,7 +108,7 @@ class Entrance implements BunSocketEvents {
     );
   }
 
-  /** The ALPN option for Bun: the protocol names in the length-prefixed TLS wire format. */
+  /** The ALPN names in the length-prefixed TLS wire format. */
   get #protocols(): { readonly ALPNProtocols?: string } {
     const { protocols } = this.#options;
     if (protocols === undefined) return {};
@@ -177,12 +166,11 @@ class Entrance implements BunSocketEvents {
 }
 
 /**
- * A TLS connection. Bun decrypts many records at once, and delivers all of them even if the stream
- * is paused in between. This class buffers those events until the stream is resumed.
+ * Bun decrypts many records at once, and delivers all of them even if the stream is paused in
+ * between. This class buffers those events until the stream is resumed.
  */
 class BunTlsStream extends BunStream {
   #isPaused = false;
-  /** The events deferred while the stream is paused, in order. */
   readonly #held: (() => void)[] = [];
 
   override pause(): void {
@@ -193,7 +181,7 @@ class BunTlsStream extends BunStream {
   override resume(): void {
     super.resume();
     this.#isPaused = false;
-    // Deliver asynchronously, because `resume` may be called from inside a handler callback.
+    // Defer, because `resume` may be called from inside a handler callback.
     if (this.#held.length > 0) queueMicrotask(() => this.#release());
   }
 
@@ -227,7 +215,6 @@ class BunTlsStream extends BunStream {
   }
 }
 
-/** A native Bun TLS socket. */
 interface SecureSocket extends BunSocket {
   /**
    * Returns null or an empty object if the peer presented no certificate. Unlike in node:tls, pass
@@ -237,12 +224,8 @@ interface SecureSocket extends BunSocket {
   isSessionReused(): boolean;
 }
 
-/** A native Bun socket that can be upgraded to TLS. */
 interface UpgradableSocket extends BunSocket {
-  /**
-   * Starts TLS, and returns the raw socket and the TLS socket. The raw socket continues to receive
-   * the encrypted bytes.
-   */
+  /** Returns the raw socket, which continues to receive encrypted bytes, and the TLS socket. */
   upgradeTLS(options: {
     readonly data: BunSocketEvents;
     readonly isServer: boolean;
@@ -253,10 +236,7 @@ interface UpgradableSocket extends BunSocket {
       readonly minVersion: number;
     };
     readonly socket: Omit<BunSocketHandler, "error"> & {
-      /**
-       * Called once. `error` also reports a verification error of the peer's certificate, even if
-       * `isDone` is true.
-       */
+      /** Called once. Even if `isDone` is true, `error` may report a certificate error. */
       handshake(socket: SecureSocket, isDone: boolean, error: Error | null): void;
       error(socket: BunSocket, error: Error): void;
     };

@@ -8,23 +8,18 @@ import { constants } from "node:os";
 import { Worker } from "node:worker_threads";
 import { SYNC_THREADS_MAX } from "../../limits.ts";
 
-/**
- * The path of a C library, and the name of its function that returns the address of the thread's
- * `errno`.
- */
+/** `errnoFunction` names the function that returns the address of the thread's `errno`. */
 export interface CLibrary {
   readonly path: string;
   readonly errnoFunction: string;
 }
 
 /**
- * The source code of a worker thread. The worker responds to each call with 0 or with `errno`.
+ * The code of a worker, which responds to each call with 0 or with `errno`.
  *
- * - The code is a string, so that bundlers and the binary include it unchanged.
- * - The view of `errno` is created in advance, because any code that runs between the call and the
- *   read could overwrite `errno`.
- * - No third argument is passed to fcntl, because variadic arguments use a different calling
- *   convention.
+ * - It is a string, so that bundlers include it unchanged.
+ * - The view of `errno` is created in advance, because other code could overwrite `errno`.
+ * - fcntl gets no third argument, because variadic arguments use another calling convention.
  */
 const THREAD = `
   const { parentPort, workerData } = process.getBuiltinModule("node:worker_threads");
@@ -45,28 +40,19 @@ interface Call {
   reject(error: Error): void;
 }
 
-/**
- * A thread pool for fcntl calls. The threads start on the first call. Idle threads do not keep the
- * process alive.
- */
+/** The threads start on the first call. Idle threads do not keep the process alive. */
 export class ControlThreads {
   readonly #library: CLibrary;
-  /** Maps each thread to its current call, or to null if it is idle. */
+  /** Maps each thread to its current call. */
   readonly #threads = new Map<Worker, Call | null>();
-  /**
-   * The calls waiting for a thread. The queue is bounded by the number of open files, because each
-   * file has at most one sync in progress.
-   */
+  /** Bounded by the number of open files, because each has at most one sync in progress. */
   readonly #waiting: Call[] = [];
 
   constructor(library: CLibrary) {
     this.#library = library;
   }
 
-  /**
-   * Runs fcntl on a worker thread. Resolves to null on success, or to an error code such as `EIO`.
-   * Rejects if the call could not be made.
-   */
+  /** Resolves to null, or to an error code such as `EIO`. Rejects if the call could not be made. */
   control(descriptor: number, command: number): Promise<string | null> {
     return new Promise((resolve, reject) => {
       // Start all threads now. Bun crashes if it starts a thread later, when clients may have used

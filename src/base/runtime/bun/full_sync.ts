@@ -1,11 +1,10 @@
 /**
- * Durable file sync for Bun on macOS. On macOS, fsync and fdatasync only pass the data to the
- * drive, whose cache may be lost in a power failure. Node and Deno use F_FULLFSYNC instead, but Bun
- * does not.
+ * Durable file sync for Bun on macOS, where fsync only passes the data to the drive's volatile
+ * cache. Node and Deno use F_FULLFSYNC, but Bun does not.
  *
- * If the file system does not support F_FULLFSYNC, this module falls back to F_BARRIERFSYNC and
- * then to fsync, as Node does. Unlike in Node, any other error fails the sync. The kernel may have
- * dropped the pages that it could not write, so a second call would falsely report success.
+ * If F_FULLFSYNC is unsupported, this module falls back to F_BARRIERFSYNC and then to fsync, as
+ * Node does. Unlike in Node, any other error fails the sync. The kernel may have dropped the
+ * unwritten pages, so a second call would falsely report success.
  *
  * @module
  */
@@ -16,23 +15,16 @@ import { ControlThreads } from "./control_threads.ts";
 const F_FULLFSYNC = 51;
 const F_BARRIERFSYNC = 85;
 
-/**
- * The error codes with which file systems reject an unsupported command. EBADF is safe to include,
- * because a really bad descriptor also fails the fallback fsync.
- */
+/** EBADF is safe to include, because a really bad descriptor also fails the fallback fsync. */
 const UNSUPPORTED: readonly string[] = [
   ...["ENOTSUP", "EOPNOTSUPP", "ENOTTY", "EINVAL", "ENOSYS", "ENODEV", "EBADF"],
 ];
 
-/**
- * Creates the sync function for files and directories. `last` is the fallback for file systems that
- * support neither fcntl command.
- */
 export function fullSync(
   threads: Pick<ControlThreads, "control">,
   last: SyncCall = fsync,
 ): SyncCall {
-  /** Resolves to true if the file was synced, or to false if neither command is supported. */
+  /** Resolves to false if neither command is supported. */
   const flush = async (descriptor: number): Promise<boolean> => {
     for (const command of [F_FULLFSYNC, F_BARRIERFSYNC]) {
       let code: string | null;
@@ -49,7 +41,7 @@ export function fullSync(
   };
 }
 
-/** The sync function for macOS. All `Runtime` instances of a process share its threads. */
+/** All `Runtime` instances of a process share these threads. */
 export const macosSync: SyncCall = fullSync(
   new ControlThreads({ path: "libSystem.B.dylib", errnoFunction: "__error" }),
 );

@@ -9,7 +9,7 @@ import { SocketNetwork } from "../shared/socket_network.ts";
 import { SystemClock, SystemRandom } from "../system_clock.ts";
 import { SystemFileSystem, writeEach } from "../shared/system_files.ts";
 
-/** Types for the Deno APIs used here, so that this file also type-checks on the other runtimes. */
+/** Declared locally, so that this file type-checks on the other runtimes. */
 interface DenoNamespace {
   readonly version: { readonly deno: string };
   readonly FsFile: { readonly prototype: object };
@@ -24,10 +24,7 @@ function denoNamespace(): DenoNamespace {
   return (globalThis as unknown as { Deno: DenoNamespace }).Deno;
 }
 
-/**
- * Deno 2.6 has no non-blocking file lock. On that version, the process id in the lock file is
- * checked instead.
- */
+/** Deno 2.6 has no non-blocking file lock, so the pid in the lock file is checked instead. */
 function hasTryLock(): boolean {
   return "tryLockSync" in denoNamespace().FsFile.prototype;
 }
@@ -46,7 +43,6 @@ export async function createDenoRuntime(): Promise<Runtime> {
   };
 }
 
-/** flock(2) through Deno's file API. */
 const denoKernelLock: KernelLock = {
   hold(path) {
     const file = denoNamespace().openSync(path, { read: true, write: true });
@@ -62,8 +58,7 @@ const denoKernelLock: KernelLock = {
   isHeld(path) {
     const file = denoNamespace().openSync(path, { read: true });
     try {
-      // Probe with a shared lock, so that two concurrent probes do not mistake each other for the
-      // holder.
+      // Use a shared lock, so that two concurrent probes do not mistake each other for the holder.
       return !file.tryLockSync(false);
     } finally {
       file.close();

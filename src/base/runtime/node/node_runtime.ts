@@ -32,14 +32,13 @@ const HELD = 1;
 const INHERITED = 3;
 
 /**
- * flock(2) for Node, which has no API for it. Runs the `flock` command of util-linux or BusyBox on
- * an inherited descriptor. The lock belongs to the open file and not to a process, so this process
- * still holds it after the command has exited. It behaves like the lock on the other runtimes.
+ * Node has no API for flock(2), so this runs the `flock` command on an inherited descriptor. The
+ * lock belongs to the open file, so this process still holds it after the command has exited.
  */
 const nodeKernelLock = lockByDescriptor((descriptor, kind) => {
   const words = [kind === "exclusive" ? "-x" : "-s", "-n", String(INHERITED)];
   const stdio = ["ignore", "ignore", "ignore", descriptor] as const;
   const { status } = spawnSync("flock", words, { stdio: [...stdio] });
-  // Any other status, including null, means that the `flock` command is not available.
+  // Any other status means that the `flock` command is not available.
   return status === 0 ? true : status === HELD ? false : null;
 });

@@ -1,18 +1,14 @@
 /**
- * Computes the validity period of a peer's certificate chain. The chain is valid only while the
- * leaf, every intermediate and the trusted CA certificate are all valid. The chain is rebuilt here
+ * Computes the period in which a peer's whole certificate chain is valid. The chain is rebuilt here
  * because no runtime exposes the path that it verified, and Deno ignores the dates of CA
- * certificates.
- *
- * If there are several paths, for example after a CA was renewed, the path that expires last is
- * used.
+ * certificates. If there are several paths, the one that expires last is used.
  *
  * @module
  */
 import { X509Certificate } from "node:crypto";
 import { orElse } from "../../or_else.ts";
 
-/** A validity period, in milliseconds since the Unix epoch. */
+/** In milliseconds since the Unix epoch. */
 export interface Validity {
   readonly startsAtMs: number;
   readonly expiresAtMs: number;
@@ -28,10 +24,7 @@ export interface ChainOptions {
   readonly nowMs: number;
 }
 
-/**
- * Returns the validity period of `chain`, which holds DER certificates with the leaf first. Returns
- * null if the leaf does not chain to a trusted CA.
- */
+/** `chain` holds DER certificates, leaf first. Returns null if it reaches no trusted CA. */
 export function chainValidity(
   chain: readonly Uint8Array[],
   { authorities, nowMs }: ChainOptions,
@@ -64,20 +57,15 @@ export function chainValidity(
   return own === undefined ? null : validityOf(own);
 }
 
-/** True if the certificate is self-issued: its subject and issuer are the same. */
 export function isRoot({ subject, issuer }: X509Certificate): boolean {
   return subject === issuer;
 }
 
-/**
- * Parses a certificate, or returns an empty array if it is malformed. The bytes come from the peer,
- * so an exception must not crash the process.
- */
+/** Returns an empty array instead of throwing, because the bytes come from the peer. */
 function readable(raw: Uint8Array): X509Certificate[] {
   return orElse(() => [new X509Certificate(raw)], []);
 }
 
-/** True if `certificate` was issued and signed by `issuer`. */
 export function hasSigned(issuer: X509Certificate, certificate: X509Certificate): boolean {
   try {
     return certificate.checkIssued(issuer) && certificate.verify(issuer.publicKey);

@@ -1,9 +1,9 @@
 /**
  * Inspects the owners and access rights of the entries of a directory.
  *
- * Mode bits alone do not determine what this process can do, because of supplementary groups, ACLs
- * and capabilities. Access is therefore tested by attempting it. Root can access everything, so a
- * root process reports the rights of the directory's owner instead, derived from the mode bits.
+ * Access is tested by attempting it, because mode bits ignore supplementary groups, ACLs and
+ * capabilities. A root process instead derives the rights of the directory's owner from the mode
+ * bits.
  *
  * @module
  */
@@ -45,7 +45,6 @@ export async function readOwners(
   return { path: walk.path, owner, user, isRoot, closedAbove: [], names, entries: walk.entries };
 }
 
-/** Returns the ancestors of `path`, starting at the first one that this process cannot enter. */
 async function findClosed(path: string): Promise<string[]> {
   if (dirname(path) === path || !await isDenied(lstat(path))) return [];
   return [...await findClosed(dirname(path)), dirname(path)];
@@ -55,10 +54,8 @@ function isDenied(call: Promise<unknown>): Promise<boolean> {
   return call.then(() => false, (error) => systemErrorCode(error) === "EACCES");
 }
 
-/** The user whose rights are checked, and whether this process runs as root. */
 type Asker = Pick<DirectoryOwners, "user" | "isRoot">;
 
-/** Collects the entries of one directory. */
 class Walk {
   readonly path: string;
   readonly entries: OwnedEntry[] = [];
@@ -69,10 +66,7 @@ class Walk {
     this.#asker = asker;
   }
 
-  /**
-   * Adds an entry and, for a subdirectory, its contents. Skips entries that have been deleted or
-   * are inaccessible.
-   */
+  /** Adds an entry recursively. Skips entries that have been deleted or are inaccessible. */
   async add(name: string, depth: number): Promise<void> {
     const path = join(this.path, name);
     const own = await lstat(path).catch(() => null);
@@ -116,7 +110,6 @@ type Rights = Pick<OwnedEntry, "mayRead" | "mayWrite">;
 
 const ALL_RIGHTS: Rights = { mayRead: true, mayWrite: true };
 
-/** Derives from the mode bits the rights of `user` to an entry that another user owns. */
 function rightsByMode({ gid, mode }: fs.Stats, user: FileOwner): Rights {
   const bits = gid === user.groupId ? mode >> 3 : mode;
   return { mayRead: (bits & READ) !== 0, mayWrite: (bits & WRITE) !== 0 };

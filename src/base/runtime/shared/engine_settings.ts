@@ -1,13 +1,12 @@
 /**
- * Tunes Bun's allocator and JIT compiler for long-running processes: nodes and benchmarks. It does
- * not apply to Node or Deno, which use a different engine.
+ * Tunes Bun's allocator and JIT compiler for nodes and benchmarks.
  *
  * Bun reads these settings from the environment before any JavaScript runs, so the process
  * re-executes itself with the variables set. cli.ts loads this module first, to avoid loading the
  * rest of the code twice.
  *
- * Pooling buffers would avoid the same page faults, but it requires knowing when the last view of a
- * buffer is dropped. That is known only for outgoing data (see `ByteBuilder.sendTo`).
+ * Pooling buffers would avoid the same page faults, but the end of a buffer's use is known only for
+ * outgoing data (see `ByteBuilder.sendTo`).
  *
  * @module
  */
@@ -16,19 +15,16 @@ import { setTimeout } from "node:timers";
 import { hasUnreadableWords } from "./exact_words.ts";
 import { heapSettings } from "./heap_settings.ts";
 
-/** Default values for engine environment variables. A value set by the user takes precedence. */
+/** A value set by the user takes precedence. */
 export const ENGINE_SETTINGS: Readonly<Record<string, string>> = Object.fromEntries([
-  // Return freed memory to the OS only after it has been unused for this many milliseconds. With
-  // the default of 100 ms, a busy node reacquires the memory after each garbage collection, at the
-  // cost of one page fault per 4 KiB.
+  // Keep freed memory for this many milliseconds. With the default of 100, a busy node reacquires
+  // it after each garbage collection, at the cost of one page fault per 4 KiB.
   ["MIMALLOC_PURGE_DELAY", "10000"],
-  // Do not return the gaps between live allocations, because they would be returned without the
-  // delay above.
+  // The gaps between live allocations would be returned to the OS without that delay.
   ["MIMALLOC_PURGE_HOLES", "0"],
-  // Optimize a function after a tenth of the default number of calls. An idle node calls a function
-  // only ten times per second, and would otherwise run slow code for minutes. (Fewer heartbeats
-  // would save more CPU, but would delay failure detection.) The threshold for the baseline JIT is
-  // twice the default, so that compilation does not slow down startup.
+  // Optimize a function after a tenth of the default number of calls. An idle node would otherwise
+  // run slow code for minutes. The threshold for the baseline JIT is twice the default, so that
+  // compilation does not slow down startup.
   ["BUN_JSC_thresholdForJITAfterWarmUp", "1000"],
   ["BUN_JSC_thresholdForOptimizeAfterWarmUp", "100"],
   ["BUN_JSC_thresholdForOptimizeSoon", "100"],
@@ -41,9 +37,8 @@ export const ENGINE_SETTINGS: Readonly<Record<string, string>> = Object.fromEntr
 ]);
 
 /**
- * How long after startup the binary keeps its JIT thresholds raised, in milliseconds. Most CLI
- * commands exit sooner, so compiling their code would be wasted work. See `--compile-jit-policy` in
- * scripts/release/compile_binary.ts.
+ * How long the binary keeps its JIT thresholds raised. Most CLI commands exit sooner. See
+ * `--compile-jit-policy` in scripts/release/compile_binary.ts.
  */
 const RELUCTANCE_MS = 1_000;
 
@@ -59,7 +54,6 @@ interface Executing {
   ): void;
 }
 
-/** Types for the JIT API of the `Bun` global. */
 interface Compiling {
   readonly unsafe: {
     /** Multiplies by `scale` the number of calls after which a function is compiled. */
@@ -67,30 +61,22 @@ interface Compiling {
   };
 }
 
-/** True if this process is the compiled binary. */
 export function isCompiled(): boolean {
   return BINARY_ROOTS.some((root) => process.argv[1]?.startsWith(root) === true);
 }
 
-/** True if the command line contains the given argument. */
 function hasWord(word: string): boolean {
   // Arguments after `--` belong to a child command.
   const end = process.argv.indexOf("--");
   return (end < 0 ? process.argv : process.argv.slice(0, end)).includes(word);
 }
 
-/**
- * True if this process may be a node or a benchmark. All arguments are searched, because flags can
- * precede the subcommand.
- */
+/** All arguments are searched, because flags can precede the subcommand. */
 function mayLast(): boolean {
   return hasWord("start") || hasWord("bench");
 }
 
-/**
- * Removes the settings from the environment, so that child processes do not inherit them. A child
- * may be another Bun version, which exits on an unknown setting.
- */
+/** Child processes must not inherit the settings: another Bun version exits on an unknown one. */
 function forget(settings: Readonly<Record<string, string>>): void {
   for (const [name, value] of Object.entries(settings)) {
     if (process.env[name] === value) delete process.env[name];
@@ -98,11 +84,8 @@ function forget(settings: Readonly<Record<string, string>>): void {
 }
 
 /**
- * Re-executes the compiled binary on Linux with the engine settings, if it may be a long-running
- * process. A false positive, such as a key named `start`, costs a client only a few milliseconds.
- *
- * Returns only if the process was not re-executed, for example because the settings are already
- * present or execve failed.
+ * Re-executes the compiled binary on Linux with the engine settings. A false positive, such as a
+ * key named `start`, costs a client only a few milliseconds.
  */
 export function applyEngineSettings(): void {
   if (!mayLast() || !isCompiled() || process.platform !== "linux") return;
@@ -114,8 +97,7 @@ export function applyEngineSettings(): void {
   if (Object.keys(settings).every((name) => process.env[name] !== undefined)) {
     return forget(settings);
   }
-  // Invalid UTF-8 in the arguments or the environment would be silently corrupted by the
-  // re-execution.
+  // The re-execution would silently corrupt invalid UTF-8.
   if (hasUnreadableWords()) return;
   // Suppress Bun's warning that execve is experimental.
   const unheard = (): void => {};
@@ -125,16 +107,14 @@ export function applyEngineSettings(): void {
     const environment = { ...settings, ...process.env };
     (process as unknown as Executing).execve(process.execPath, command, environment);
   } catch {
-    // The binary may have been moved. Continue without the settings, which are only an
-    // optimization.
+    // The binary may have been moved. The settings are only an optimization.
     process.off("warning", unheard);
   }
 }
 
 /**
- * Restores the normal JIT thresholds in the compiled binary after `RELUCTANCE_MS`. A node or a
- * benchmark restores them immediately, because a function that first runs with raised thresholds
- * would keep them.
+ * A node or a benchmark restores the thresholds immediately, because a function that first runs
+ * with raised thresholds would keep them.
  */
 export function endReluctanceToCompile(): void {
   if (!isCompiled()) return;

@@ -12,10 +12,7 @@ import { escapeBytes, LOST_BYTES, REPLACEMENT } from "../escaped_text.ts";
 
 type Environment = Readonly<Record<string, string | undefined>>;
 
-/**
- * Reads a file of NUL-terminated strings, such as /proc/self/cmdline. Returns null if the file
- * cannot be read.
- */
+/** Reads a file of NUL-terminated strings. Returns null if the file cannot be read. */
 function readWords(path: string): string[] | null {
   const bytes = orElse(() => plainBytes(readFileSync(path)), null);
   if (bytes === null) return null;
@@ -29,17 +26,11 @@ function readWords(path: string): string[] | null {
   return words;
 }
 
-/**
- * Replaces each U+FFFD with `LOST_BYTES`, for a string whose original bytes cannot be recovered.
- */
+/** Marks a string whose original bytes cannot be recovered. */
 function lost(word: string): string {
   return word.replaceAll(REPLACEMENT, LOST_BYTES);
 }
 
-/**
- * True if an argument or a `RAFT_*` variable contains U+FFFD, so the runtime may have replaced
- * invalid UTF-8.
- */
 export function hasUnreadableWords(): boolean {
   return process.argv.some((word) => word.includes(REPLACEMENT)) ||
     unreadableVariables().length > 0;
@@ -51,9 +42,6 @@ function unreadableVariables(): string[] {
   );
 }
 
-/**
- * Returns the command-line arguments, with invalid UTF-8 escaped losslessly (see escaped_text.ts).
- */
 export function exactArguments(): readonly string[] {
   const words = process.argv.slice(2);
   if (!words.some((word) => word.includes(REPLACEMENT))) return words;
@@ -63,7 +51,6 @@ export function exactArguments(): readonly string[] {
   );
 }
 
-/** Returns the environment, with invalid UTF-8 in `RAFT_*` variables escaped losslessly. */
 export function exactEnvironment(): Environment {
   const names = unreadableVariables();
   if (names.length === 0) return process.env;

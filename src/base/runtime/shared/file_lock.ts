@@ -61,42 +61,30 @@ import { createFileSync } from "./owned_folder.ts";
 import { SystemRandom } from "../system_clock.ts";
 import { fileError, systemErrorCode } from "./system_error.ts";
 
-/**
- * The maximum number of attempts after losing a race for the next generation. Usually the second
- * attempt finds the winner running, and fails.
- */
+/** Attempts after losing a race. Usually the second attempt finds the winner running, and fails. */
 const ATTEMPTS_MAX = 16;
 
 const FILE_MODE = 0o600;
 
-/** Makes `rmSync` ignore a missing file. */
 const FORCE = { force: true };
 
 /**
- * Access to flock(2), on runtimes that can call it. All methods are synchronous, and throw system
- * errors unchanged.
- *
- * The kernel releases such a lock when its holder dies for any reason. The lock is also visible
- * from every container on the host, whereas a pid is meaningful only inside its own container.
+ * Access to flock(2). The kernel releases such a lock when its holder dies, and the lock is visible
+ * from every container on the host. The methods throw system errors unchanged.
  */
 export interface KernelLock {
   /**
-   * Opens the file at `path` and locks it exclusively. The file must be new, so that no other
-   * process can have locked it.
-   *
-   * @returns A function that closes the file and so releases the lock, or null if the file system
-   *   does not support locks.
+   * Locks a file, which must be new so that no other process can have locked it. Returns a function
+   * that releases the lock, or null if the file system does not support locks.
    */
   hold(path: string): (() => void) | null;
-  /** True if the file at `path` is locked. Null if that cannot be determined. */
+  /** Returns null if the result is unknown. */
   isHeld(path: string): boolean | null;
 }
 
 /**
- * Builds a `KernelLock` from a non-blocking flock call on a file descriptor.
- *
- * @param lock Returns true if it acquired the lock, false if the file is already locked, and null
- *   if the result is unknown.
+ * `lock` is a non-blocking flock call. It returns true if it acquired the lock, false if the file
+ * is already locked, and null if the result is unknown.
  */
 export function lockByDescriptor(
   lock: (descriptor: number, kind: "exclusive" | "shared") => boolean | null,
@@ -112,7 +100,7 @@ export function lockByDescriptor(
     isHeld(path) {
       const descriptor = fs.openSync(path, fs.constants.O_RDONLY);
       try {
-        // Probe with a shared lock, so that two concurrent probes do not mistake each other for the
+        // Use a shared lock, so that two concurrent probes do not mistake each other for the
         // holder.
         const isFree = lock(descriptor, "shared");
         return isFree === null ? null : !isFree;
@@ -123,14 +111,11 @@ export function lockByDescriptor(
   };
 }
 
-/**
- * The identity of a process that tries to acquire the lock, and the system operations that it uses.
- */
+/** A process that tries to acquire the lock, and the system calls that it uses. */
 export interface LockStarter {
   readonly kernelLock: KernelLock | null;
   readonly own: ProcessIdentity;
   readonly files: LockFiles;
-  /** True if the given process is still running. */
   isAlive(other: ProcessIdentity): boolean;
   /** Listens on a Unix socket as proof that this process is alive. See lock_record.ts. */
   holdSocket(path: string): (() => void) | null;
@@ -138,7 +123,6 @@ export interface LockStarter {
   readonly goneSocket: string | null;
 }
 
-/** The file system calls that the lock uses. */
 export type LockFiles =
   & Pick<
     typeof fs,
@@ -147,12 +131,12 @@ export type LockFiles =
   >
   & { readonly createFileSync: typeof createFileSync };
 
-/** An acquired lock. `release` is idempotent. */
+/** `release` is idempotent. */
 export interface HeldFileLock {
   release(): void;
 }
 
-/** Acquires the lock at `path` for this process. Rejects with a `LockedError` or a `FileError`. */
+/** Rejects with a `LockedError` or a `FileError`. */
 export async function acquireFileLock(
   path: string,
   kernelLock: KernelLock | null,
@@ -161,9 +145,6 @@ export async function acquireFileLock(
   return { release: async () => held.release() };
 }
 
-/**
- * Acquires the lock synchronously on behalf of `starter`. Throws a `LockedError` or a `FileError`.
- */
 export function takeFileLock(path: string, starter: LockStarter): HeldFileLock {
   try {
     return new LockAttempt(path, starter).acquire();
@@ -174,8 +155,8 @@ export function takeFileLock(path: string, starter: LockStarter): HeldFileLock {
 }
 
 /**
- * Builds the `LockStarter` for this process. Probes the socket of the newest generation in advance,
- * because the probe is asynchronous and acquiring the lock is not.
+ * Probes the socket of the newest generation in advance, because the probe is asynchronous and
+ * acquiring the lock is not.
  */
 async function thisProcess(path: string, kernelLock: KernelLock | null): Promise<LockStarter> {
   const own = ownIdentity();
@@ -188,10 +169,7 @@ async function thisProcess(path: string, kernelLock: KernelLock | null): Promise
   return { ...starter, goneSocket: socket };
 }
 
-/**
- * Returns the holder of the lock at `path`, or null if it is free. Does not acquire the lock.
- * Rejects with a `FileError`.
- */
+/** Returns null if the lock is free. Rejects with a `FileError`. */
 export async function findLockHolder(
   path: string,
   kernelLock: KernelLock | null,
@@ -204,7 +182,6 @@ export async function findLockHolder(
   }
 }
 
-/** One attempt of a process to acquire or inspect the lock. */
 class LockAttempt {
   readonly #path: string;
   readonly #directory: string;
@@ -228,14 +205,13 @@ class LockAttempt {
       try {
         this.#cleanUp(newest + 1);
       } catch {
-        // Leftover files are harmless, and the next holder will retry the cleanup.
+        // Leftover files are harmless.
       }
       return lock;
     }
     throw new LockedError(this.#path, null);
   }
 
-  /** Returns the holder of the newest generation, or null if the lock is free. */
   holder(): LockHolder | null {
     const newest = this.#newestGeneration();
     if (newest === 0) return null;
@@ -248,7 +224,6 @@ class LockAttempt {
     }
   }
 
-  /** Returns the socket name recorded in the newest generation, or null. */
   newestSocket(): string | null {
     try {
       return this.#read(this.#newestGeneration())?.socket ?? null;
@@ -262,7 +237,6 @@ class LockAttempt {
     return parseLockRecord(this.#starter.files.readFileSync(this.#pathOf(generation), "utf8"));
   }
 
-  /** Returns the highest generation number, or 0 if no generation exists. */
   #newestGeneration(): number {
     return Math.max(0, ...this.#names().map((name) => this.#generationOf(name) ?? 0));
   }
@@ -294,8 +268,7 @@ class LockAttempt {
         throw new LockedError(this.#path, record?.pid ?? null, { isOwn: this.#isOwn(path) });
       }
     } catch (error) {
-      // Ignore ENOENT: a newer holder has deleted this generation since the listing. `#claim`
-      // detects that case.
+      // After ENOENT, a newer holder has deleted this generation. `#claim` detects that case.
       if (error instanceof LockedError) throw error;
       if (systemErrorCode(error) !== "ENOENT") throw fileError({ verb: "read", path, error });
     }
@@ -309,20 +282,14 @@ class LockAttempt {
     return record !== null && (this.#starter.isAlive(record) || this.#holdsSocket(record));
   }
 
-  /**
-   * True if the holder is in another pid namespace, so its pid cannot be checked, and its socket
-   * was not found closed.
-   */
+  /** True if the holder is in another pid namespace and its socket was not found closed. */
   #holdsSocket({ socket, bootId, pidNamespace }: LockRecord): boolean {
     const { own, goneSocket } = this.#starter;
     if (socket === null || bootId !== own.bootId || pidNamespace === own.pidNamespace) return false;
     return socket !== goneSocket;
   }
 
-  /**
-   * Tries to create `generation`. Returns null if another process created the same or a higher
-   * generation.
-   */
+  /** Returns null if another process created the same or a higher generation. */
   #claim(generation: number): HeldFileLock | null {
     const path = this.#pathOf(generation);
     const { temporary, drop } = this.#writeTemporary();
@@ -342,10 +309,7 @@ class LockAttempt {
     return null;
   }
 
-  /**
-   * Writes a complete lock record to a temporary file, and acquires the flock or the socket for it.
-   * `drop` releases the flock or the socket.
-   */
+  /** Writes the lock record to a temporary file. `drop` releases its flock or socket. */
   #writeTemporary(): { temporary: string; drop: (() => void) | null } {
     const temporary = this.#temporaryPath();
     const descriptor = this.#starter.files.createFileSync(temporary, FILE_MODE);
@@ -401,10 +365,7 @@ class LockAttempt {
     return { release };
   }
 
-  /**
-   * True if this process holds the generation at `path`. If flock is in use, a mere copy of this
-   * process's lock file gives false.
-   */
+  /** If flock is in use, a mere copy of this process's lock file gives false. */
   #isOwn(path: string): boolean {
     const record = parseLockRecord(this.#starter.files.readFileSync(path, "utf8"));
     const { own: { pid, startTime }, kernelLock } = this.#starter;
@@ -431,13 +392,12 @@ class LockAttempt {
     // The file may be missing or unreadable. An empty string parses as null.
     const text = orElse(() => this.#starter.files.readFileSync(path, "utf8"), "");
     const record = parseLockRecord(text);
-    // Keep files from another pid namespace, because their creator cannot be checked and may still
-    // be running.
+    // The creator of a file from another pid namespace cannot be checked, and may still be running.
     if (record === null || record.pidNamespace !== this.#starter.own.pidNamespace) return false;
     return !this.#starter.isAlive(record);
   }
 
-  /** Creates the hard link `to`. Returns false if that name already exists. */
+  /** Returns false if `to` already exists. */
   #link(from: string, to: string): boolean {
     try {
       this.#starter.files.linkSync(from, to);

@@ -1,9 +1,6 @@
 /**
- * The command history of the interactive shell, stored in a file that only its owner can read.
- *
- * Each line is appended as soon as it is entered, so concurrent shells lose no lines. File errors
- * are ignored, because a warning would only distract the user. The history then lasts only for the
- * current session.
+ * The command history of the interactive shell. Each line is appended immediately, so concurrent
+ * shells lose no lines. File errors are ignored, because a warning would only distract the user.
  *
  * @module
  */
@@ -12,13 +9,10 @@ import process from "node:process";
 
 export const HISTORY_LINES_MAX = 1000;
 
-/**
- * The file is trimmed to `HISTORY_LINES_MAX` lines only after it exceeds this length. Until then it
- * is append-only.
- */
+/** The file is append-only until it exceeds this length, and is then trimmed. */
 const FILE_LINES_MAX = 2 * HISTORY_LINES_MAX;
 
-/** Longer lines, such as pasted values, are not saved to the file. */
+/** Longer lines are not saved. */
 const LINE_CHARACTERS_MAX = 4096;
 
 /** Owner-only access, because the history contains the values that the user wrote. */
@@ -29,21 +23,19 @@ export class HistoryFile {
   /** The lines from earlier sessions, newest first. */
   readonly lines: readonly string[];
 
-  /** Loads the history file, and restricts its permissions if other users can access it. */
+  /** Also restricts the file's permissions if other users can access it. */
   constructor(path: string) {
     this.#path = path;
     this.lines = this.#read();
   }
 
-  /**
-   * Saves a line. A line that starts with a space is not saved, so that users can enter secrets.
-   */
+  /** A line that starts with a space is not saved, so that users can enter secrets. */
   add(line: string): void {
     if (/^\s|^$/.test(line) || line.length > LINE_CHARACTERS_MAX) return;
     try {
       fs.appendFileSync(this.#path, `${line}\n`, { mode: MODE });
     } catch {
-      // The line then stays only in the history of the current session.
+      // The line stays only in memory.
     }
   }
 

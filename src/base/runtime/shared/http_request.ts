@@ -1,6 +1,5 @@
 /**
- * A minimal HTTP client based on node:http and node:https. It does not use `fetch`, because each
- * runtime has a different way to pass certificates to `fetch`.
+ * A minimal HTTP client. It avoids `fetch`, to which each runtime passes certificates differently.
  *
  * @module
  */
@@ -11,12 +10,7 @@ import type { HttpReply, HttpRequestOptions } from "../process.ts";
 import { NetworkError } from "../runtime.ts";
 import { networkError } from "./system_error.ts";
 
-/**
- * Sends a request and returns the complete response.
- *
- * @throws {NetworkError} If no complete response arrives in time. The code is `EMSGSIZE` if the
- *   body exceeds `bytesMax`.
- */
+/** Rejects with a `NetworkError`. The code is `EMSGSIZE` if the body exceeds `bytesMax`. */
 export function requestHttp(options: HttpRequestOptions): Promise<HttpReply> {
   const { host, port, path, body, headers = {}, tls, timeoutMs, bytesMax } = options;
   const { ca, certificate: cert, key } = tls ?? {};

@@ -14,7 +14,6 @@ import { isWorkingDirectoryGone } from "./working_directory.ts";
 
 let isInputOpen = false;
 
-/** Returns `process.stdin`, applying the workaround on first use if necessary. */
 export function inputStream(): typeof process.stdin {
   const isStuck = !isInputOpen && isatty(0) && isWorkingDirectoryGone();
   isInputOpen = true;

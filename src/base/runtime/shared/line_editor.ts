@@ -1,6 +1,5 @@
 /**
- * Line input for the interactive shell: a terminal line editor based on node:readline, and an
- * in-process pipe.
+ * Line input for the interactive shell, based on node:readline.
  *
  * @module
  */
@@ -14,10 +13,9 @@ import type { LineEditor, LineEditorOptions, LinePipe } from "../process.ts";
 import { HISTORY_LINES_MAX, HistoryFile } from "./history_file.ts";
 import { inputStream } from "./input_stream.ts";
 
-/** The name of the history file in the user's home directory. */
 const HISTORY_NAME = ".raft_history";
 
-/** Opens a line editor on standard input and standard output, which must be a terminal. */
+/** Standard input and standard output must be a terminal. */
 export function openSystemLineEditor(options: LineEditorOptions): LineEditor {
   let isClosed = false;
   const history = new HistoryFile(join(homedir(), HISTORY_NAME));
@@ -40,8 +38,7 @@ export function openSystemLineEditor(options: LineEditorOptions): LineEditor {
     history.add(line);
     options.onLine(line);
   });
-  // Keep lines that start with a space out of the history. readline lets this listener modify the
-  // array.
+  // Keep lines that start with a space out of the history. The listener may modify the array.
   editor.on("history", (lines: string[]) => {
     if (lines[0]?.startsWith(" ") === true) lines.shift();
   });

@@ -1,16 +1,12 @@
 /**
- * The content of a lock file, and checks for whether its holder is still running.
+ * The content of a lock file (one line of JSON), and checks for whether its holder is running.
  *
- * The file is one line of JSON. A pid alone does not identify the holder, because pids are reused.
- * On Linux, the record therefore adds three values from /proc: the host's boot id, the pid
- * namespace (in effect, the container), and the process start time in clock ticks since boot.
- * Together they identify a process uniquely. On other platforms, only the pid and the holder's own
- * start time are available.
+ * Pids are reused, so on Linux the record also holds the boot id, the pid namespace and the process
+ * start time. Together they identify a process uniquely.
  *
- * If flock is unavailable, the holder also listens on a Unix socket next to the lock file. This
- * proves that it is alive even to other containers, which share only the directory. The kernel
- * accepts connections for a paused process, and refuses them after the process has exited for any
- * reason. If the file system does not support sockets, this check is skipped.
+ * If flock is unavailable, the holder also listens on a Unix socket next to the lock file, if the
+ * file system supports that. The socket proves liveness even to other containers: the kernel
+ * accepts connections for a paused process, and refuses them after it has exited.
  *
  * @module
  */
@@ -21,16 +17,11 @@ import process from "node:process";
 import { orElse } from "../../or_else.ts";
 import { systemErrorCode } from "./system_error.ts";
 
-/** The content of a lock file. */
 export interface LockRecord extends ProcessIdentity {
-  /**
-   * True if the holder also has an flock on this file, so the kernel can report whether it is
-   * alive.
-   */
+  /** True if the holder also has an flock on this file. */
   readonly kernelLock: boolean;
-  /** The name of the Unix socket on which the holder listens instead of using flock, or null. */
+  /** The name of the Unix socket on which the holder listens instead of using flock. */
   readonly socket: string | null;
-  /** True if the holder has released the lock. */
   readonly released: boolean;
 }
 
@@ -40,7 +31,6 @@ export function formatLockRecord(record: LockRecord): string {
   return JSON.stringify(fields) + "\n";
 }
 
-/** Parses a lock record. Returns null if `text` is malformed. */
 export function parseLockRecord(text: string): LockRecord | null {
   const value: unknown = orElse(() => JSON.parse(text), null);
   if (typeof value !== "object" || value === null) return null;
@@ -50,7 +40,7 @@ export function parseLockRecord(text: string): LockRecord | null {
   if (typeof pid !== "number" || !Number.isInteger(pid) || pid <= 0) return null;
   if (typeof startTime !== "string") return null;
   if (!isStringOrNull(bootId) || !isStringOrNull(pidNamespace)) return null;
-  // Records written by version 0.1.0 have no `socket` field, so it defaults to null above.
+  // Version 0.1.0 wrote no `socket` field, so it defaults to null above.
   if (!isStringOrNull(socket) || socket?.includes("/") === true) return null;
   if (typeof kernelLock !== "boolean" || typeof released !== "boolean") return null;
   return { pid, startTime, bootId, pidNamespace, kernelLock, socket, released };
@@ -60,16 +50,11 @@ function isStringOrNull(value: unknown): value is string | null {
   return value === null || typeof value === "string";
 }
 
-/** Identifies a process, even if its pid is reused later. */
 export interface ProcessIdentity {
   readonly pid: number;
-  /**
-   * The start time of the process: field 22 of /proc/PID/stat, or a timestamp if there is no /proc.
-   */
+  /** Field 22 of /proc/PID/stat, or a timestamp if there is no /proc. */
   readonly startTime: string;
-  /** The host's boot id, or null if it is unknown. */
   readonly bootId: string | null;
-  /** The pid namespace to which `pid` belongs, or null if it is unknown. */
   readonly pidNamespace: string | null;
 }
 
@@ -85,11 +70,8 @@ export function ownIdentity(): ProcessIdentity {
 }
 
 /**
- * True if the process `other` is still running, as far as the process `own` can determine.
- *
- * A process from an earlier boot has exited. A process in another pid namespace cannot be
- * inspected, and counts as exited, because a replaced container is far more common than a
- * concurrent one. Callers check flock first if it is available, because it is more reliable.
+ * A process in another pid namespace cannot be inspected. It counts as exited, because a replaced
+ * container is far more common than a concurrent one. Callers check flock first.
  */
 export function isAlive(other: ProcessIdentity, own: ProcessIdentity): boolean {
   if (differ(other.bootId, own.bootId)) return false;
@@ -98,17 +80,15 @@ export function isAlive(other: ProcessIdentity, own: ProcessIdentity): boolean {
   if (readStat(own.pid) === null) return answersSignals(other.pid);
   const stat = readStat(other.pid);
   if (stat === null) return false;
-  // A zombie has exited, although its parent has not reaped it yet.
+  // A zombie has exited.
   if (stat.state === "Z" || stat.state === "X") return false;
   return stat.startTime === other.startTime;
 }
 
-/** True if both values are known and different. */
 function differ(left: string | null, right: string | null): boolean {
   return left !== null && right !== null && left !== right;
 }
 
-/** Reads the state and start time of a process from /proc. Returns null if they are unavailable. */
 function readStat(pid: number): { state: string; startTime: string } | null {
   const text = orElse(() => fs.readFileSync(`/proc/${pid}/stat`, "utf8"), null);
   if (text === null) return null;
@@ -118,7 +98,7 @@ function readStat(pid: number): { state: string; startTime: string } | null {
   return state === undefined || startTime === undefined ? null : { state, startTime };
 }
 
-/** True if a process with this pid exists. This is the fallback for systems without /proc. */
+/** The fallback for systems without /proc. */
 function answersSignals(pid: number): boolean {
   try {
     process.kill(pid, 0);
@@ -135,10 +115,7 @@ const PATH_BYTES_MAX = 100;
 /** The connection errors that prove that no process is listening on the socket. */
 const GONE: readonly string[] = ["ECONNREFUSED", "ENOENT", "ENOTSOCK"];
 
-/**
- * Listens on a new Unix socket at `path`. Returns a function that closes and removes it, or null if
- * the socket cannot be created.
- */
+/** Returns a function that closes and removes the socket, or null if it cannot be created. */
 export function holdSocket(path: string): (() => void) | null {
   const place = reach(path);
   if (place === null) return null;
@@ -162,10 +139,7 @@ export function holdSocket(path: string): (() => void) | null {
   };
 }
 
-/**
- * Resolves to true if a process is listening on the socket at `path`, or if that cannot be
- * determined.
- */
+/** Also resolves to true if the result cannot be determined. */
 export function isSocketHeld(path: string): Promise<boolean> {
   const place = reach(path);
   if (place === null) return Promise.resolve(true);
@@ -179,8 +153,8 @@ export function isSocketHeld(path: string): Promise<boolean> {
 }
 
 /**
- * Returns an equivalent path that is short enough for a Unix socket, through /proc/self/fd if
- * necessary. Returns null if there is none. Call `leave` after using the path.
+ * Returns an equivalent path that is short enough for a Unix socket, or null if there is none. Call
+ * `release` after using the path.
  */
 function reach(path: string): { readonly path: string; readonly leave: () => void } | null {
   if (new TextEncoder().encode(path).length <= PATH_BYTES_MAX) return { path, leave: () => {} };

@@ -9,7 +9,6 @@ import { dirname, resolve } from "node:path";
 import { crc32 } from "../checksum.ts";
 import type { ModuleSum, UserModuleOptions } from "../process.ts";
 
-/** Types for the bundler API of the `Bun` global. */
 interface BunBundler {
   readonly version: string;
   build(options: object): Promise<{ readonly outputs: readonly { text(): Promise<string> }[] }>;
@@ -21,13 +20,11 @@ const LOCAL_NAMES = ["__dirname", "__filename", "process.env.NODE_ENV", "process
 /** Matches the license comments that the bundler preserves. */
 const KEPT_COMMENTS = /\/\*![^]*?\*\/|\/\/!.*\n/g;
 
-/** Matches imports with a relative path, and captures the path. */
 const RELATIVE_IMPORTS = /\b(?:from|import|require)\s*\(?\s*["'](\.\.?\/[^"'\n]+)["']/g;
 
 /**
- * Returns the checksum of a module. On Bun, including the binary, it covers the bundled code
- * without comments, types or whitespace, and may differ between Bun versions. On other runtimes, or
- * if bundling fails, it covers the source text.
+ * On Bun, the checksum covers the bundled code without comments, types or whitespace, and may
+ * differ between Bun versions. Otherwise, or if bundling fails, it covers the source text.
  */
 export async function sumModule({ path, libraryName }: UserModuleOptions): Promise<ModuleSum> {
   const { Bun } = globalThis as unknown as { Bun?: BunBundler };
@@ -51,8 +48,7 @@ async function bundleOf(
   });
   const texts = await Promise.all(outputs.map((output) => output.text()));
   const bundle = texts.join("").replace(KEPT_COMMENTS, "");
-  // The bundler names an anonymous default export after its file. Remove that dependence on the
-  // file name.
+  // The bundler names an anonymous default export after its file, which must not affect the sum.
   const named = /([\w$]+_default) as default\b[^{}]*};\s*$/.exec(texts[0]!)?.[1];
   return named === undefined ? bundle : bundle.replaceAll(named, "default");
 }
@@ -60,8 +56,7 @@ async function bundleOf(
 async function textsOf(file: string, seen: Set<string>): Promise<string> {
   if (seen.has(file)) return "";
   seen.add(file);
-  // The file may not exist, because the matched import can be in a comment or omit the file
-  // extension.
+  // The file may not exist, because the import can be in a comment or omit the file extension.
   const read = await readFile(file, "utf8").catch(() => "");
   let texts = read.replace(/^\ufeff/, "").replace(/\r\n?/g, "\n");
   for (const [, path] of read.matchAll(RELATIVE_IMPORTS)) {

@@ -1,11 +1,9 @@
 /**
- * Connects to a host by name, using Happy Eyeballs (RFC 8305). The resolved addresses are tried
- * concurrently with staggered starts, and each attempt may run until the overall timeout. An
- * address that drops packets therefore causes only a short delay, and a slow address is not
- * abandoned.
+ * Connects to a host by name, using Happy Eyeballs (RFC 8305). The addresses are tried with
+ * staggered starts, and each attempt may run until the overall timeout.
  *
- * DNS can fail while the hosts are healthy. In that case, the address of the last successful
- * connection is used. This is safe because the handshake verifies the identity of the remote node.
+ * If DNS fails, the address of the last successful connection is used. This is safe because the
+ * handshake verifies the identity of the remote node.
  *
  * @module
  */
@@ -15,16 +13,13 @@ import { type ByteStream, type ConnectOptions, NetworkError } from "../runtime.t
 import { networkError, systemErrorCode } from "./system_error.ts";
 import type { LookUp } from "./system_look_up.ts";
 
-/** Connects to one IP address. Rejects with a {@linkcode NetworkError}. */
 export type DialAddress = (options: ConnectOptions) => Promise<ByteStream>;
 
-/** The delay before the next address is tried concurrently with the earlier ones. */
 const NEXT_ADDRESS_MS = 250;
 
 /** How long to wait for DNS before falling back to the last successful address. */
 const LOOK_UP_PATIENCE_MS = 1_000;
 
-/** The maximum number of host names whose last successful address is cached. */
 const NAMES_MAX = 256;
 
 /** The error codes of a connection attempt that failed locally, without sending a packet. */
@@ -33,7 +28,7 @@ const NO_WAY_CODES = ["EADDRNOTAVAIL", "EAFNOSUPPORT", "ENETUNREACH"];
 export class NameDialer {
   readonly #lookUp: LookUp;
   readonly #dialAddress: DialAddress;
-  /** The last successful address of each host name, ordered from least to most recently used. */
+  /** The last successful address of each host name, least recently used first. */
   readonly #answered = new Map<string, string>();
 
   constructor(lookUp: LookUp, dialAddress: DialAddress) {
@@ -41,10 +36,6 @@ export class NameDialer {
     this.#dialAddress = dialAddress;
   }
 
-  /**
-   * Connects to `options.host`. Rejects with a {@linkcode NetworkError} if that fails or takes
-   * longer than `timeoutMs`.
-   */
   async dial(options: ConnectOptions): Promise<ByteStream> {
     const { host, port, timeoutMs, signal } = options;
     const what = `Cannot connect to "${joinAddress({ host, port })}"`;
@@ -88,14 +79,11 @@ export class NameDialer {
     try {
       return await this.#dialFirst(options, { addresses, ending });
     } catch (error) {
-      // Prefer the DNS error, which is more informative than a failure to reach the old address.
+      // The DNS error is more informative than a failure to reach the old address.
       throw failure ?? error;
     }
   }
 
-  /**
-   * Starts staggered connection attempts to `addresses`, and resolves to the first that succeeds.
-   */
   #dialFirst(
     options: ConnectOptions,
     { addresses, ending }: {
@@ -145,13 +133,9 @@ export class NameDialer {
   }
 }
 
-/** Thrown if the wait for a DNS lookup times out or is cancelled. */
 class NameError extends Error {}
 
-/**
- * Waits for the lookup `looking`. Rejects with a `NameError` after `patienceMs`, or if `ending` is
- * aborted.
- */
+/** Rejects with a `NameError` after `waitMs`, or if `ending` is aborted. */
 function within<Result>(
   looking: Promise<Result>,
   { ending, patienceMs }: { readonly ending: AbortSignal; readonly patienceMs: number },

@@ -9,8 +9,8 @@ import type { Clock } from "../runtime.ts";
 import type { LookUp } from "./system_look_up.ts";
 
 /**
- * How long a lookup waits for the system resolver before it tries an older result or the fallback
- * resolver. name_dialer.ts waits twice as long before its own fallback.
+ * How long a lookup waits for the system resolver before it tries an older result or the fallback.
+ * name_dialer.ts waits twice as long before its own fallback.
  */
 export const SLOW_LOOKUP_MS = 500;
 
@@ -20,7 +20,7 @@ export const LATE_RESULT_MS = 60_000;
 export interface NameResolverOptions {
   readonly clock: Clock;
   readonly askSystem: LookUp;
-  /** A second resolver, used while the system resolver is slow. Its results may be cached. */
+  /** Used while the system resolver is slow. Its results may be cached. */
   readonly askFallback?: LookUp;
 }
 
@@ -31,10 +31,7 @@ interface LateResult {
 
 export class NameResolver {
   readonly #options: NameResolverOptions;
-  /**
-   * The lookups in progress. Concurrent callers share one lookup, so a name that hangs occupies
-   * only one thread.
-   */
+  /** Concurrent callers share one lookup, so a name that hangs occupies only one thread. */
   readonly #running = new Map<string, Promise<readonly string[]>>();
   /**
    * Results that arrived too late for their caller. If the first name server is down, every lookup
@@ -46,7 +43,6 @@ export class NameResolver {
     this.#options = options;
   }
 
-  /** Resolves with the addresses of `host`, or rejects with the system's error. */
   readonly lookUp: LookUp = (host) => {
     const { clock, askFallback } = this.#options;
     return new Promise((resolve, reject) => {

@@ -1,11 +1,10 @@
 /**
- * The stream for a connection that a TLS listener has just accepted. The first byte shows whether
- * the peer uses TLS, and the handshake then establishes its identity. The stream exists before
- * that, so connection limits and timeouts also apply to a stalled handshake.
+ * The stream for a connection that a TLS listener has just accepted. It exists before the
+ * handshake, so that connection limits and timeouts also apply to a stalled handshake.
  *
- * A rejected peer is sent the reason in the application protocol. A plaintext peer cannot read a
- * TLS alert, and an alert cannot carry a detailed reason. If the protocol can send a reason only as
- * a response, the `hearsRefused` option passes the peer's request to the handler.
+ * A rejected peer is sent the reason in the application protocol, because a TLS alert cannot carry
+ * a detailed reason and a plaintext peer cannot read one. If the protocol can send a reason only as
+ * a response, `hearsRefused` passes the peer's request to the handler.
  *
  * @module
  */
@@ -22,7 +21,6 @@ import {
 import type { TlsFailure } from "./tls_reasons.ts";
 import { LINGER_MS } from "./socket_stream.ts";
 
-/** The failure with which a TLS listener rejects a plaintext connection. */
 export const SPEAKS_NO_TLS: TlsFailure = {
   code: "ETLSPLAIN",
   reason: TLS_ONLY,
@@ -34,7 +32,7 @@ export class OpeningStream implements ByteStream {
   readonly #options: ListenOptions;
   readonly #destroy: () => void;
   #handler: ByteStreamHandler | null = null;
-  /** The underlying stream, or null until the connection has been accepted or rejected. */
+  /** Null until the connection has been accepted or rejected. */
   #stream: ByteStream | null = null;
   /** The chunks written before the underlying stream existed. */
   #early: Uint8Array[] = [];
@@ -45,10 +43,7 @@ export class OpeningStream implements ByteStream {
   refusal: string | null = null;
   refusalCode: ReasonCode | undefined;
 
-  /**
-   * `destroy` must close the raw socket. The socket's owner must call {@linkcode lost} after it has
-   * closed.
-   */
+  /** `destroy` must close the raw socket, and its owner must then call {@linkcode lost}. */
   constructor(remoteAddress: string, options: ListenOptions, destroy: () => void) {
     this.remoteAddress = remoteAddress;
     this.#options = options;
@@ -64,12 +59,10 @@ export class OpeningStream implements ByteStream {
     return this.#stream?.writeBufferedBytes ?? early;
   }
 
-  /** Sets the handler. Delivery starts after the handshake. */
   start(handler: ByteStreamHandler): void {
     this.#handler = handler;
   }
 
-  /** Sends bytes, or buffers them until the handshake has finished. */
   write(bytes: Uint8Array): boolean {
     if (this.#stream !== null) return this.#stream.write(bytes);
     if (this.#isClosing || bytes.length === 0) return true;
@@ -82,7 +75,6 @@ export class OpeningStream implements ByteStream {
     this.#stream?.pause();
   }
 
-  /** Resumes reading. If the handshake is still in progress, this takes effect after it. */
   resume(): void {
     this.#isPaused = false;
     this.#stream?.resume();
@@ -100,10 +92,7 @@ export class OpeningStream implements ByteStream {
     this.#destroy();
   }
 
-  /**
-   * Accepts the connection: flushes the buffered writes to `stream`, and delegates to it from now
-   * on.
-   */
+  /** Accepts the connection, and delegates to `stream` from now on. */
   become(stream: ByteStream): void {
     this.#settle(stream, this.#handler!);
     for (const bytes of this.#early) stream.write(bytes);
@@ -112,9 +101,8 @@ export class OpeningStream implements ByteStream {
   }
 
   /**
-   * Rejects the connection: sends the reason to the peer, closes `stream`, and reports the error to
-   * the handler. With `hearsRefused`, it only records the reason and leaves the response to the
-   * handler.
+   * Sends the reason to the peer, closes `stream`, and reports the error to the handler. With
+   * `hearsRefused`, it only records the reason.
    */
   refuse(stream: ByteStream, { code, reason, reasonCode }: TlsFailure): void {
     if (this.#options.hearsRefused === true) {
@@ -130,8 +118,7 @@ export class OpeningStream implements ByteStream {
   }
 
   /**
-   * Called after the raw socket has closed. Notifies the handler, unless an underlying stream
-   * exists and does so itself.
+   * Called after the raw socket has closed. An underlying stream would notify the handler itself.
    */
   lost(error: NetworkError | null): void {
     if (this.#stream === null) this.#end(error);

@@ -26,31 +26,25 @@ import { mayGiveAway, thisUser } from "./this_user.ts";
 const { O_CREAT, O_DIRECTORY, O_EXCL, O_NOFOLLOW, O_RDONLY, O_RDWR } = fs.constants;
 const NEW_FILE = O_RDWR | O_CREAT | O_EXCL;
 
-/**
- * The error codes if root cannot change the owner, for example on FAT or NFS, or for a user id that
- * is not mapped in the container.
- */
+/** The errors if root cannot change the owner, for example on FAT or NFS, or for an unmapped id. */
 const NO_OWNERS: readonly string[] = ["EPERM", "EACCES", "EINVAL", "ENOTSUP", "ENOSYS"];
 
 /** The write permission bits for group and others. */
 const SHARED = 0o022;
-/** The execute bits for group and others, which allow them to traverse a folder. */
+/** The execute bits for group and others. */
 const PASSABLE = 0o011;
 const MODE_BITS = 0o777;
 /** The permission bits for owner and group. */
 const PRIVATE_BITS = 0o770;
 
-/** Makes `stat` return bigints, because device and inode numbers can have 64 bits. */
+/** Device and inode numbers can have 64 bits. */
 const EXACT = { bigint: true } as const;
 
 const openFile = promisify(fs.open);
 
 /**
- * Creates a new file and returns its descriptor. If the process runs as root, the file is given to
- * the owner of its folder.
- *
- * @param options With `isForGroup`, a file in a root-owned folder of mode 0770 is made readable by
- *   the folder's group.
+ * Creates a new file and returns its descriptor. With `isForGroup`, a file in a root-owned folder
+ * of mode 0770 is made readable by the folder's group.
  */
 export async function createFile(
   path: string,
@@ -68,7 +62,6 @@ export async function createFile(
   }
 }
 
-/** The synchronous version of `createFile`. */
 export function createFileSync(path: string, mode: number): number {
   const folder = OwnedFolder.around(path);
   if (folder === null) return fs.openSync(path, NEW_FILE, mode);
@@ -80,11 +73,9 @@ export function createFileSync(path: string, mode: number): number {
 }
 
 /**
- * Creates a file that will replace the file `of`, and returns its descriptor.
- *
- * If only root can write to the folder, the new file gets the owner and mode of the old one. Root
- * chose those deliberately, for example so that a service can read its key. Otherwise the new file
- * is given to the owner of the folder.
+ * Creates a file that will replace the file `of`, and returns its descriptor. If only root can
+ * write to the folder, the new file gets the owner and mode of the old one. Root chose those
+ * deliberately, for example so that a service can read its key.
  */
 export async function createSuccessor(
   path: string,
@@ -103,10 +94,7 @@ export async function createSuccessor(
   }
 }
 
-/**
- * Creates a folder and its missing parents, like `mkdir -p`. If the process runs as root, each new
- * folder is given to the owner of its parent.
- */
+/** Creates a folder and its missing parents, like `mkdir -p`. */
 export async function createFolders(path: string, mode: number): Promise<void> {
   if (mayGiveAway()) {
     // The parents may stay owned by root. Make them traversable, so that a user who is later given
@@ -143,7 +131,6 @@ async function createFolder(path: string, mode: number): Promise<void> {
   }
 }
 
-/** The new owner of a file or folder, and optionally its new mode. */
 interface Heir {
   readonly uid: number;
   readonly gid: number;
@@ -156,7 +143,6 @@ export class OwnedFolder {
   readonly newPath: string;
   readonly #descriptor: number;
   readonly #status: fs.Stats;
-  /** The path of this folder, through /proc/self/fd if possible. */
   readonly #path: string;
 
   private constructor(descriptor: number, path: string) {
@@ -167,8 +153,8 @@ export class OwnedFolder {
   }
 
   /**
-   * Opens the parent folder of `path`. Returns null if the process is not root, or if the folder
-   * cannot be opened. In the second case, the caller's next operation reports the error.
+   * Opens the parent folder of `path`. Returns null if the process is not root, or on an error,
+   * which the caller's next operation then reports.
    */
   static around(path: string): OwnedFolder | null {
     if (!mayGiveAway()) return null;
@@ -178,30 +164,21 @@ export class OwnedFolder {
     );
   }
 
-  /**
-   * Returns the owner and mode of the file `name` if only root can write to this folder. Returns
-   * null otherwise, or if there is no such file.
-   */
+  /** Returns the owner and mode of the file `name`, if only root can write to this folder. */
   chosenByRoot(name: string): Required<Heir> | null {
     if (this.#status.uid !== ROOT_ID || (this.#status.mode & SHARED) !== 0) return null;
     const found = fs.lstatSync(`${this.#path}/${name}`, { throwIfNoEntry: false });
     return found?.isFile() === true ? { uid: found.uid, gid: found.gid, mode: found.mode } : null;
   }
 
-  /**
-   * Returns an ownership that lets the folder's group read the file. Returns undefined unless the
-   * folder is owned by root, has mode 0770 and has a group other than root.
-   */
+  /** Returns an ownership that lets the folder's group read the file, if the folder qualifies. */
   groupHeir(fileMode: number): Heir | undefined {
     const { uid, gid, mode } = this.#status;
     const isShared = uid === ROOT_ID && gid !== ROOT_ID && (mode & MODE_BITS) === PRIVATE_BITS;
     return isShared ? { uid, gid, mode: fileMode | fs.constants.S_IRGRP } : undefined;
   }
 
-  /**
-   * Changes the owner of the new file to `heir`, or by default to the folder's owner, and returns
-   * `descriptor`. On failure, closes and deletes the file.
-   */
+  /** The default owner is that of the folder. On failure, the file is closed and deleted. */
   giveFile(descriptor: number, heir?: Heir): number {
     try {
       this.#give(descriptor, heir ?? { uid: this.#status.uid, gid: this.#status.gid });
@@ -214,15 +191,15 @@ export class OwnedFolder {
   }
 
   /**
-   * Gives the newly created subfolder to the owner of this folder. No system call creates and opens
-   * a folder atomically, so it may have been swapped for another one.
+   * No system call creates and opens a folder atomically, so the new subfolder may have been
+   * swapped for another one.
    */
   giveFolder(): void {
     const { uid, gid } = this.#status;
     const descriptor = fs.openSync(this.newPath, O_RDONLY | O_DIRECTORY | O_NOFOLLOW);
     try {
-      // Giving away an empty folder is safe even if it was swapped in, because the owner could
-      // create an empty folder anyway.
+      // An empty folder is safe even if it was swapped in, because the owner could create one
+      // anyway.
       const isEmpty = fs.readdirSync(pathOfOpen(descriptor) ?? this.newPath).length === 0;
       if (isEmpty) this.#give(descriptor, { uid, gid });
     } finally {
@@ -249,10 +226,7 @@ export class OwnedFolder {
   }
 }
 
-/**
- * Returns the /proc/self/fd path of an open folder, which cannot be redirected by a link. Returns
- * null if it is unavailable.
- */
+/** Returns the /proc/self/fd path of an open folder, which a link cannot redirect. */
 function pathOfOpen(descriptor: number): string | null {
   const path = `/proc/self/fd/${descriptor}`;
   // Skip /proc if Deno runs with restricted permissions, because it would prompt the user.

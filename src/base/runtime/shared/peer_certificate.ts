@@ -8,22 +8,16 @@
 import { CHAIN_CERTIFICATES_MAX } from "../../limits.ts";
 import type { PeerCertificate } from "../runtime.ts";
 
-/**
- * The attributes of an X.509 name, keyed by abbreviation such as `CN`. A repeated attribute is an
- * array.
- */
+/** Keyed by abbreviation, such as `CN`. A repeated attribute is an array. */
 export type DistinguishedName = Readonly<Record<string, string | readonly string[] | undefined>>;
 
-/**
- * The certificate fields that are available both from node:tls on Node and Deno, and from Bun's
- * native sockets.
- */
+/** The certificate fields that both node:tls and Bun's native sockets provide. */
 export interface RawCertificate {
   readonly subject: DistinguishedName;
   readonly issuer: DistinguishedName;
   readonly "valid_from": string;
   readonly "valid_to": string;
-  /** The certificate in DER encoding. */
+  /** DER encoding. */
   readonly raw: Uint8Array;
   /** The next certificate in the chain, if the chain was requested. */
   readonly issuerCertificate?: Partial<RawCertificate>;
@@ -36,9 +30,7 @@ const EXTENDED_KEY_USAGE = "85,29,37";
 /** The DER tags of the supported types of subject alternative name. */
 const DNS_NAME = 0x82;
 const IP_ADDRESS = 0x87;
-/**
- * The valid lengths of an IP address. A certificate can contain other lengths, which are ignored.
- */
+/** IP addresses of other lengths are ignored. */
 const ADDRESS_BYTES: readonly number[] = [4, 16];
 
 /**
@@ -48,12 +40,9 @@ const ADDRESS_BYTES: readonly number[] = [4, 16];
 export const USES = { listener: "43,6,1,5,5,7,3,1", dialer: "43,6,1,5,5,7,3,2" } as const;
 const ANY_USE = "85,29,37,0";
 
-/** The role in a TLS connection: `listener` is the server, and `dialer` is the client. */
+/** `listener` is the TLS server, and `dialer` is the TLS client. */
 export type Side = keyof typeof USES;
 
-/**
- * Returns the identity in a certificate. Malformed extension values are skipped (see `valuesIn`).
- */
 export function readPeerCertificate(
   certificate: Pick<RawCertificate, "subject" | "valid_to" | "raw">,
 ): PeerCertificate {
@@ -89,23 +78,17 @@ function isShown(shown: Partial<RawCertificate> | null | undefined): shown is Ra
   return shown?.raw !== undefined;
 }
 
-/**
- * Returns the common name (CN). It is the last one if there are several, and "" if there is none.
- */
 export function commonNameOf(name: DistinguishedName): string {
   return listOf(name["CN"]).at(-1) ?? "";
 }
 
-/**
- * True if the extended key usage of a DER certificate allows its use on the given side of a
- * connection.
- */
+/** True if the extended key usage of a DER certificate allows the given side. */
 export function isFor(side: Side, certificate: Uint8Array): boolean {
   const uses = readExtension(certificate, EXTENDED_KEY_USAGE)?.map(({ content }) => content.join());
   return uses === undefined || uses.includes(USES[side]) || uses.includes(ANY_USE);
 }
 
-/** True if a DER certificate has extensions, which version 1 certificates lack. */
+/** Version 1 certificates have no extensions. */
 export function hasExtensions(certificate: Uint8Array): boolean {
   return partsOf(certificate).some(({ tag }) => tag === EXTENSIONS);
 }
@@ -129,7 +112,6 @@ interface Value {
   readonly content: Uint8Array;
 }
 
-/** The DER tag of the extensions field in a certificate. */
 const EXTENSIONS = 0xa3;
 
 /** Returns the fields of the signed part of a certificate (TBSCertificate). */
@@ -139,10 +121,7 @@ function partsOf(certificate: Uint8Array): readonly Value[] {
   return valuesIn(signed?.content);
 }
 
-/**
- * Returns the items of the list-valued extension with the OID `id`, or null if the certificate does
- * not have it.
- */
+/** Returns the items of the extension with the OID `id`, or null if it is absent. */
 function readExtension(certificate: Uint8Array, id: string): readonly Value[] | null {
   const part = partsOf(certificate).find(({ tag }) => tag === EXTENSIONS);
   const [extensions] = valuesIn(part?.content);
@@ -155,9 +134,8 @@ function readExtension(certificate: Uint8Array, id: string): readonly Value[] | 
 }
 
 /**
- * Parses the consecutive DER values in `bytes`. It must never throw on malformed input, because
- * that would crash the process. The TLS handshake has verified the certificate, but not the content
- * of each extension.
+ * Parses consecutive DER values. It must never throw, because the TLS handshake does not verify the
+ * content of each extension.
  */
 function valuesIn(bytes: Uint8Array | undefined): readonly Value[] {
   const values: Value[] = [];

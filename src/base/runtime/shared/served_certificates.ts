@@ -14,18 +14,13 @@ export interface LookOptions {
   readonly host: string;
   readonly port: number;
   readonly timeoutMs: number;
-  /**
-   * The client certificate to present, or null. A server logs connections that present no
-   * certificate.
-   */
+  /** The client certificate. A server logs connections that present none. */
   readonly own: TlsOptions | null;
 }
 
 /**
- * Returns the server's certificates in DER encoding, leaf first. It does not verify them, and sends
- * no application data.
- *
- * @throws {NetworkError} If the server is unreachable or does not use TLS.
+ * Returns DER certificates, leaf first. Rejects with a `NetworkError` if the server is unreachable
+ * or does not use TLS.
  */
 export function servedCertificates(options: LookOptions): Promise<Uint8Array[]> {
   const { host, port, timeoutMs, own } = options;

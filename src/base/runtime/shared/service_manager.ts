@@ -8,14 +8,12 @@
 import { execFile } from "node:child_process";
 import { loadBunFunction } from "./bun_system_calls.ts";
 
-/** The timeout for running the `systemd-notify` command. */
 const PROGRAM_TIMEOUT_MS = 2_000;
 
-/** Sends `state` to the socket at `socketPath`. Failures, such as a missing socket, are ignored. */
+/** Failures, such as a missing socket, are ignored. */
 export async function notifyServiceManager(socketPath: string, state: string): Promise<void> {
   if ("Bun" in globalThis && await sendDatagramOnBun(socketPath, state)) return;
-  // Node and Deno lack Unix datagram sockets. Run `systemd-notify`, which is installed with systemd
-  // and notifies on behalf of its parent process.
+  // `systemd-notify` is installed with systemd, and notifies on behalf of its parent process.
   await new Promise<void>((resolve) => {
     const words = state.split("\n");
     execFile("systemd-notify", words, { timeout: PROGRAM_TIMEOUT_MS }, () => resolve());
@@ -28,10 +26,7 @@ const SOCK_DGRAM = 2;
 /** The size of `sun_path` in `sockaddr_un` on Linux, excluding the terminating NUL. */
 const PATH_BYTES_MAX = 107;
 
-/**
- * Sends one datagram to a Unix socket, and resolves to true on success. A leading `@` in `path`
- * selects the Linux abstract namespace.
- */
+/** Resolves to true on success. A leading `@` selects the Linux abstract namespace. */
 async function sendDatagramOnBun(path: string, text: string): Promise<boolean> {
   const [socket, sendTo, close] = await Promise.all([
     loadBunFunction("socket", ["int", "int", "int"]),
@@ -48,10 +43,7 @@ async function sendDatagramOnBun(path: string, text: string): Promise<boolean> {
   return sentBytes === bytes.length;
 }
 
-/**
- * Encodes a Linux `sockaddr_un`: the address family in host byte order, followed by the path.
- * Returns null if the path is too long.
- */
+/** Encodes a Linux `sockaddr_un`. Returns null if the path is too long. */
 export function unixAddress(path: string): Uint8Array | null {
   const name = new TextEncoder().encode(path);
   if (name.length > PATH_BYTES_MAX) return null;

@@ -1,7 +1,6 @@
 /**
- * The `Network` implementation based on node:net and node:tls, which works on Node, Deno and Bun.
- * Deno's native API is not used, because it needs more CPU time per message and has about 25% lower
- * throughput.
+ * The `Network` implementation based on node:net and node:tls. Deno's native API is not used,
+ * because it needs more CPU time and has about 25% lower throughput.
  *
  * @module
  */
@@ -30,10 +29,8 @@ import { openFilesMax } from "./system_machine.ts";
 import { systemRoutes } from "./system_routes.ts";
 import type { TlsAcceptor } from "./tls.ts";
 
-/** The length of the kernel's accept queue. */
 const BACKLOG = 511;
 
-/** Wraps a newly connected socket as a `ByteStream`. */
 type StreamOf = (socket: net.Socket) => ByteStream;
 
 export class SocketNetwork implements Network {
@@ -42,7 +39,6 @@ export class SocketNetwork implements Network {
   readonly examineTls = examineTls;
   readonly routes: Routes;
 
-  /** `lookUp` resolves host names. `streamOf` wraps each outbound plaintext socket. */
   constructor(
     lookUp: LookUp =
       new NameResolver({ clock: new SystemClock(), askSystem: lookUpBySystem }).lookUp,
@@ -63,9 +59,8 @@ export class SocketNetwork implements Network {
         watchAccepted(socket);
         onConnection(new SocketStream(socket));
       });
-      // After listening has started, errors come from connections that cannot be accepted, for
-      // example because too many files are open. They can be ignored: the remote side sees the
-      // failure, and the server keeps listening.
+      // Later errors come from connections that cannot be accepted, for example because too many
+      // files are open. They can be ignored, because the server keeps listening.
       server.on("error", (error) => reject(cannotListen(options, error)));
       server.listen({ host, port, backlog: BACKLOG, exclusive: true }, () => {
         const close = (): Promise<void> => stop(server);
@@ -85,7 +80,6 @@ export class SocketNetwork implements Network {
   }
 }
 
-/** Implements {@linkcode Network.examineTls}, loading the TLS code lazily. */
 export async function examineTls(tls: TlsOptions): Promise<TlsFacts> {
   const { readTlsFacts } = await import("./tls_facts.ts");
   return readTlsFacts(tls);
@@ -96,16 +90,12 @@ function portOf(server: net.Server): number {
   return typeof address === "object" && address !== null ? address.port : 0;
 }
 
-/**
- * Stops listening. It does not wait for the server's "close" event, which fires only after all
- * connections have ended.
- */
+/** Does not wait for the "close" event, which fires only after all connections have ended. */
 function stop(server: net.Server): Promise<void> {
   server.close();
   return new Promise((resolve) => setImmediate(resolve));
 }
 
-/** Connects to a single IP address. */
 async function dialAddress(options: ConnectOptions, streamOf: StreamOf): Promise<ByteStream> {
   const { host, port, timeoutMs, signal } = options;
   const what = `Cannot connect to "${joinAddress({ host, port })}"`;
@@ -125,8 +115,7 @@ async function dialAddress(options: ConnectOptions, streamOf: StreamOf): Promise
       socket.destroy();
     };
     signal?.addEventListener("abort", abort, { once: true });
-    // Never remove this listener, because a socket without one throws on later errors. Calling
-    // `reject` again is harmless.
+    // Never remove this listener, because a socket without one throws on later errors.
     socket.on("error", (error) => {
       clearTimeout(timer);
       reject(networkError(what, error));
@@ -153,10 +142,7 @@ async function dialAddress(options: ConnectOptions, streamOf: StreamOf): Promise
   });
 }
 
-/**
- * Returns a function that starts a plaintext or TLS connection. The TLS code is loaded lazily,
- * because loading it slows down CLI startup.
- */
+/** The TLS code is loaded lazily, because loading it slows down CLI startup. */
 async function dialler(
   { tls, ...options }: ConnectOptions,
   streamOf: StreamOf,
@@ -169,7 +155,6 @@ async function dialler(
   };
 }
 
-/** Returns the handshake handler for a TLS listener, or null for a plaintext listener. */
 async function tlsAcceptor(options: ListenOptions): Promise<TlsAcceptor | null> {
   const { tls } = options;
   if (tls === undefined) return null;
@@ -181,7 +166,6 @@ async function tlsAcceptor(options: ListenOptions): Promise<TlsAcceptor | null> 
   }
 }
 
-/** Converts a failure to listen into a `NetworkError` with advice. */
 export function cannotListen(
   { host, port }: Pick<ListenOptions, "host" | "port">,
   error: unknown,

@@ -26,19 +26,14 @@ import { networkError } from "./system_error.ts";
 /** How long a closing socket may take to flush its data and receive the peer's FIN. */
 export const LINGER_MS = 2_000;
 
-/** A connection attempt in progress. */
 export interface Dialing {
   readonly socket: net.Socket;
-  /** The socket event that signals that the connection is established. */
+  /** The event that signals an established connection. */
   readonly opened: "connect" | "secureConnect";
-  /**
-   * Creates the stream after the connection is established. Throws if the peer's certificate is
-   * rejected.
-   */
+  /** Call it after that event. Throws if the peer's certificate is rejected. */
   readonly open: () => ByteStream;
 }
 
-/** Monitors an accepted socket, and destroys it if it stalls (see stalled_connections.ts). */
 export function watchAccepted(socket: net.Socket): void {
   socket.once("close", watchSocket(socket, () => void socket.destroy()));
 }
@@ -48,18 +43,14 @@ export class SocketStream implements ByteStream {
   readonly certificate: PeerCertificate | null;
   readonly #socket: net.Socket;
   #handler: ByteStreamHandler | null = null;
-  /** Set when the stream ends. It stores the result in case no handler is attached yet. */
+  /** Stores how the stream ended, in case no handler is attached yet. */
   #ending: { readonly error: Error | null } | null = null;
-  /** True after `handler.closed` was called. The handler gets no further calls. */
+  /** True after `handler.closed` was called. */
   #ended = false;
   /** True after `close` or `destroy` was called. No more data is written or delivered. */
   #closing = false;
   #lingerTimer: ReturnType<typeof setTimeout> | null = null;
 
-  /**
-   * Takes ownership of a connected socket. `certificate` is the peer's certificate if the socket
-   * uses TLS.
-   */
   constructor(socket: net.Socket, certificate: PeerCertificate | null = null) {
     this.#socket = socket;
     this.certificate = certificate;
@@ -90,8 +81,7 @@ export class SocketStream implements ByteStream {
     this.#handler = handler;
     const ending = this.#ending;
     if (ending !== null) {
-      // The stream has already ended. Report that asynchronously, so that the handler is not called
-      // before `start` returns.
+      // The handler must not be called before `start` returns.
       queueMicrotask(() => this.#end(ending.error));
       return;
     }
@@ -115,9 +105,7 @@ export class SocketStream implements ByteStream {
     if (!this.#closing) this.#socket.pause();
   }
 
-  /**
-   * Resumes reading. Does nothing before `start`, because the data would be lost without a handler.
-   */
+  /** Does nothing before `start`, because the data would be lost without a handler. */
   resume(): void {
     if (!this.#closing && this.#handler !== null) this.#socket.resume();
   }
@@ -145,10 +133,6 @@ export class SocketStream implements ByteStream {
     this.#handler.closed(this.#closing ? null : this.#ending.error);
   }
 
-  /**
-   * Starts the linger timeout, which limits the time for flushing buffered data and for the peer to
-   * close its side.
-   */
   #linger(): void {
     if (this.#lingerTimer !== null || this.#socket.destroyed) return;
     this.#lingerTimer = setTimeout(() => this.#socket.destroy(), LINGER_MS);

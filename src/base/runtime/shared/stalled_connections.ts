@@ -5,9 +5,7 @@
  * 15 minutes to a dead host, and waits forever for a peer that has stopped reading. The process
  * does not notice, because a response usually fits into the kernel's send buffer.
  *
- * Linux exposes this state in /proc/self/net/tcp, which the watchdog reads periodically for all
- * connections at once. On other systems, a stalled connection stays open until the kernel times it
- * out.
+ * The watchdog periodically reads /proc/self/net/tcp, so it works only on Linux.
  *
  * @module
  */
@@ -16,13 +14,9 @@ import type { Socket } from "node:net";
 import { clearInterval, setInterval } from "node:timers";
 import { UNANSWERED_MS_MAX, UNREAD_MS_MAX } from "../../limits.ts";
 
-/**
- * How often the kernel's connection tables are read. A stalled connection may be closed up to this
- * much later than its timeout.
- */
+/** A stalled connection may be closed up to this much later than its timeout. */
 const CHECK_MS = UNANSWERED_MS_MAX / 3;
 
-/** The kernel's connection tables for IPv4 and IPv6. */
 const TABLES = ["/proc/self/net/tcp", "/proc/self/net/tcp6"];
 
 /**
@@ -33,32 +27,25 @@ const TABLES = ["/proc/self/net/tcp", "/proc/self/net/tcp6"];
 const UNACKNOWLEDGED =
   /^ *\d+: \S+:(\S{4}) (\S+):(\S{4}) \S\S (?!0{8}:)(\S{8}):\S{8} \S\S:\S{8} (\S{8}) +\d+ +(\d+)/gm;
 
-/** An accepted connection that the watchdog monitors. */
 export interface AcceptedConnection {
   readonly localPort: number;
-  /** The remote IP address, as formatted by the runtime. */
   readonly remoteHost: string;
   readonly remotePort: number;
-  /**
-   * The approximate total of bytes written. It is used only to detect whether more data has been
-   * written.
-   */
+  /** Approximate. It is used only to detect whether more data has been written. */
   readonly writtenBytes: number;
-  /** Closes the connection immediately. */
   destroy(): void;
 }
 
-/** The state of a connection with unacknowledged data, as seen in the latest check. */
+/** The state of a connection with unacknowledged data in the latest check. */
 interface Finding {
   readonly unacknowledgedBytes: number;
   readonly writtenBytes: number;
-  /** The number of retransmissions and probes to which the remote host has not responded. */
+  /** Retransmissions and probes without a response. */
   readonly unansweredTries: number;
   /** The time since which the connection has made no progress. */
   readonly sinceMs: number;
 }
 
-/** Monitors a set of connections with one shared timer. */
 export class StalledConnections {
   readonly #connections = new Set<AcceptedConnection>();
   #findings = new Map<AcceptedConnection, Finding>();
@@ -81,15 +68,12 @@ export class StalledConnections {
     this.#timer = null;
   }
 
-  /**
-   * Closes the connections that have been stalled for too long, according to the content of the
-   * kernel's `tables`. Returns the number of closed connections.
-   */
+  /** Closes the connections that have been stalled for too long, and returns their number. */
   check(tables: string, nowMs: number): number {
     const lines = [...tables.matchAll(UNACKNOWLEDGED)];
     const before = this.#findings;
     this.#findings = new Map();
-    // Fast path: usually all data is acknowledged, so no addresses need to be compared.
+    // Fast path: usually all data is acknowledged.
     if (lines.length === 0) return 0;
     const connections = new Map<string, AcceptedConnection>();
     for (const connection of this.#connections) connections.set(keyOf(connection), connection);
@@ -116,13 +100,9 @@ export class StalledConnections {
   }
 }
 
-/** The watchdog for all connections that this process has accepted. */
 export const acceptedConnections = new StalledConnections();
 
-/**
- * Starts monitoring an accepted node:net or Bun socket. Returns a function that stops the
- * monitoring.
- */
+/** Returns a function that stops the monitoring. */
 export function watchSocket(
   socket: Pick<Socket, "localPort" | "remoteAddress" | "remotePort" | "bytesWritten">,
   destroy: () => void,
@@ -141,38 +121,26 @@ export function watchSocket(
   return () => acceptedConnections.remove(connection);
 }
 
-/**
- * True if the connection made no progress between two checks: either the host stayed unresponsive,
- * or it responded but accepted no data.
- */
+/** True if the host stayed unresponsive between two checks, or accepted no data. */
 function standsStill(last: Finding, now: Omit<Finding, "sinceMs">): boolean {
   if (last.unansweredTries > 0) return now.unansweredTries >= last.unansweredTries;
   return now.unansweredTries === 0 && now.unacknowledgedBytes === last.unacknowledgedBytes &&
     now.writtenBytes === last.writtenBytes;
 }
 
-/**
- * Returns the content of the kernel's connection tables, or an empty string on systems that have
- * none.
- */
+/** Returns an empty string on systems without these tables. */
 export async function readConnectionTables(): Promise<string> {
   const tables = await Promise.all(TABLES.map((path) => readFile(path, "utf8").catch(() => "")));
   return tables.join("");
 }
 
-/**
- * Returns the key that matches a connection to its table row: both ports, and the remote address in
- * the format of {@linkcode hostOf}.
- */
+/** Matches a connection to its table row. The host has the format of {@linkcode hostOf}. */
 function keyOf({ localPort, remoteHost, remotePort }: AcceptedConnection): string {
   const host = remoteHost.replace(/^::ffff:(?=.*\.)/i, "").replace(/%.*/, "");
   return `${localPort} ${remotePort} ${host.includes(":") ? shortest(host) : host}`;
 }
 
-/**
- * Converts the hexadecimal address in a table row to an IP address. The table uses little-endian
- * 32-bit words.
- */
+/** Converts an address in a table row, which uses hexadecimal little-endian 32-bit words. */
 function hostOf(digits: string): string {
   const bytes = (digits.match(/.{8}/g) ?? []).flatMap((word) =>
     (word.match(/../g) ?? []).reverse()
@@ -182,7 +150,6 @@ function hostOf(digits: string): string {
   return shortest((bytes.join("").match(/.{4}/g) ?? []).join(":"));
 }
 
-/** Returns the canonical compressed form of an IPv6 address, in brackets. */
 function shortest(host: string): string {
   return new URL(`http://[${host}]`).hostname;
 }

@@ -18,7 +18,6 @@ interface SystemErrorParts {
   readonly errors?: readonly unknown[];
 }
 
-/** Plain-language descriptions of common error codes. */
 const MEANINGS: ReadonlyMap<string, string> = new Map([
   ["EACCES", "permission denied"],
   ["EADDRINUSE", "address already in use"],
@@ -46,10 +45,7 @@ const MEANINGS: ReadonlyMap<string, string> = new Map([
   ["ETIMEDOUT", "timed out"],
 ]);
 
-/**
- * Normalizes TLS error codes, which differ between runtimes. Each row has a pattern for the
- * runtime's code, this library's code, and a description.
- */
+/** Each row has a pattern for the runtimes' TLS error codes, our code, and a description. */
 const TLS_MEANINGS: readonly (readonly [RegExp, string, string])[] = [
   [/WRONG_VERSION_NUMBER|HTTP_REQUEST/, "ETLSPLAIN", "the other side does not use TLS"],
   [/PROTOCOL_VERSION|UNSUPPORTED_PROTOCOL/, "ETLSVERSION", "one side does not support TLS 1.3"],
@@ -66,31 +62,26 @@ const TLS_MEANINGS: readonly (readonly [RegExp, string, string])[] = [
   ],
 ];
 
-/** Returns the system error code of `error`, such as `ENOENT`, or `UNKNOWN` if it has none. */
+/** Returns a code such as `ENOENT`, or `UNKNOWN` if there is none. */
 export function systemErrorCode(error: unknown): string {
   const { code, errors } = (error ?? {}) as SystemErrorParts;
   if (typeof code === "string" && code !== "") return code;
-  // An AggregateError from trying several addresses of one host: use the code of the first failure.
+  // For an AggregateError from several addresses, use the first failure.
   const first = errors?.[0];
   return first === undefined ? "UNKNOWN" : systemErrorCode(first);
 }
 
-/** Describes a system error, and appends its code unless the text already contains it. */
 function reason(error: unknown): string {
   const code = systemErrorCode(error);
   const meaning = MEANINGS.get(code);
   if (meaning !== undefined) return `${meaning} (${code})`;
   const { message } = (error ?? {}) as SystemErrorParts;
   const text = typeof message === "string" && message !== "" ? message : String(error);
-  // `ETLS…` codes are this library's own, and their messages are already clear without the code.
+  // The messages for our own `ETLS…` codes are clear without the code.
   return text.includes(code) || code.startsWith("ETLS") ? text : `${text} (${code})`;
 }
 
-/**
- * Wraps a system error in a `NetworkError`.
- *
- * @param what The start of the message, such as `Cannot connect to "10.0.0.1:7000"`.
- */
+/** `what` starts the message, for example `Cannot connect to "10.0.0.1:7000"`. */
 export function networkError(what: string, error: unknown): NetworkError {
   if (error instanceof NetworkError) return error;
   const code = systemErrorCode(error);
@@ -104,10 +95,7 @@ export function networkError(what: string, error: unknown): NetworkError {
   return new NetworkError(code, `${what}: ${reason(error)}`, { cause: error, reasonCode });
 }
 
-/**
- * True if an ENOSPC error was caused by a lack of inodes. The same code is used for a lack of disk
- * space.
- */
+/** ENOSPC can mean a lack of inodes as well as a lack of disk space. */
 function lacksInodes(path: string, error: unknown): boolean {
   if (systemErrorCode(error) !== "ENOSPC") return false;
   // A write or a sync needs no new inode, because the file is already open.
@@ -123,7 +111,6 @@ function lacksInodes(path: string, error: unknown): boolean {
   }
 }
 
-/** Wraps a system error in a `FileError` with the message `Cannot VERB "PATH": reason`. */
 export function fileError({ verb, path, error }: {
   readonly verb: string;
   readonly path: string;
@@ -138,7 +125,6 @@ export function fileError({ verb, path, error }: {
   return new FileError(systemErrorCode(error), path, message, { cause: error });
 }
 
-/** Runs `call`, and converts a failure into a `FileError` that names the operation and the path. */
 export async function explain<Result>(
   what: { readonly verb: string; readonly path: string },
   call: () => Promise<Result>,

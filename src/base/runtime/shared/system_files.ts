@@ -1,6 +1,6 @@
 /**
- * The `FileSystem` implementation based on node:fs, used on Node, Deno and Bun. It is as fast as
- * the native file APIs of Deno and Bun.
+ * The `FileSystem` implementation based on node:fs, which is as fast as the native file APIs of
+ * Deno and Bun.
  *
  * @module
  */
@@ -22,9 +22,8 @@ import { explain, fileError, systemErrorCode } from "./system_error.ts";
 import { mayGiveAway } from "./this_user.ts";
 import { checkReachable } from "./working_directory.ts";
 
-/** New files are accessible only to their owner, because they contain user data. */
+/** Owner-only access, because the files contain user data. */
 const FILE_MODE = 0o600;
-/** New directories are accessible only to their owner. */
 const DIRECTORY_MODE = 0o700;
 
 /** The error codes from file systems that do not support fsync on a directory. */
@@ -41,39 +40,25 @@ const closeFile = promisify(fs.close);
 const truncateFile = promisify(fs.ftruncate);
 const readStatus = promisify(fs.fstat);
 
-/** The error codes for a path that does not exist. */
 const NOWHERE: readonly string[] = ["ENOENT", "ENOTDIR"];
-/** Makes `stat` return bigints, because device and inode numbers can have 64 bits. */
+/** Device and inode numbers can have 64 bits. */
 const EXACT = { bigint: true } as const;
 
-/**
- * Syncs a file or a directory to disk without blocking the event loop. `done` receives the system
- * error, or null.
- */
+/** Syncs a file or a directory without blocking the event loop. */
 export type SyncCall = (descriptor: number, done: (error: Error | null) => void) => void;
 
 /** The file operations that differ between runtimes. */
 export interface SystemFileCalls {
-  /**
-   * The runtime's fastest write call. Writes `parts` at `position`, possibly only partially, and
-   * returns the number of bytes written.
-   */
+  /** The runtime's fastest write call. It may write only a part, and returns the bytes written. */
   readonly writeParts: (
     descriptor: number,
     parts: readonly Uint8Array[],
     position: number,
   ) => number;
-  /** Loads the flock(2) implementation. Resolves to null if the runtime has none. */
+  /** Resolves to null if the runtime has no flock(2). */
   readonly loadKernelLock: () => Promise<KernelLock | null>;
-  /**
-   * Extends a file to `bytes` and preallocates its disk space. Resolves to false on any failure.
-   * Absent if the runtime cannot preallocate.
-   */
+  /** Resolves to false on any failure. */
   readonly reserveRoom?: (descriptor: number, bytes: number) => Promise<boolean>;
-  /**
-   * Advises the kernel to drop a range of a file from the page cache. Absent if the runtime cannot
-   * do this.
-   */
   readonly forgetPages?: (descriptor: number, start: number, bytes: number) => void;
   /** Replaces fsync and fdatasync on a runtime whose own calls do not flush the drive's cache. */
   readonly sync?: SyncCall;
@@ -106,7 +91,6 @@ export class SystemFileSystem implements FileSystem {
     return new SystemFile(this.#calls, { descriptor, path });
   }
 
-  /** Returns the names in a directory, sorted by UTF-16 code unit. */
   async readDirectory(path: string): Promise<string[]> {
     const names = await explain({ verb: "read the directory", path }, () => readdir(path));
     return names.sort((left, right) => left < right ? -1 : left > right ? 1 : 0);
@@ -122,7 +106,6 @@ export class SystemFileSystem implements FileSystem {
     await explain({ verb: `rename to "${to}" the file`, path: from }, () => rename(from, to));
   }
 
-  /** Removes a file. */
   async remove(path: string): Promise<void> {
     await explain({ verb: "remove", path }, () => unlink(path));
   }
@@ -131,7 +114,6 @@ export class SystemFileSystem implements FileSystem {
     await explain({ verb: "remove", path }, () => rmdir(path));
   }
 
-  /** Returns the size of a file in bytes, or null if it does not exist. */
   async size(path: string): Promise<number | null> {
     checkReachable(path);
     try {
@@ -142,17 +124,14 @@ export class SystemFileSystem implements FileSystem {
     }
   }
 
-  /**
-   * Combines the device, inode, size, mtime and ctime. The ctime is included because a copy cannot
-   * preserve it.
-   */
+  /** The ctime is included because a copy cannot preserve it. */
   async stamp(path: string): Promise<string | null> {
     const found = await stat(path, EXACT).catch(() => null);
     if (found === null || found.ino === 0n) return null;
     return `${found.dev} ${found.ino} ${found.size} ${found.mtimeNs} ${found.ctimeNs}`;
   }
 
-  /** Returns the free space that is available to unprivileged users. */
+  /** Counts only the space that is available to unprivileged users. */
   async freeBytes(path: string): Promise<number | null> {
     const { blocks, bavail, bsize } = await explain(
       { verb: "read the free space of", path },
@@ -162,19 +141,15 @@ export class SystemFileSystem implements FileSystem {
     return blocks > 0 ? bavail * bsize : null;
   }
 
-  /**
-   * Checks the total as well, because file systems that allocate inodes on demand report zero for
-   * both counts.
-   */
+  /** File systems that allocate inodes on demand report zero for both counts. */
   async lacksInodes(path: string): Promise<boolean> {
     const found = await statfs(path).catch(() => null);
     return found !== null && found.files > 0 && found.ffree === 0;
   }
 
   /**
-   * Calls fsync on a directory. This is skipped on Windows, which has no such call and journals
-   * directory changes itself. Some network and FUSE file systems do not support it either. Their
-   * errors are ignored, because no stronger guarantee is available.
+   * Windows has no such call and journals directory changes itself. Some network and FUSE file
+   * systems do not support it either, and offer no stronger guarantee.
    */
   async syncDirectory(path: string): Promise<void> {
     if (process.platform === "win32") return;
@@ -191,7 +166,6 @@ export class SystemFileSystem implements FileSystem {
     }
   }
 
-  /** Acquires the lock at `path`. See file_lock.ts for the algorithm. */
   async lock(path: string): Promise<FileLock> {
     checkReachable(path);
     return await acquireFileLock(path, await this.#calls.loadKernelLock());
@@ -208,7 +182,7 @@ export class SystemFileSystem implements FileSystem {
   }
 }
 
-/** The maximum number of buffers per vectored write (IOV_MAX on Linux). */
+/** IOV_MAX on Linux. */
 const VECTOR_PARTS_MAX = 1024;
 
 /** Writes the parts with a single system call, which is fastest on Node and Bun. */
@@ -226,11 +200,9 @@ export function writeVectored(
 }
 
 /**
- * Writes all parts with one system call each. This is fastest on Deno, whose vectored write copies
- * the data.
- *
- * The first part is a header that describes the others, so it is written last. A crash in between
- * then cannot leave a header for incomplete data.
+ * Writes each part separately, which is fastest on Deno, whose vectored write copies the data. The
+ * first part is a header and is written last, so that a crash cannot leave a header for incomplete
+ * data.
  */
 export function writeEach(
   descriptor: number,
@@ -248,7 +220,6 @@ export function writeEach(
   return at - position;
 }
 
-/** Writes all of `bytes`, continuing after short writes. */
 function writeWhole(descriptor: number, bytes: Uint8Array, position: number): void {
   for (let done = 0; done < bytes.length;) {
     const count = fs.writeSync(descriptor, bytes, done, bytes.length - done, position + done);
@@ -261,13 +232,9 @@ export class SystemFile implements File {
   readonly path: string;
   readonly #descriptor: number;
   readonly #calls: SystemFileCalls;
-  /**
-   * The cached device and inode of the open file. They are refreshed if the path shows different
-   * values.
-   */
+  /** The cached identity of the open file. It is refreshed if the path shows different values. */
   #own: Pick<fs.BigIntStats, "dev" | "ino"> | null = null;
 
-  /** Takes ownership of an open file descriptor. */
   constructor(
     calls: SystemFileCalls,
     opened: { readonly descriptor: number; readonly path: string },
@@ -277,7 +244,6 @@ export class SystemFile implements File {
     this.path = opened.path;
   }
 
-  /** Writes all of `parts` at `position`, continuing after short writes. */
   write(parts: readonly Uint8Array[], position: number): void {
     let rest = parts.filter((part) => part.length > 0);
     let at = position;
@@ -288,7 +254,6 @@ export class SystemFile implements File {
     }
   }
 
-  /** Writes all of `bytes` on the runtime's thread pool. */
   async writeAside(bytes: Uint8Array, position: number): Promise<void> {
     let done = 0;
     // Make the system call even for an empty write, because write_probe.ts depends on it.
@@ -303,10 +268,7 @@ export class SystemFile implements File {
     } while (done < bytes.length);
   }
 
-  /**
-   * Runs fdatasync on the runtime's thread pool. A synchronous call would be cheaper, but a stalled
-   * disk would then block all timers.
-   */
+  /** A synchronous call would be cheaper, but a stalled disk would then block all timers. */
   sync(done: (error: Error | null) => void): void {
     (this.#calls.sync ?? fs.fdatasync)(this.#descriptor, (error) => {
       done(error ? this.#error("sync", error) : null);
@@ -323,19 +285,17 @@ export class SystemFile implements File {
     return filled;
   }
 
-  /** Returns the file size in bytes. */
   async size(): Promise<number> {
     const what = { verb: "read the size of", path: this.path };
     return (await explain(what, () => readStatus(this.#descriptor))).size;
   }
 
-  /** Sets the file size to `bytes`, by truncating the file or extending it with zeros. */
   truncate(bytes: number): Promise<void> {
     const what = { verb: "truncate", path: this.path };
     return explain(what, () => truncateFile(this.#descriptor, bytes));
   }
 
-  /** Preallocates the first `bytes` of the file. The system call blocks the calling thread. */
+  /** The system call blocks the calling thread. */
   async reserve(bytes: number): Promise<boolean> {
     return await this.#calls.reserveRoom?.(this.#descriptor, bytes) ?? false;
   }
@@ -345,8 +305,8 @@ export class SystemFile implements File {
   }
 
   /**
-   * Compares device and inode numbers, which cannot be reused while the file is open. Returns null
-   * on file systems that report inode 0 for every file.
+   * Device and inode numbers cannot be reused while the file is open. Some file systems report
+   * inode 0 for every file.
    */
   async isInPlace(): Promise<boolean | null> {
     try {
@@ -394,7 +354,6 @@ export class SystemFile implements File {
   }
 }
 
-/** Returns the remainder of `parts` after skipping the first `bytes` bytes. */
 function withoutFirstBytes(parts: readonly Uint8Array[], bytes: number): Uint8Array[] {
   let index = 0;
   let left = bytes;

@@ -1,13 +1,12 @@
 /**
- * Runs a child program so that a signal reaches the program and all of its descendants. Built on
- * node:child_process.
+ * Runs a child program so that a signal reaches the program and all of its descendants.
  *
  * Normally each child gets its own Unix session. Such a session has no controlling terminal, so
  * `sudo` cannot prompt for a password and Ctrl-Z cannot suspend the child.
  *
  * An interactive child on Linux therefore stays in the process group of this process. Its
- * descendants are then identified by an inherited environment variable, or by their parent pids
- * because `sudo` hides the variable.
+ * descendants are identified by an inherited environment variable, or by their parent pids because
+ * `sudo` hides the variable.
  *
  * @module
  */
@@ -23,12 +22,10 @@ import { fileError, systemErrorCode } from "./system_error.ts";
 /** The environment variable that marks an interactive child and its descendants. */
 const MARK = "RAFT_CHILD_OF";
 
-/** True if standard input is a terminal and /proc is available (Linux only). */
 export function isAtTerminal(): boolean {
   return isatty(0) && readProcess("self") !== null;
 }
 
-/** The fields that are parsed from /proc/PID/stat. */
 interface Member extends NamedProcess {
   readonly works: boolean;
   readonly parent: number;
@@ -37,15 +34,11 @@ interface Member extends NamedProcess {
 }
 
 /**
- * Returns the running processes that belong to the group `id`. Returns null if there is no /proc,
- * which only Linux has.
+ * Returns the running processes of the group `id`, which is a session id or a `MARK` variable.
+ * Returns null if there is no /proc.
  *
- * - If `id` is a session id, these are all processes in that session.
- * - If `id` is a `MARK` variable, these are the processes in the current session that have the
- *   variable or descend from the process that set it.
- *
- * The search uses the session because `timeout` and shell jobs change their process group but stay
- * in the session. A daemon starts a new session, so it is not included.
+ * The search uses the session because `timeout` and shell jobs change their process group. A daemon
+ * starts a new session, so it is not included.
  */
 function findMembers(id: string): Member[] | null {
   const own = readProcess("self");
@@ -61,14 +54,12 @@ function findMembers(id: string): Member[] | null {
   return withDescendants(marked, members);
 }
 
-/** Returns all running processes, without zombies. */
 function readProcesses(): Member[] {
   return fs.readdirSync("/proc")
     .flatMap((name) => /^\d+$/.test(name) ? readProcess(name) ?? [] : [])
     .filter(({ works }) => works);
 }
 
-/** Returns the processes in `some`, plus their descendants among `others`. */
 function withDescendants(some: readonly Member[], others: readonly Member[]): Member[] {
   const found = new Map(some.map((one) => [one.pid, one]));
   for (const pid of found.keys()) {
@@ -78,11 +69,8 @@ function withDescendants(some: readonly Member[], others: readonly Member[]): Me
 }
 
 /**
- * Parses /proc/PID/stat. The line holds the pid, the name in parentheses (which may contain any
- * character), the state, the parent pid, the process group and the session.
- *
- * An exited process stays listed as a zombie until its parent reaps it. Some programs that run as
- * PID 1 in a container never reap zombies.
+ * Parses /proc/PID/stat. The name in parentheses may contain any character. Zombies are detected
+ * because PID 1 in a container may never reap them.
  */
 function readProcess(name: string): Member | null {
   try {
@@ -98,7 +86,7 @@ function readProcess(name: string): Member | null {
       session: Number(session),
     };
   } catch {
-    // The process has exited in the meantime.
+    // The process has exited.
     return null;
   }
 }
@@ -107,15 +95,12 @@ function hasInEnvironment(name: string, line: string): boolean {
   try {
     return fs.readFileSync(`/proc/${name}/environ`, "latin1").split("\0").includes(line);
   } catch {
-    // The process belongs to another user, or has exited in the meantime.
+    // The process belongs to another user, or has exited.
     return false;
   }
 }
 
-/**
- * Sends a signal. Returns "refused" if the process belongs to another user. Signal 0 only checks
- * that the process exists and can be signalled.
- */
+/** Returns "refused" if the process belongs to another user. */
 function send(pid: number, signal: SignalName | 0): "sent" | "refused" | "gone" {
   try {
     process.kill(pid, signal);
@@ -125,7 +110,6 @@ function send(pid: number, signal: SignalName | 0): "sent" | "refused" | "gone" 
   }
 }
 
-/** Sends a signal to a child started by `startSystemGroup` and to all of its descendants. */
 export function signalGroup(id: string, signal: SignalName): void {
   if (id === "") return;
   const group = Number(id);
@@ -140,7 +124,6 @@ function isGroupAlive(id: string): boolean {
   return members === null ? send(-Number(id), 0) !== "gone" : members.length > 0;
 }
 
-/** Starts a child program that can be signalled together with its descendants. */
 export function startSystemGroup(options: GroupOptions): ProcessGroup {
   const { command: [program = "", ...words], environment, input } = options;
   const staysHere = input === "inherit" && isAtTerminal();
@@ -165,7 +148,7 @@ export function startSystemGroup(options: GroupOptions): ProcessGroup {
     child.once("error", (error) => reject(fileError({ verb: "run", path: program, error })));
     child.once("exit", (code, signal) => resolve(code ?? 128 + constants.signals[signal!]));
   });
-  // Ignore write errors, because the child may exit without reading its input.
+  // The child may exit without reading its input.
   child.stdin?.on("error", () => {});
   if (input !== "inherit") child.stdin?.end(Buffer.from(input));
   return {
@@ -176,8 +159,7 @@ export function startSystemGroup(options: GroupOptions): ProcessGroup {
     outOfReach: () => {
       const works = child.pid !== undefined && child.exitCode === null && child.signalCode === null;
       const members = id === "" ? null : findMembers(id);
-      // On a terminal, `sudo` runs its command in a new session, so search for descendants in all
-      // sessions.
+      // On a terminal, `sudo` runs its command in a new session, so search all sessions.
       const others = members === null ? [] : withDescendants(members, readProcesses());
       // Some systems hide the processes of other users.
       const isHidden = works && !others.some(({ pid }) => pid === child.pid);

@@ -1,6 +1,5 @@
 /**
- * Host name lookup with getaddrinfo(3), which uses every source that is configured on the host,
- * such as /etc/hosts and name servers.
+ * Host name lookup with getaddrinfo(3).
  *
  * During a DNS outage, a lookup can block a thread for half a minute. Lookups must not use up the
  * threads that fsync files. Node gives at most half of its thread pool to lookups, and Deno's pool
@@ -13,17 +12,13 @@ import { readFile } from "node:fs/promises";
 import { withoutFinalDot } from "../../address.ts";
 import { systemErrorCode } from "./system_error.ts";
 
-/**
- * Resolves a host name to its addresses, with the preferred address first. Rejects with the
- * system's error.
- */
+/** Returns the preferred address first. Rejects with the system's error. */
 export type LookUp = (host: string) => Promise<readonly string[]>;
 
 /** The system calls that a lookup uses. Tests replace them. */
 export interface NameSources {
   /**
-   * Calls getaddrinfo(3). With `isUsableOnly` (AI_ADDRCONFIG), omits IPv4 or IPv6 results if only
-   * the loopback interface has an address of that family.
+   * `isUsableOnly` (AI_ADDRCONFIG) omits an address family that only the loopback interface has.
    */
   getAddresses(host: string, isUsableOnly: boolean): Promise<readonly string[]>;
   readHostsFile(): Promise<string>;
@@ -40,14 +35,12 @@ const SYSTEM: NameSources = {
   readHostsFile: () => readFile("/etc/hosts", "utf8"),
 };
 
-/** Returns the addresses of `host`, in the order that the system prefers. */
 export async function lookUpBySystem(
   host: string,
   sources: NameSources = SYSTEM,
 ): Promise<readonly string[]> {
-  // glibc does not match `name.` with `name` in /etc/hosts, and queries the name server instead. So
-  // remove the final dot if the name is in that file. Any other name must keep its dot, because a
-  // search domain could resolve it to a different host.
+  // glibc does not match `name.` with `name` in /etc/hosts, so remove the dot for names in that
+  // file. Other names must keep it, because a search domain could resolve them to another host.
   const bare = withoutFinalDot(host);
   const isListed = bare !== host && listsHost(await sources.readHostsFile().catch(() => ""), bare);
   const name = isListed ? bare : host;

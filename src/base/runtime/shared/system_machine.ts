@@ -1,6 +1,5 @@
 /**
- * Reads disk space, file ownership and the open file limit of this host. Uses node:fs, which works
- * on Node, Deno and Bun.
+ * Reads disk space, file ownership and the open file limit of this host.
  *
  * @module
  */
@@ -10,7 +9,6 @@ import type { MachineFacts } from "../process.ts";
 
 const MODE_BITS = 0o777;
 
-/** Returns the result of `read`, or null if `read` throws. */
 async function orNull<Result>(read: () => Promise<Result>): Promise<Result | null> {
   try {
     return await read();
@@ -38,7 +36,7 @@ export const systemMachine: MachineFacts = {
 
 const OPEN_FILES = /^Max open files +(\d+)/m;
 
-/** Returns the open file limit (`ulimit -n`), or null if it is unlimited or unknown. */
+/** Returns `ulimit -n`, or null if it is unlimited or unknown. */
 export async function openFilesMax(): Promise<number | null> {
   // Only Linux reports the limit in a file, and no runtime exposes getrlimit.
   const limits = await readFile("/proc/self/limits", "utf8").catch(() => "");

@@ -1,8 +1,8 @@
 /**
- * Starts a second process of this program (the "partner") and opens a two-way channel to it.
+ * Starts a helper process that runs this program, and opens a two-way channel to it.
  *
- * The channel uses one socket for each direction. With a single socket, writing to a partner that
- * has just exited would cause an error that also discards the partner's unread output.
+ * The channel uses one socket for each direction. With a single socket, writing to a helper that
+ * has just exited would cause an error that also discards its unread output.
  *
  * @module
  */
@@ -15,27 +15,25 @@ import type { Partner, PartnerLine } from "../process.ts";
 import { isCompiled } from "./engine_settings.ts";
 import { isAtTerminal } from "./system_group.ts";
 
-/** File descriptors in the partner process. The partner writes to 3 and reads from 4. */
+/** File descriptors in the helper process. */
 const FROM_PARTNER = 3;
 const TO_PARTNER = 4;
 
-/** Starts the partner process. See `startPartner` in process.ts. */
 export function startSystemPartner(
   [program = "", ...firstWords]: readonly string[],
   words: readonly string[],
 ): Partner {
-  // /proc/self/exe runs the same binary even if the file has been replaced since startup. It also
-  // gives the partner a different process name, so `killall raft` does not kill the partner.
+  // /proc/self/exe runs the same binary even if the file has been replaced. It also gives the
+  // helper a different process name, so `killall raft` does not kill it.
   const isOnLinux = isCompiled() && process.platform === "linux";
   const child = spawn(isOnLinux ? "/proc/self/exe" : program, [...firstWords, ...words], {
-    // In interactive use, stay attached because the command that the partner runs needs the
-    // terminal.
+    // In interactive use, the command that the helper runs needs the terminal.
     detached: !isAtTerminal(),
     stdio: ["inherit", "inherit", "inherit", "pipe", "pipe"],
   });
   const heard = child.stdio[FROM_PARTNER] as Duplex;
   const told = child.stdio[TO_PARTNER] as Duplex;
-  // Ignore stream errors, because the partner may have exited.
+  // The helper may have exited.
   for (const stream of [heard, told]) stream.on("error", () => {});
   return {
     line: {
@@ -50,7 +48,6 @@ export function startSystemPartner(
   };
 }
 
-/** Returns the channel to the parent, in a process that {@linkcode startSystemPartner} started. */
 export function ownPartnerLine(): PartnerLine {
   return {
     write(text): void {

@@ -1,8 +1,5 @@
 /**
- * Implements `HostProcess` with node:process and node:child_process, which work on Node, Deno and
- * Bun. The methods are documented in process.ts.
- *
- * Rarely used features are imported lazily, on their first call.
+ * Implements `HostProcess` for Node, Deno and Bun. Rarely used features are imported lazily.
  *
  * @module
  */
@@ -43,10 +40,6 @@ import { systemMachine } from "./system_machine.ts";
 import { SystemInput, SystemOutput } from "./system_streams.ts";
 import { openToAppend, SystemUserFiles } from "./system_user_files.ts";
 
-/**
- * Returns the command that starts this program again: either the compiled binary, or a runtime and
- * a script.
- */
 function ownCommand(): string[] {
   const script = process.argv[1] ?? "";
   if (isCompiled()) return [process.execPath];
@@ -54,7 +47,6 @@ function ownCommand(): string[] {
   return [process.execPath, ...process.execArgv, script];
 }
 
-/** How often `endOnceWritten` checks for pending output. */
 const OUTPUT_CHECK_MS = 50;
 
 export class SystemProcess implements HostProcess {
@@ -94,14 +86,10 @@ export class SystemProcess implements HostProcess {
     process.exit(code);
   }
 
-  /** Forces an exit after `delayMs`. The timer itself does not keep the process alive. */
   endWithin(delayMs: number): void {
     setTimeout(() => process.exit(process.exitCode ?? 1), delayMs).unref();
   }
 
-  /**
-   * Sends an sd_notify(3) state to the service manager. Does nothing if NOTIFY_SOCKET is not set.
-   */
   async notifyServiceManager(state: string): Promise<void> {
     const socketPath = process.env["NOTIFY_SOCKET"];
     if (socketPath === undefined || socketPath === "") return;
@@ -109,9 +97,6 @@ export class SystemProcess implements HostProcess {
     await notifyServiceManager(socketPath, state);
   }
 
-  /**
-   * Polls until all output is flushed, then exits. The timer does not keep an idle process alive.
-   */
   endOnceWritten(): void {
     setInterval(() => {
       if (!this.#output.isWriting && !this.#errors.isWriting) process.exit();
@@ -123,7 +108,6 @@ export class SystemProcess implements HostProcess {
     return () => process.off(signal, callback);
   }
 
-  /** Calls `callback` after the reader of standard output has closed the pipe. */
   onReaderGone(callback: () => void): () => void {
     return this.#output.onReaderGone(callback);
   }
@@ -138,7 +122,6 @@ export class SystemProcess implements HostProcess {
     return await importUserModule(options);
   }
 
-  /** Returns a checksum of the code of a user module. */
   async sumModule(options: UserModuleOptions): Promise<ModuleSum> {
     const { sumModule } = await import("./module_sum.ts");
     return await sumModule(options);
@@ -160,18 +143,15 @@ export class SystemProcess implements HostProcess {
     return startSystemPartner(this.ownCommand, words);
   }
 
-  /** Returns the channel to the parent process, which started this process with `startPartner`. */
   partnerLine(): PartnerLine {
     return ownPartnerLine();
   }
 
-  /** Returns the milliseconds since the host booted. */
   uptimeMs(): number {
     try {
       return Number(fs.readFileSync("/proc/uptime", "utf8").split(" ")[0]) * 1_000;
     } catch {
-      // Only Linux has /proc/uptime. It is preferred because on Bun `uptime()` returns only whole
-      // seconds.
+      // Only Linux has /proc/uptime. On Bun, this fallback returns only whole seconds.
       return uptime() * 1_000;
     }
   }
@@ -191,7 +171,7 @@ export class SystemProcess implements HostProcess {
   }
 }
 
-/** Starts a child process. Throws a FileError if the program or the log file cannot be opened. */
+/** Throws a FileError if the program or the log file cannot be opened. */
 function spawnChild(options: SpawnOptions): ChildProcess {
   const [program = "", ...programArguments] = options.command;
   const log = openToAppend(options.logPath);
@@ -212,7 +192,7 @@ function spawnChild(options: SpawnOptions): ChildProcess {
         resolve({ code, signal });
       });
     });
-    // Ignore write errors, because the child may exit while its stdin pipe is open.
+    // The child may exit while its stdin pipe is open.
     child.stdin?.on("error", () => {});
     return {
       pid,

@@ -12,7 +12,6 @@ import { type LookUp, lookUpBySystem } from "./system_look_up.ts";
 /** The port number does not matter, because `sourceFor` sends no packets. */
 const DISCARD_PORT = 9;
 
-/** Returns the real implementation of `Routes`, which resolves names with `lookUp`. */
 export function systemRoutes(lookUp: LookUp): Routes {
   return {
     lookUp: (host) => addressesOf(host, lookUp),
@@ -27,10 +26,7 @@ async function addressesOf(host: string, lookUp: LookUp): Promise<readonly strin
   return isLocalhost(host) ? LOOPBACKS : await lookUp(host);
 }
 
-/**
- * Returns the local address that is used to reach `address`, or null if it is unknown. Connecting a
- * UDP socket makes the kernel choose that address without sending a packet.
- */
+/** Connecting a UDP socket makes the kernel choose the local address without sending a packet. */
 async function sourceFor(address: string): Promise<string | null> {
   const { createSocket } = await import("node:dgram");
   const socket = createSocket(isIP(address) === 6 ? "udp6" : "udp4");
@@ -40,11 +36,10 @@ async function sourceFor(address: string): Promise<string | null> {
       resolve(error ? null : socket.address().address);
     });
   }).finally(() => socket.close()).catch(() => null);
-  // Deno only records the destination and does not connect the socket. Fall back to a subnet match.
+  // Deno does not actually connect the socket. Fall back to a subnet match.
   return source === "0.0.0.0" || source === "::" ? neighbourOf(address) : source;
 }
 
-/** Returns a local interface address in the same subnet as `address`, or null if there is none. */
 function neighbourOf(address: string): string | null {
   const family = isIP(address) === 6 ? "ipv6" : "ipv4";
   for (const own of Object.values(networkInterfaces()).flatMap((list) => list ?? [])) {

@@ -23,10 +23,8 @@ import { fileError, systemErrorCode } from "./system_error.ts";
 
 const COLUMNS_DEFAULT = 80;
 
-/** The error codes of a write after the reader has closed its end of the pipe. */
 const READER_GONE = ["EPIPE", "ERR_STREAM_DESTROYED", "ECONNRESET"];
 
-/** How often `onReaderGone` checks that the output still has a reader. */
 const READER_CHECK_MS = 200;
 
 /** Masks for the octal `flags` field in Linux's /proc/self/fdinfo. */
@@ -35,8 +33,7 @@ const READ_AND_WRITE = 0o2;
 const CLOSE_ON_EXECUTION = 0o2000000;
 
 /**
- * True if the program was started with this standard stream closed (`<&-`, `>&-`). Always false on
- * systems other than Linux.
+ * True if this standard stream was closed at startup (`<&-`, `>&-`). It works only on Linux.
  *
  * Every runtime replaces a closed stream with /dev/null, opened for both reading and writing. A
  * shell redirection opens it for only one direction. Bun also sets close-on-exec, which an
@@ -54,24 +51,20 @@ function wasClosed(descriptor: number): boolean {
   }
 }
 
-/** Standard output or standard error. The stream is opened lazily, on first use. */
+/** The stream is opened on first use. */
 export class SystemOutput implements OutputStream {
   readonly #descriptor: 1 | 2;
-  /** A non-blocking writer to use instead of `#stream`. Null if `#stream` is used directly. */
+  /** If set, this writer is used instead of `#stream`. */
   #patientOutput: DenoOutput | TerminalOutput | null = null;
   #stream: NodeJS.WriteStream | null = null;
   #readerIsGone = false;
-  /** The number of writes that have not completed. */
   #writes = 0;
 
   constructor(descriptor: 1 | 2) {
     this.#descriptor = descriptor;
   }
 
-  /**
-   * True if the stream is a terminal. Does not open the stream, because most commands never write
-   * to standard error.
-   */
+  /** Does not open the stream, because most commands never write to standard error. */
   get isTerminal(): boolean {
     return isatty(this.#descriptor);
   }
@@ -80,7 +73,6 @@ export class SystemOutput implements OutputStream {
     return this.#get().columns || COLUMNS_DEFAULT;
   }
 
-  /** True if the reader has closed the pipe, or if the stream was already closed at startup. */
   get readerIsGone(): boolean {
     this.#get();
     return this.#readerIsGone;
@@ -90,7 +82,6 @@ export class SystemOutput implements OutputStream {
     return this.#writes > 0;
   }
 
-  /** Resolves after the bytes are written. Also resolves if the reader has closed the pipe. */
   write(bytes: Uint8Array | string): Promise<void> {
     if (this.readerIsGone || bytes.length === 0) return Promise.resolve();
     this.#writes += 1;
@@ -105,12 +96,10 @@ export class SystemOutput implements OutputStream {
   }
 
   /**
-   * Calls `callback` after the reader has closed the pipe. Only Bun has access to the system call
-   * that detects this without a write. Other runtimes detect it on the next write.
+   * Only Bun can detect a closed pipe without a write. Other runtimes detect it on the next write.
    */
   onReaderGone(callback: () => void): () => void {
-    // Never call back if the output is already closed, so that a process started with `>&-` keeps
-    // running.
+    // A process started with `>&-` must keep running.
     if (this.readerIsGone) return () => {};
     let isUnread: ((descriptor: number) => boolean) | null = null;
     void loadBunReaderCheck().then((found) => isUnread = found);
@@ -141,8 +130,8 @@ export class SystemOutput implements OutputStream {
     else if (this.#descriptor === 2 && this.#stream.isTTY) {
       this.#patientOutput = TerminalOutput.open(2);
     }
-    // Without an error listener, a closed pipe would crash the program with a stack trace. Other
-    // errors are passed to the write callback.
+    // Without a listener, a closed pipe would crash the program. The write callback gets other
+    // errors.
     this.#stream.on("error", (error) => this.#isReaderGone(error));
     return this.#stream;
   }
@@ -153,12 +142,10 @@ export class SystemInput implements InputStream {
     return inputStream().isTTY === true;
   }
 
-  /** True if the program was started with standard input closed (`<&-`). */
   get isClosed(): boolean {
     return wasClosed(0);
   }
 
-  /** True if standard input is a pipe or a socket. */
   get isPipe(): boolean {
     try {
       const facts = fs.fstatSync(0);
@@ -178,7 +165,6 @@ export class SystemInput implements InputStream {
     }
   }
 
-  /** Calls `data` for each chunk of input, and `callback` once at the end of input. */
   onEnd(callback: () => void, data?: (chunk: Uint8Array) => void): void {
     const input = inputStream();
     if (data !== undefined) input.on("data", (chunk) => data(plainBytes(chunk)));
@@ -190,7 +176,6 @@ export class SystemInput implements InputStream {
   }
 }
 
-/** The delay before retrying a terminal write that failed with EAGAIN. */
 const RETRY_MS = 20;
 
 interface Waiting {
@@ -198,7 +183,7 @@ interface Waiting {
   readonly done: (error?: Error) => void;
 }
 
-/** Writes to a terminal without blocking. Data that the terminal does not accept yet is queued. */
+/** Queues the data that a terminal does not accept yet. */
 class TerminalOutput {
   readonly #descriptor: number;
   readonly #queue: Waiting[] = [];
@@ -208,9 +193,8 @@ class TerminalOutput {
   }
 
   /**
-   * Reopens the terminal of `descriptor` in non-blocking mode. The original descriptor cannot be
-   * changed, because it is shared with the shell. Returns null if that fails, for example because
-   * there is no /proc.
+   * Reopens the terminal in non-blocking mode, because the original descriptor is shared with the
+   * shell and cannot be changed. Returns null on failure.
    */
   static open(descriptor: number): TerminalOutput | null {
     try {
@@ -222,9 +206,6 @@ class TerminalOutput {
     }
   }
 
-  /**
-   * Queues `data` after earlier writes. Calls `done` after all of it is written, or with an error.
-   */
   write(data: Uint8Array | string, done: (error?: Error) => void): void {
     this.#queue.push({ bytes: typeof data === "string" ? Buffer.from(data) : data, done });
     if (this.#queue.length === 1) this.#writeOn();
@@ -253,16 +234,14 @@ class TerminalOutput {
   }
 }
 
-/** The part of `Deno.stdout` and `Deno.stderr` that this file uses. */
 interface DenoWriter {
   /** Resolves to the number of bytes written, which is at least one. */
   write(bytes: Uint8Array): Promise<number>;
 }
 
-/** Writes to standard output or standard error without blocking, using Deno's native API. */
 class DenoOutput {
   readonly #stream: DenoWriter;
-  /** Resolves after all earlier writes. Writes are chained because each may need several calls. */
+  /** Writes are chained because each may need several calls. */
   #previous: Promise<void> = Promise.resolve();
 
   constructor(descriptor: 1 | 2) {
@@ -270,9 +249,6 @@ class DenoOutput {
     this.#stream = descriptor === 1 ? Deno.stdout : Deno.stderr;
   }
 
-  /**
-   * Queues `data` after earlier writes. Calls `done` after all of it is written, or with an error.
-   */
   write(data: Uint8Array | string, done: (error?: Error) => void): void {
     const bytes = typeof data === "string" ? new TextEncoder().encode(data) : data;
     this.#previous = this.#previous.then(() => this.#writeAll(bytes)).then(() => done(), done);

@@ -1,5 +1,5 @@
 /**
- * Implements `UserFiles` with node:fs. These are the files that users name on the command line.
+ * Implements `UserFiles` with node:fs.
  *
  * @module
  */
@@ -21,7 +21,6 @@ const openFile = promisify(fs.open);
 const writeFile = promisify(fs.writeFile);
 const closeFile = promisify(fs.close);
 
-/** Opens a file for appending, creates it if necessary, and returns its descriptor. */
 export function openToAppend(path: string): number {
   checkReachable(path);
   try {
@@ -32,7 +31,7 @@ export function openToAppend(path: string): number {
 }
 
 export class SystemUserFiles implements UserFiles {
-  /** Returns the absolute path, or `path` unchanged if the working directory was deleted. */
+  /** Returns `path` unchanged if the working directory was deleted. */
   absolute(path: string): string {
     return orElse(() => resolve(path), path);
   }
@@ -44,7 +43,7 @@ export class SystemUserFiles implements UserFiles {
     );
   }
 
-  /** Reads the file sequentially, without offsets, so that it also works for a pipe. */
+  /** Reads without offsets, so that it also works for a pipe. */
   async *chunks(path: string): AsyncIterable<Uint8Array> {
     const file = await explain({ verb: "open", path }, () => fs.promises.open(path, "r"));
     try {
@@ -62,13 +61,11 @@ export class SystemUserFiles implements UserFiles {
     }
   }
 
-  /** True if `path` exists and is neither a regular file nor a directory, for example a pipe. */
   async isStream(path: string): Promise<boolean> {
     const facts = await fs.promises.stat(path).catch(() => null);
     return facts !== null && !facts.isFile() && !facts.isDirectory();
   }
 
-  /** Opens a pipe or a device for writing. */
   async openStream(path: string): Promise<FileStream> {
     const file = await explain({ verb: "open", path }, () => fs.promises.open(path, "a"));
     return {
@@ -86,9 +83,6 @@ export class SystemUserFiles implements UserFiles {
     };
   }
 
-  /**
-   * Replaces the file atomically, by writing a temporary file next to it and renaming that file.
-   */
   async replace(
     path: string,
     text: string,
@@ -101,8 +95,7 @@ export class SystemUserFiles implements UserFiles {
     return await explain({ verb: "write", path }, async () => {
       try {
         const mode = isPrivate ? 0o600 : 0o666;
-        // Remove any file with the temporary name. It is either a leftover or a symlink that must
-        // not be followed.
+        // A file with this name is either a leftover or a symlink that must not be followed.
         await fs.promises.rm(fresh, { force: true });
         const descriptor = staysOwn
           ? await openFile(fresh, "wx", mode)
@@ -137,7 +130,6 @@ export class SystemUserFiles implements UserFiles {
     };
   }
 
-  /** Creates a directory and its missing parents. */
   async makeDirectory(path: string): Promise<void> {
     await explain({ verb: "create", path }, () => createFolders(path, 0o777));
   }
@@ -147,7 +139,6 @@ export class SystemUserFiles implements UserFiles {
     return explain({ verb: "create", path }, () => fs.promises.mkdtemp(path));
   }
 
-  /** Removes a directory recursively. */
   removeDirectory(path: string): void {
     checkReachable(path);
     fs.rmSync(path, { recursive: true, force: true });

@@ -33,22 +33,16 @@ import { readAuthorities, readTlsFacts } from "./tls_facts.ts";
 import { type Handshake, isFailure, judgeHandshake, type TlsFailure } from "./tls_reasons.ts";
 import { type TrustAnchors, trustAnchors } from "./trust_anchors.ts";
 
-/** The TLS options for the runtime: the local certificate and key, and the trusted CAs. */
 export interface SecureOptions extends TrustAnchors {
   readonly cert: string;
   readonly key: string;
   readonly requestCert: true;
-  /**
-   * The runtime rejects no peer. `judgeHandshake` accepts or rejects the peer after the handshake.
-   */
+  /** `checkHandshake` accepts or rejects the peer after the handshake instead. */
   readonly rejectUnauthorized: false;
   readonly secureOptions: number;
 }
 
-/**
- * Builds the TLS options for the runtime. Throws if the certificates are unusable. Without this
- * check, Deno would fail in every handshake and not report the error.
- */
+/** Throws if the certificates are unusable. Deno would otherwise fail every handshake silently. */
 export function secureOptions(options: TlsOptions): SecureOptions {
   readTlsFacts(options);
   const { ca, certificate, key } = options;
@@ -59,18 +53,17 @@ export function secureOptions(options: TlsOptions): SecureOptions {
 
 const MIN_VERSION = "TLSv1.3";
 
-/** Builds the options for a node:tls server. Throws if the certificates are unusable. */
 function serverOptions(options: TlsOptions): tls.TlsOptions {
   return { ...secureOptions(options), minVersion: MIN_VERSION };
 }
 
 /**
- * A per-connection object whose prototype is the shared TLS server. The server's event handlers
- * receive it as `this`, which lets them find the connection that an event belongs to.
+ * A per-connection object whose prototype is the shared TLS server. Event handlers receive it as
+ * `this`, which identifies the connection of an event.
  */
 interface Entrance extends tls.Server {
   readonly opening: OpeningStream;
-  /** The encoded `ALPNProtocols` option. The server reads this property for each connection. */
+  /** The server reads this property for each connection. */
   readonly ALPNProtocols: Buffer | undefined;
 }
 
@@ -82,10 +75,7 @@ interface Handle {
   readonly _parent?: Handle;
 }
 
-/**
- * A TLS connection with working backpressure. On Deno, a paused TLS socket keeps reading into
- * memory unless the underlying TCP handle is stopped too.
- */
+/** On Deno, a paused TLS socket keeps reading into memory unless its TCP handle is stopped too. */
 class EncryptedStream extends SocketStream {
   readonly #source: Handle | null = null;
   #isPaused = false;
@@ -100,7 +90,7 @@ class EncryptedStream extends SocketStream {
     super.pause();
     this.#isPaused = true;
     this.#source?.readStop?.();
-    // Stop again in the next event loop iteration, because a read in progress restarts reading.
+    // Stop again later, because a read in progress restarts reading.
     if (this.#source !== null) setImmediate(() => this.#isPaused && this.#source?.readStop?.());
   }
 
@@ -116,12 +106,9 @@ class EncryptedStream extends SocketStream {
   }
 }
 
-/** Performs the TLS handshake for the incoming connections of a listener. */
 export class TlsAcceptor {
   readonly #options: ListenOptions;
-  /**
-   * This server does not listen on a port. `accept` passes it each connection that starts with TLS.
-   */
+  /** This server does not listen on a port. `accept` passes connections to it. */
   readonly #server: tls.Server;
   #authorities: Handshake["authorities"];
 
@@ -145,13 +132,12 @@ export class TlsAcceptor {
     });
   }
 
-  /** Replaces the certificates for new connections. */
   setTls(options: TlsOptions): void {
     this.#server.setSecureContext(serverOptions(options));
     this.#authorities = readAuthorities(options.ca);
   }
 
-  /** Accepts a TCP connection, and detects from its first bytes whether the peer uses TLS. */
+  /** Detects from the first bytes whether the peer uses TLS. */
   accept(socket: Socket): void {
     const { remoteAddress: host = "?", remotePort: port = 0 } = socket;
     const remoteAddress = joinAddress({ host, port });
@@ -182,7 +168,7 @@ export class TlsAcceptor {
     entrance.emit("connection", socket);
   }
 
-  /** Returns the ALPN protocol list for the next connection, in the TLS wire format. */
+  /** Returns the ALPN list in the TLS wire format. */
   #protocols(): Buffer | undefined {
     const names = this.#options.protocols?.();
     return names &&
@@ -190,12 +176,10 @@ export class TlsAcceptor {
   }
 }
 
-/**
- * Returns a function that opens a TLS connection. Throws if the certificate or the key is unusable.
- */
+/** Throws if the certificate or the key is unusable. */
 export function tlsDialler(options: ConnectOptions & { readonly tls: TlsOptions }): () => Dialing {
   const { host, port, refusal } = options;
-  // Remove the final dot of an absolute name, because SNI and certificates do not include it.
+  // SNI and certificates do not include the final dot.
   const serverName = withoutFinalDot(options.tls.serverName ?? host);
   const secure: tls.ConnectionOptions = {
     ...secureOptions(options.tls),
@@ -222,9 +206,6 @@ export function tlsDialler(options: ConnectOptions & { readonly tls: TlsOptions 
   };
 }
 
-/**
- * Checks a completed handshake. Returns the peer's certificate, or the reason to reject the peer.
- */
 function judgeSocket(
   socket: tls.TLSSocket,
   options: Pick<Handshake, "side" | "authorities" | "host">,

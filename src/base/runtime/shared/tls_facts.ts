@@ -1,6 +1,5 @@
 /**
- * Parses and validates the local certificates before they are used in a handshake. It checks that
- * the private key matches, and reads the names and expiry times.
+ * Parses and validates the local certificates before they are used in a handshake.
  *
  * @module
  */
@@ -11,11 +10,7 @@ import { readPeerCertificate } from "./peer_certificate.ts";
 
 const CERTIFICATE = /-----BEGIN CERTIFICATE-----[^]*?-----END CERTIFICATE-----/g;
 
-/**
- * Parses the local certificate chain, private key and CA list, and returns their properties.
- *
- * @throws {NetworkError} `ERR_TLS_OPTIONS` if they are unusable.
- */
+/** Throws a `NetworkError` with the code `ERR_TLS_OPTIONS` if the certificates are unusable. */
 export function readTlsFacts({ ca, certificate, key }: TlsOptions): TlsFacts {
   const chain = readAll("certificate", certificate);
   const authorities = readAll("certificate authority", ca);
@@ -28,16 +23,14 @@ export function readTlsFacts({ ca, certificate, key }: TlsOptions): TlsFacts {
         : "the private key does not match the certificate",
     );
   }
-  // Find the CAs that issued the local chain. The CA file may also list others, because it holds
-  // both the old and the new CA during a rotation. The issuer may be an intermediate CA, so the
-  // certificate file may continue above it.
+  // Find the CAs that issued the local chain. During a rotation the CA file also lists others. The
+  // issuer may be an intermediate CA, so the certificate file may continue above it.
   const issuers = chain.map((below) => authorities.filter((one) => below.checkIssued(one)))
     .findLast(({ length }) => length > 0) ?? [];
   const way = chainValidity(chain.map(({ raw }) => raw), { authorities, nowMs: Date.now() });
   const ends = (issuers.length > 0 ? issuers : authorities).map(factsOf);
   return {
     own: factsOf(own),
-    // The certificate becomes unusable as soon as any certificate in its chain expires.
     expiresAtMs: Math.min(...chain.map((one) => Date.parse(one.validTo))),
     authority: ends.reduce((last, one) => one.expiresAtMs > last.expiresAtMs ? one : last),
     isTrusted: issuers.length > 0,
@@ -45,10 +38,7 @@ export function readTlsFacts({ ca, certificate, key }: TlsOptions): TlsFacts {
   };
 }
 
-/**
- * Parses the CA certificates in a PEM text. Throws like {@linkcode readTlsFacts}. Node and client
- * certificates in the text are skipped, because Deno would accept them as issuers.
- */
+/** Skips node and client certificates, because Deno would accept them as issuers. */
 export function readAuthorities(ca: string): X509Certificate[] {
   // An old root certificate may not have the CA flag.
   return readAll("certificate authority", ca).filter((one) => one.ca || isRoot(one));

@@ -1,13 +1,11 @@
 /**
- * Checks the peer's certificate after a TLS handshake, and explains a failure in readable text.
+ * Checks the peer's certificate after a TLS handshake, and explains a failure.
  *
- * Each runtime has its own error codes, often several for one cause. Some runtimes do not
- * distinguish an expired certificate from an untrusted one. The cause is therefore read from the
- * certificate itself if possible. The text names the certificate's subject, because both sides of
- * the connection see it.
+ * The runtimes' error codes differ and are imprecise, so the cause is read from the certificate if
+ * possible. The text names the certificate's subject, because both sides of the connection see it.
  *
- * The runtime's own verification is not enough, because it is skipped for a resumed session. This
- * file checks the validity dates and the issuer for every connection.
+ * The dates and the issuer are checked for every connection, because the runtime skips its own
+ * verification for a resumed session.
  *
  * @module
  */
@@ -26,37 +24,32 @@ import {
 } from "./peer_certificate.ts";
 import { noteVerified, wasVerified, wasVerifiedAlike } from "./verified_certificates.ts";
 
-/** The reason for a rejected TLS connection. `code` is the code for the NetworkError. */
 export interface TlsFailure {
   readonly code: string;
   readonly reason: string;
   readonly reasonCode?: RefusalCode | undefined;
 }
 
-/** A problem with a certificate. `text` completes the sentence "the certificate of NAME …". */
+/** `text` completes the sentence "the certificate of NAME …". */
 type Problem = readonly [text: string, reasonCode?: RefusalCode];
 
 const CLOCK_QUESTION = "is the clock of a machine wrong?";
 
 /** The outcome of a TLS handshake, as the runtime reports it. */
 export interface Handshake {
-  /** The peer's certificate with its chain. Null or an empty object if the peer presented none. */
+  /** The peer's chain. Null or an empty object if the peer presented none. */
   readonly shown: Partial<RawCertificate> | null | undefined;
   /** The runtime's verification error code, or null if the runtime trusts the peer. */
   readonly verdict: string | null;
-  /** True if an earlier TLS session was resumed. `verdict` is meaningless in that case. */
+  /** `verdict` is meaningless for a resumed session. */
   readonly isResumed: boolean;
-  /** The CAs that this process currently trusts. */
   readonly authorities: readonly X509Certificate[];
-  /** The role of the peer: dialer or listener. */
+  /** The role of the peer. */
   readonly side: Side;
-  /** The host name that was dialed. Set only if the peer is the listener. */
+  /** The dialed host name, if the peer is the listener. */
   readonly host?: string;
 }
 
-/**
- * Checks a completed handshake. Returns the peer's certificate, or the reason to reject the peer.
- */
 export function judgeHandshake(handshake: Handshake): PeerCertificate | TlsFailure {
   const { verdict, side, isResumed, authorities } = handshake;
   const chain = chainOf(handshake.shown);
@@ -111,7 +104,6 @@ function refusal(reason: string): TlsFailure {
   return { code: "ETLSCERTIFICATE", reason };
 }
 
-/** Determines why a certificate is not trusted. */
 function whyRefused(
   { verdict, side, host, authorities }: Handshake & { readonly verdict: string },
   chain: readonly RawCertificate[],
@@ -137,8 +129,7 @@ function whyRefused(
   if (/ALTNAME|HOSTNAME/.test(verdict)) {
     return [`is not valid for "${host}": it lists ${hosts.join(", ") || "no host"}`];
   }
-  // Check the dates of the CAs, because a runtime may report an expired or not yet valid CA as
-  // unknown.
+  // A runtime may report an expired or not yet valid CA as unknown, so check the dates.
   const way = chainValidity(chain.map(({ raw }) => raw), { authorities, nowMs });
   if (way === null ? /EXPIRED/.test(verdict) : way.expiresAtMs <= nowMs) {
     return ["comes from an authority whose own certificate has expired", "authority_expired"];
@@ -158,10 +149,7 @@ function whyRefused(
   return verdict === "CERT_NOT_YET_VALID" ? [text, "certificate_not_yet_valid"] : [text];
 }
 
-/**
- * Returns advice for an untrusted issuer. Suggests appending the intermediate CA only if that could
- * complete a trusted chain.
- */
+/** Suggests appending the intermediate CA only if that could complete a trusted chain. */
 function whatIsMissing(
   chain: readonly RawCertificate[],
   trusted: Handshake["authorities"],

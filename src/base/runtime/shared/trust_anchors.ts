@@ -18,7 +18,6 @@ import { hasSigned, isRoot } from "./chain_validity.ts";
 import { isFor, type Side, USES } from "./peer_certificate.ts";
 import { readAuthorities } from "./tls_facts.ts";
 
-/** The CA options for node:tls and for Bun's native sockets. */
 export interface TrustAnchors {
   readonly ca: string;
   readonly allowPartialTrustChain?: true;
@@ -31,8 +30,8 @@ const OBJECT_IDENTIFIER = 0x06;
 /** Returns the options that make this runtime trust exactly the CAs in a PEM text. */
 export function trustAnchors(text: string): TrustAnchors {
   const authorities = readAuthorities(text);
-  // With an empty list, the runtime would trust the public web CAs. Pass the text unchanged
-  // instead. `judgeHandshake` then rejects every peer.
+  // With an empty list, the runtime would trust the public web CAs. Pass the text unchanged, and
+  // `checkHandshake` rejects every peer.
   if (authorities.length === 0) return { ca: text };
   // Find the intermediate CAs whose issuer is not listed. If the issuer is listed, verification
   // continues up to the issuer, so that its constraints still apply.
@@ -50,8 +49,8 @@ export function trustAnchors(text: string): TrustAnchors {
 }
 
 /**
- * Returns the certificate as PEM with OpenSSL trust settings. The settings override the extended
- * key usage, so they list only the uses that the certificate already allows.
+ * The OpenSSL trust settings override the extended key usage, so they list only the uses that the
+ * certificate already allows.
  */
 function withTrustSettings({ raw }: X509Certificate): string {
   const uses = (Object.keys(USES) as Side[]).filter((side) => isFor(side, raw))

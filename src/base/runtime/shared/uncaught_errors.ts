@@ -9,7 +9,6 @@
  */
 import process from "node:process";
 
-/** Makes Bun print an uncaught error and exit with code 1, as Node and Deno do. */
 export function endAtUncaughtErrors(): void {
   if (process.versions["bun"] === undefined) return;
   process.on("uncaughtException", (error) => {

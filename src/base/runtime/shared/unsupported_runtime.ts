@@ -7,10 +7,9 @@ import process from "node:process";
 import { InvalidRequestError } from "../../errors.ts";
 import { checkRuntimeVersion } from "../supported_versions.ts";
 
-/** The exit code for usage errors. A service manager does not restart a node that exits with it. */
+/** A service manager does not restart a node that exits with this code. */
 const USAGE_EXIT_CODE = 2;
 
-/** Prints the required version and exits with code 2 if the runtime is too old. */
 export function exitIfRuntimeUnsupported(): void {
   try {
     checkRuntimeVersion();

@@ -1,6 +1,5 @@
 /**
- * Imports a user's module into this process. The module may be TypeScript if the runtime supports
- * that, as the compiled binary does.
+ * Imports a user's module, which may be TypeScript if the runtime supports that.
  *
  * @module
  */
@@ -9,7 +8,6 @@ import { pathToFileURL } from "node:url";
 import type { UserModuleOptions } from "../process.ts";
 import { checkReachable } from "./working_directory.ts";
 
-/** The part of the global `Bun` that is used here. */
 interface BunPlugins {
   plugin(plugin: {
     readonly name: string;
@@ -20,11 +18,8 @@ interface BunPlugins {
 }
 
 /**
- * Imports the module and returns its exports.
- *
- * On Bun, and so in the compiled binary, an import of `libraryName` inside the module resolves to
- * the running copy of this library. On Node and Deno it resolves to the package that is installed
- * next to the module.
+ * On Bun, an import of `libraryName` inside the module resolves to the running copy of this
+ * library. On Node and Deno it resolves to the installed package.
  */
 export async function importUserModule(
   { path, libraryName, library, copy }: UserModuleOptions,

@@ -12,9 +12,8 @@ import { createHash, type X509Certificate } from "node:crypto";
 import { VERIFIED_CERTIFICATES_MAX } from "../../limits.ts";
 import type { Side } from "./peer_certificate.ts";
 
-/** A certificate that a peer presented in a handshake. */
 export interface Showing {
-  /** The DER-encoded certificate. */
+  /** DER encoding. */
   readonly raw: Uint8Array;
   readonly side: Side;
   /** The CAs that were trusted at the time of the handshake. */
@@ -22,14 +21,11 @@ export interface Showing {
 }
 
 /**
- * Maps the digest of a certificate to the digest of the CAs that were trusted when it was verified.
- * The least recently used entry comes first.
+ * Maps the digest of a certificate to that of the CAs at its verification. The least recently used
+ * entry comes first.
  */
 const verified = new Map<string, string>();
 
-/**
- * Records that the certificate passed verification. Evicts the oldest entry if the list is full.
- */
 export function noteVerified(showing: Showing): void {
   const key = keyOf(showing);
   verified.delete(key);
