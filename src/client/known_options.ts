@@ -2,12 +2,8 @@
  * Lists the options that each library call accepts, and reports unknown options. Plain JavaScript
  * has no compiler that would catch a misspelled option.
  *
- * Existing applications must keep working, and may for example pass the options of a lock to `put`.
- * An unknown option is therefore ignored, with one warning. If the name looks like a condition, an
- * expiry or an amount for a write, the warning also states the consequence of ignoring it.
- *
- * Only a misspelled `dryRun: true` throws, because such a call would really delete the keys, which
- * the caller never intends.
+ * Existing applications must keep working, so an unknown option is ignored with one warning. Only a
+ * misspelled `dryRun: true` throws, because such a call would really delete the keys.
  *
  * @module
  */
@@ -16,16 +12,13 @@ import { nearestMatch } from "../core/config/nearest_match.ts";
 import { InvalidRequestError } from "../base/errors.ts";
 import { OPTION_WARNINGS_MAX } from "../base/limits.ts";
 
-/**
- * A feature that an unknown option may be meant to request, and that is dangerous to ignore in a
- * write.
- */
+/** A feature that an unknown option may request, and that is dangerous to ignore in a write. */
 interface Wish {
   /** Matches common option names for the feature, in this library or in other stores. */
   readonly words: RegExp;
   /** The correct option names for the feature. A given call may accept only some of them. */
   readonly options: readonly string[];
-  /** The consequence of ignoring the option, as text for the warning. */
+  /** The consequence of ignoring the option. */
   readonly harm: string;
 }
 
@@ -55,27 +48,19 @@ const RELATION: Wish = {
   harm: 'the comparison uses "="',
 };
 
-/** Usage hints that warnings show instead of the bare option name. */
 const FORMS: Readonly<Record<string, string>> = {
   lifetime: 'lifetime: { type: "ttl", ttlMs } or { type: "lease", leaseId }',
 };
 
 const warned = new Set<string>();
 
-/** Prints at most one warning per `subject`. */
 export function warnOnce(subject: string, message: () => string): void {
   if (warned.has(subject) || warned.size >= OPTION_WARNINGS_MAX) return;
   warned.add(subject);
   console.warn(`raft: ${message()}`);
 }
 
-/**
- * Creates the option checker for one library call.
- *
- * @param call The name of the call in messages.
- * @param takes The accepted option names, and the features for which a warning states the
- *   consequence.
- */
+/** Creates the option checker for one library call. `call` is its name in messages. */
 export function knownOptions(
   call: string,
   takes: { readonly names: readonly string[]; readonly wishes?: readonly Wish[] },
@@ -85,9 +70,6 @@ export function knownOptions(
     const near = nearestMatch(name, names);
     return near === undefined ? `expected one of ${names.join(", ")}` : `did you mean ${near}?`;
   };
-  /**
-   * Unknown names that were already reported. An application may pass the same name in every call.
-   */
   const told = new Set<string>();
   const tell: KnownOptions["tell"] = (name, given) => {
     const value = given[name];
@@ -118,8 +100,7 @@ export function knownOptions(
 }
 
 /**
- * Warns about unknown options. If `options` is not an object, it warns instead of throwing, because
- * released versions of these calls accept such a value.
+ * If `options` is not an object, this only warns, because released versions accept such a value.
  */
 export function tellOfOptions(options: unknown, known: KnownOptions): void {
   if (typeof options === "object") return checkNames(options ?? {}, known);
@@ -127,15 +108,11 @@ export function tellOfOptions(options: unknown, known: KnownOptions): void {
   warnOnce(`options of ${known.call}`, message);
 }
 
-/** Warns about unknown fields in the `tls` option. */
 export function tellOfTls(tls: object): void {
   checkNames(tls, "ca" in tls ? OPTIONS.tlsTexts : OPTIONS.tlsFiles);
 }
 
-/**
- * True if `name` is close to one of `names`. Short names never match, because they are close to too
- * many other names.
- */
+/** Short names never match, because they are close to too many other names. */
 function isMisspelt(name: string, names: readonly string[]): boolean {
   return name.length > 4 && nearestMatch(name, names) !== undefined;
 }
@@ -166,7 +143,6 @@ function handedOn(known: KnownOptions): KnownOptions {
   return { ...known, names: new Set([...known.names, ...HANDED_ON]) };
 }
 
-/** The accepted options of each library call. */
 export const OPTIONS = {
   client: taking("RaftClient", CLIENT, ["isNameRequired"]),
   tlsTexts: taking("tls", ["ca", "certificate", "key", "serverName"]),

@@ -9,10 +9,7 @@ import type { Consistency, QueryOutcome } from "../core/wire/messages/client_mes
 
 /** The options that every request accepts. */
 export interface RequestOptions {
-  /**
-   * The timeout of this request in milliseconds, measured from the call. Default: the client's
-   * timeout.
-   */
+  /** The timeout in milliseconds, measured from the call. Default: the client's timeout. */
   readonly timeoutMs?: number;
   /**
    * Cancels the request, which then rejects with an `AbortedError`. If the signal is already
@@ -43,9 +40,7 @@ export interface QueryOptions extends RequestOptions {
   readonly maxAgeMs?: number;
   /** Sends the query only to the node at this address. */
   readonly endpoint?: Address;
-  /**
-   * If true, queries are spread round-robin over all nodes instead of going to the leader first.
-   */
+  /** If true, queries go round-robin to all nodes instead of to the leader first. */
   readonly spread?: boolean;
 }
 
@@ -60,10 +55,7 @@ export interface ProposeOutcome<Content extends Uint8Array = Bytes> {
   readonly index: Index;
   /** The term of the command's log entry. */
   readonly term: Term;
-  /**
-   * True if an earlier attempt had already applied the command. `result` is then the result of that
-   * attempt.
-   */
+  /** True if an earlier attempt had applied the command. `result` is then from that attempt. */
   readonly duplicate: boolean;
   /** The result that the state machine returned. */
   readonly result: Content;
@@ -73,17 +65,15 @@ export interface ProposeOutcome<Content extends Uint8Array = Bytes> {
 
 /** Sends commands and queries to a cluster. */
 export interface Proposer {
-  /**
-   * Proposes a command and resolves with its result. The cluster applies the command at most once.
-   */
+  /** Proposes a command, which is applied at most once, and resolves with its result. */
   propose(command: Uint8Array, options?: ProposeOptions): Promise<ProposeOutcome<Uint8Array>>;
   /** Runs a read-only query on the state machine of one node. */
   query(query: Uint8Array, options?: QueryOptions): Promise<QueryOutcome<Uint8Array>>;
 }
 
 /**
- * The property under which an in-process node (`Raft`) exposes a client for its cluster. It is a
- * symbol, so that it cannot collide with a property of an application's own `Proposer`.
+ * The property under which a `Raft` node exposes a client for its cluster. A symbol cannot collide
+ * with a property of an application's own `Proposer`.
  */
 export const clusterClient: unique symbol = Symbol.for("raft.clusterClient");
 
@@ -91,21 +81,16 @@ export const clusterClient: unique symbol = Symbol.for("raft.clusterClient");
  * The property through which a caller promises not to modify the bytes of its next request, so that
  * the client can skip copying them.
  *
- * The request itself still goes through `propose` or `query`, because an application may have
- * wrapped those methods. The property holds an object instead of a method, because a wrapper that
- * inherited a method would call it with the wrong `this`.
+ * The request still goes through `propose` or `query`, because an application may have wrapped
+ * them. The property is not a method, because a wrapper would call it with the wrong `this`.
  */
 export const handOver: unique symbol = Symbol.for("raft.handOver");
 
-/** A proposer that may support sending request bytes without a copy (see `handOver`). */
 export type TakingProposer = Proposer & {
   readonly [handOver]?: { handOver(bytes: Uint8Array): void };
 };
 
-/**
- * Returns a proposer that reaches the whole cluster. For an in-process node this is its cluster
- * client, because the node itself may not be the leader.
- */
+/** Returns the cluster client of an in-process node, because that node may not be the leader. */
 export function clusterOf(proposer: Proposer & { readonly [clusterClient]?: Proposer }): Proposer {
   if (![proposer?.propose, proposer?.query].some((method) => typeof method === "function")) {
     throw invalid("the client", proposer, "a RaftClient, a Session or a Raft");

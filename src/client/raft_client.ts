@@ -1,6 +1,5 @@
 /**
- * The cluster client. It proposes commands, runs queries with a chosen consistency level, and sends
- * admin requests.
+ * The cluster client, which sends commands, queries and admin requests.
  *
  * @module
  */
@@ -79,18 +78,13 @@ import { type OpenWatch, openWatch, type WatchReader } from "./watch_opener.ts";
 
 export type { ProposeOptions, QueryOptions, RequestOptions };
 
-/** The default request timeout, in milliseconds. */
 export const CLIENT_TIMEOUT_MS = 5_000;
 
-/** The default idle timeout of a session, in milliseconds. */
 const CLIENT_SESSION_TIMEOUT_MS = 60_000;
 
 /** The options of a {@linkcode RaftClient}. */
 export interface RaftClientOptions {
-  /**
-   * The addresses of some nodes. One reachable node is enough, because the client discovers the
-   * other nodes.
-   */
+  /** The addresses of some nodes. The client discovers the others from any reachable node. */
   readonly endpoints: readonly Address[];
   /** The preferred node for reads. It is used while it is reachable. Default: the leader. */
   readonly nearest?: Address;
@@ -99,8 +93,7 @@ export interface RaftClientOptions {
   /** The name of the cluster. It selects the cluster if nodes of several clusters share a port. */
   readonly clusterName?: string;
   /**
-   * If true, the client rejects a cluster whose name is not `clusterName`, even if that cluster is
-   * the only one on its port.
+   * If true, the client rejects a cluster with another name, even if it is alone on its port.
    *
    * @ignore
    */
@@ -112,10 +105,7 @@ export interface RaftClientOptions {
    * certificates take effect without a restart.
    */
   readonly tls?: TlsSource;
-  /**
-   * The provider of the clock, random numbers and networking. Default: the detected JavaScript
-   * runtime.
-   */
+  /** The clock, random numbers and networking. Default: the detected JavaScript runtime. */
   readonly runtime?: Runtime;
 }
 
@@ -164,19 +154,13 @@ export interface OpenSnapshotOptions extends RequestOptions {
    * write the snapshot.
    */
   readonly timeoutMs?: number;
-  /**
-   * Cancels the request or the later download. Reading the chunks then rejects with an
-   * `AbortedError`.
-   */
+  /** Cancels the request or the later download with an `AbortedError`. */
   readonly signal?: AbortSignal | undefined;
 }
 
 /** The options of {@linkcode RaftClient.changeMembership}. */
 export interface ChangeMembershipOptions extends RequestOptions {
-  /**
-   * If true, the change is made even if too few of the remaining voters are reachable to form a
-   * quorum.
-   */
+  /** If true, the change is made even if too few voters would be reachable for a quorum. */
   readonly force?: boolean;
   /**
    * If true, `demote` drains the member: it gives up its vote temporarily, and is listed as drained
@@ -258,15 +242,12 @@ export class RaftClient {
    */
   readonly [handOver]: { handOver(bytes: Uint8Array): void };
   /**
-   * One limiter per combination of endpoint and consistency, so that watches which no node can
-   * serve do not block other watches.
+   * One limiter per endpoint and consistency, so that watches which no node can serve do not block
+   * other watches.
    */
   readonly #watchTurns = new Map<string, WatchTurns>();
   #turn = 0;
-  /**
-   * The round-robin counter for watches. It starts at a random value, so that the watches of many
-   * clients are spread over the nodes too.
-   */
+  /** Starts at a random value, so that the watches of many clients are spread over the nodes. */
   #watchTurn: number | null = null;
 
   /**
@@ -366,8 +347,7 @@ export class RaftClient {
       if (command.length > ENTRY_BYTES_MAX - COMMAND_ID_BYTES) throw tooLarge("command", command);
       checkOptions(options, OPTIONS.propose);
       const { commandId = null, isAwaited = true } = options as SessionCommandOptions;
-      // A string id would be copied as all zeros, so the cluster would treat every later command as
-      // a duplicate of the first.
+      // A string id would be copied as zeros, so every later command would count as a duplicate.
       if (commandId !== null && !(isBytes(commandId) && commandId.length === COMMAND_ID_BYTES)) {
         throw invalid("commandId", commandId, `a Uint8Array of ${COMMAND_ID_BYTES} bytes`);
       }
@@ -532,8 +512,7 @@ export class RaftClient {
     checkIndex("after", after);
     checkNumber("waitMs", waitMs, { min: 0 });
     const route = this.#route(options);
-    // Find out the protocol version first, because an older node closes the connection if it
-    // receives an events request.
+    // Learn the protocol version first, because an older node would close the connection.
     if (route.pinned?.protocol === 0) await this.status(asked);
     if (route.pinned === null || route.pinned.protocol < EVENTS_PROTOCOL) {
       throw new InvalidRequestError(
@@ -713,10 +692,7 @@ export class RaftClient {
     return { host: this.#scheduler, timeoutMs: timeoutMs ?? this.#timeoutMs, signal };
   }
 
-  /**
-   * Spreads watches round-robin over the nodes, because they are long-lived. The `endpoint` and
-   * `nearest` options take precedence.
-   */
+  /** Spreads watches round-robin over the nodes, because they are long-lived. */
   #watchRoute(options: QueryOptions): ReadRoute {
     const { nearest } = this.#scheduler.directory;
     if (options.endpoint !== undefined || nearest !== null) return this.#route(options);

@@ -24,18 +24,16 @@ import {
 } from "../core/state_machine/exactly_once/command_id.ts";
 
 /**
- * An internal option of `RaftClient.propose`. If true, an error describes only this attempt, even
- * though the caller supplied the command id. Sessions set it because their ids are new. The CLI
- * sets it because its exit codes describe the attempt.
+ * An internal option of `RaftClient.propose`. If true, an error describes only this attempt.
+ * Sessions set it because their ids are new, and the CLI because its exit codes describe the
+ * attempt.
  */
 export const reportsAttemptOnly: unique symbol = Symbol("reportsAttemptOnly");
 
-/** Options that may contain {@linkcode reportsAttemptOnly}. */
 export interface AttemptOptions {
   readonly [reportsAttemptOnly]?: boolean;
 }
 
-/** The id and the signal that the caller passed with a retry. */
 export interface Retry {
   readonly commandId: Uint8Array;
   readonly signal?: AbortSignal | null | undefined;
@@ -50,15 +48,11 @@ export function retryError(error: RaftError, { commandId, signal }: Retry): Raft
   return ofCommand(withUnknownOutcome(error, signal), commandId);
 }
 
-/** Throws the {@linkcode retryError} of a caught value. Other values are thrown unchanged. */
 export function throwRetryError(thrown: unknown, retry: Retry): never {
   throw thrown instanceof RaftError ? retryError(thrown, retry) : thrown;
 }
 
-/**
- * Returns a version of the error with `applied: "unknown"`. Preserves the error class if the caller
- * needs it to decide how to continue.
- */
+/** Preserves the error class if the caller needs it to decide how to continue. */
 function withUnknownOutcome(error: RaftError, signal: Retry["signal"]): RaftError {
   const options = { cause: error.cause };
   if (error instanceof NotLeaderError) {
@@ -68,8 +62,7 @@ function withUnknownOutcome(error: RaftError, signal: Retry["signal"]): RaftErro
   if (error instanceof SessionExpiredError) {
     return new SessionExpiredError(error.message, "unknown", options);
   }
-  // Every retry fails immediately with these two errors. As an `UnknownOutcomeError`, they would
-  // make a retry loop spin forever.
+  // These errors are permanent. As an `UnknownOutcomeError`, they would make a retry loop spin.
   if (error instanceof ShutdownError || error instanceof DeniedError) {
     const Class = error instanceof ShutdownError ? ShutdownError : DeniedError;
     const details = { ...options, ...codedReasonOf(error), fix: error.fix };

@@ -41,10 +41,8 @@ import type {
 import { type AttemptOptions, reportsAttemptOnly } from "./retry_error.ts";
 import { type OpenWatch, openWatch, type WatchOpener, type WatchReader } from "./watch_opener.ts";
 
-/** The number of keep-alives that an idle session sends per session timeout. */
 const KEEP_ALIVES_PER_TIMEOUT = 3;
 
-/** The options with which a session sends a command through its client. */
 export interface SessionCommandOptions extends ProposeOptions, AttemptOptions {
   /** If true, the pending command keeps the process alive. Default: true. */
   readonly isAwaited?: boolean;
@@ -59,11 +57,10 @@ export interface SessionHost extends Proposer {
   propose(command: Uint8Array, options?: SessionCommandOptions): Promise<ProposeOutcome>;
   query(query: Uint8Array, options?: QueryOptions): Promise<QueryOutcome>;
   readonly [openWatch]: WatchOpener;
-  /** Called after the session has closed or expired, so that the client can drop its reference. */
+  /** Called after the session has closed or expired. */
   ended(session: Session): void;
 }
 
-/** A queued command. */
 interface Waiter extends Abortable {
   /** Wakes the command because it may be sent, has timed out, or the session has ended. */
   go(): void;
@@ -89,8 +86,7 @@ export class Session implements Proposer {
   /** The sequence numbers of the pending commands, in ascending order. */
   readonly #unanswered = new Fifo<number>();
   /**
-   * Commands that are waiting because the cluster caches only `SESSION_ANSWERS_MAX` results per
-   * session.
+   * Commands wait here because the cluster caches only `SESSION_ANSWERS_MAX` results per session.
    */
   readonly #queue = new Fifo<Waiter>();
   #lastSequence = 0;
@@ -101,8 +97,7 @@ export class Session implements Proposer {
   #endNote = "";
 
   /**
-   * Creates the client-side object for a session that the cluster has opened. Used by
-   * `RaftClient.openSession`.
+   * Wraps a session that the cluster has opened.
    *
    * @ignore
    */
@@ -149,25 +144,18 @@ export class Session implements Proposer {
     }
   }
 
-  /** True if `commandId` belongs to an earlier command of this session. */
   #hasIssued(commandId: Uint8Array): boolean {
     if (!isBytes(commandId) || commandId.length !== COMMAND_ID_BYTES) return false;
     const id = isSessionCommand(commandId) ? readSessionCommandId(commandId) : null;
     return id?.session === this.number && id.sequence >= 1 && id.sequence <= this.#lastSequence;
   }
 
-  /**
-   * True if another command would exceed the number of results that the cluster caches per session.
-   */
   get #isFull(): boolean {
     const lowestUnanswered = this.#unanswered.first ?? Infinity;
     return this.#lastSequence + 1 - lowestUnanswered >= SESSION_ANSWERS_MAX;
   }
 
-  /**
-   * Waits in the queue until the command may be sent. Returns its options with the remaining
-   * timeout.
-   */
+  /** Waits in the queue. Returns the command's options with the remaining timeout. */
   async #turn(options: ProposeOptions): Promise<ProposeOptions> {
     const { clock, aborts } = this.#host;
     const timeoutMs = options.timeoutMs ?? this.#host.timeoutMs;
@@ -185,8 +173,7 @@ export class Session implements Proposer {
       const waiter: Waiter = { go, aborted: go };
       this.#queue.add(waiter);
       if (signal) aborts.add(signal, waiter);
-      // Each waiter needs its own timer, because the commands ahead of it may have much longer
-      // timeouts.
+      // Each waiter needs its own timer, because the commands ahead may have longer timeouts.
       const timer = clock.setTimer(go, timeoutMs);
       await turn;
       clock.clearTimer(timer);
@@ -257,8 +244,7 @@ export class Session implements Proposer {
   }
 
   /**
-   * Ends the session locally, without notifying the cluster. It rejects further commands and stops
-   * the keep-alives.
+   * Ends the session locally, without notifying the cluster.
    *
    * @param why The error message for further commands.
    *
@@ -307,8 +293,7 @@ export class Session implements Proposer {
       const wasUsed = this.#wasUsed;
       this.#wasUsed = false;
       if (wasUsed) return;
-      // Ignore errors. The next keep-alive acts as the retry, and `#send` already handles an
-      // expired session.
+      // The next keep-alive acts as the retry, and `#send` handles an expired session.
       const options = { timeoutMs: this.#intervalMs, isAwaited: false };
       this.#control(SessionControl.keepAlive, options).catch(() => {});
     }, this.#intervalMs);

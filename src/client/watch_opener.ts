@@ -17,36 +17,28 @@ export interface WatchReader {
   told(result: Bytes): void;
   /** Called if the serving node is lost. The client then looks for another node. */
   lost(): void;
-  /** Called if the watch has failed permanently, so that trying another node would not help. */
+  /** Called if the watch has failed permanently. */
   failed(error: RaftError): void;
 }
 
 /** A handle for a running watch, which fails over between nodes. */
 export interface OpenWatch {
-  /**
-   * The reader enters this hold while the application waits for a change, to keep the process
-   * alive.
-   */
+  /** The reader enters this hold to keep the process alive while the application waits. */
   readonly processHold: ProcessHold;
   /**
-   * Passes the latest progress notification to the reader. A node sends these notifications once
-   * for all watches on a connection, so they are delivered lazily.
+   * Passes the latest progress notification to the reader. Delivery is lazy, because a node sends
+   * one notification for all watches on a connection.
    */
   catchUp(): void;
   /** Closes the watch. The reader receives no further callbacks. */
   close(): void;
 }
 
-/** Starts a watch, which runs until it is closed or fails permanently. */
 export type WatchOpener = (reader: WatchReader, options: QueryOptions) => OpenWatch;
 
-/**
- * The key of a client's `WatchOpener` method. It is a symbol, so that it cannot collide with a
- * property of an application's own `Proposer`.
- */
+/** A symbol cannot collide with a property of an application's own `Proposer`. */
 export const openWatch: unique symbol = Symbol.for("raft.openWatch");
 
-/** Returns the client's `WatchOpener`. Throws if the client does not support watches. */
 export function watchOpenerOf(
   client: Proposer & { readonly [openWatch]?: WatchOpener },
 ): WatchOpener {

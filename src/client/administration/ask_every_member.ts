@@ -1,6 +1,5 @@
 /**
- * Requests the status of all members concurrently, including members that are discovered from the
- * responses.
+ * Requests the status of all members concurrently, including newly discovered members.
  *
  * @module
  */
@@ -40,14 +39,11 @@ export interface MemberStatus {
   readonly error: RaftError | null;
   /** The reason for `error`, with a code; null if the node reported its status. */
   readonly failure: ProbeFailure | null;
-  /**
-   * The response time in milliseconds, including any time to connect. Null if there was no
-   * response.
-   */
+  /** The response time in milliseconds, including connecting. Null without a response. */
   readonly roundTripMs: number | null;
   /**
-   * How far the node's system clock is ahead of the local clock, in milliseconds. Negative if it is
-   * behind. Accurate to half of `roundTripMs`. Null if the node did not report its time.
+   * How many milliseconds the node's system clock is ahead of the local clock. Accurate to half of
+   * `roundTripMs`. Null if the node did not report its time.
    */
   readonly clockAheadMs: number | null;
   /**
@@ -60,16 +56,12 @@ export interface MemberStatus {
   readonly nodeId: NodeId;
 }
 
-/**
- * The extra time, after the other members have responded, to wait for a member that the leader
- * reports as unreachable.
- */
+/** The extra wait, after the last response, for a member that the leader cannot reach. */
 const GONE_PATIENCE_MS = 250;
 
 /** How often to ask the leader again which members it can reach, while responses are missing. */
 const LEADER_ASKED_MS = 1_000;
 
-/** One round of concurrent status requests to all members. */
 class Survey implements Abortable {
   readonly #host: OperationHost;
   readonly #startedMs: number;
@@ -82,7 +74,6 @@ class Survey implements Abortable {
   /** The leader with the highest term that has responded, and its latest status. */
   #leader: { readonly endpoint: Endpoint; readonly status: StatusAnswer } | null = null;
   #leaderAskedMs = 0;
-  /** The time of the latest response. Null before the first response. */
   #heardMs: number | null = null;
   #openCount = 0;
   #isAsking = false;
@@ -101,7 +92,6 @@ class Survey implements Abortable {
     this.#timer = new EarliestTimer(host.clock, () => this.#checkSilent());
   }
 
-  /** Sends the status requests, unless the signal is already aborted. */
   start(): void {
     const signal = this.#signal;
     if (signal?.aborted === true) return this.#outcome.reject(new AbortedError(signal, "no"));
@@ -110,16 +100,13 @@ class Survey implements Abortable {
     this.askNew();
   }
 
-  /** Rejects immediately, without waiting for the outstanding responses. */
   aborted(signal: AbortSignal): void {
     this.#isAborted = true;
     this.#end();
     this.#outcome.reject(new AbortedError(signal, "no"));
   }
 
-  /**
-   * Sends a request to each endpoint that has not had one. Resolves if no response is outstanding.
-   */
+  /** Requests the status of each new endpoint. Resolves if no response is outstanding. */
   askNew(): void {
     this.#isAsking = true;
     for (const endpoint of [...this.#host.directory.values()]) {
@@ -215,10 +202,7 @@ class Survey implements Abortable {
     this.#leaderAskedMs = this.#host.clock.nowMs();
   }
 
-  /**
-   * Fails the requests that have timed out, and sets the timer for the others. Does nothing until
-   * at least one node has responded.
-   */
+  /** Fails the requests that have timed out. Does nothing until one node has responded. */
   #checkSilent(): void {
     if (this.#heardMs === null || this.#isAsking || this.#openCount === 0) return;
     const nowMs = this.#host.clock.nowMs();
@@ -250,7 +234,6 @@ class Survey implements Abortable {
     }
   }
 
-  /** True if the leader reports the node at this endpoint as unreachable. */
   #isGone({ address, nodeId }: Endpoint): boolean {
     const there =
       this.#leader?.status.members.filter((member) =>
@@ -260,10 +243,7 @@ class Survey implements Abortable {
     return there.length > 0 && !there.some(({ reachable }) => reachable);
   }
 
-  /**
-   * Refreshes the leader's status, because the leader may have lost its connection to a member
-   * since then.
-   */
+  /** The leader may have lost its connection to a member since its last status. */
   #askLeaderAgain(nowMs: number): void {
     if (this.#leader === null || nowMs - this.#leaderAskedMs < LEADER_ASKED_MS) return;
     const { endpoint } = this.#leader;
@@ -278,10 +258,7 @@ class Survey implements Abortable {
     });
   }
 
-  /**
-   * Returns one result per node. If two addresses lead to the same node, prefers a successful
-   * result.
-   */
+  /** If two addresses lead to the same node, prefers a successful result. */
   #byNode(): MemberStatus[] {
     const byNode = new Map<string, MemberStatus>();
     for (const [endpoint, result] of this.#results) {
@@ -304,7 +281,6 @@ class Survey implements Abortable {
   }
 }
 
-/** Implements {@linkcode RaftClient.statusOfAll}. */
 export function askEveryMember(place: Place, patienceMs: number): Promise<MemberStatus[]> {
   return new Promise((resolve, reject) =>
     new Survey(place, { patienceMs, settle: { resolve, reject } }).start()

@@ -1,9 +1,6 @@
 /**
- * Combines the alarms that several nodes report into the alarms of the cluster.
- *
- * Each node may have only part of the information. For example, a former leader knows which client
- * sent the entry at which nodes are stuck. Another node may know that some member has applied that
- * entry.
+ * Combines the alarms that several nodes report into the alarms of the cluster. Each node may have
+ * only part of the information, such as which client sent an entry or which member has applied it.
  *
  * @module
  */
@@ -24,11 +21,10 @@ type Answer = Pick<
 export interface StuckEntry extends PastEntry {
   readonly index: Index;
   readonly nodes: readonly NodeId[];
-  /** The most detailed description of the entry and the exception that any node reported. */
+  /** The most detailed description that any node reported. */
   readonly reason: string;
 }
 
-/** Returns the entries at which nodes are stuck, sorted by index. */
 export function stuckEntries(answers: readonly Answer[]): StuckEntry[] {
   const told = answers.flatMap(({ nodeId: teller, stuck = [] }) =>
     // Prefer a node's own report to the reports of others, because it may have just been repaired.
@@ -56,7 +52,7 @@ export function stuckEntries(answers: readonly Answer[]): StuckEntry[] {
   });
 }
 
-/** Returns the divergence alarms, one per node, each with the earliest index that was reported. */
+/** Returns one alarm per node, with the earliest index that was reported. */
 export function differenceAlarms(answers: readonly Answer[]): ToldAlarm[] {
   const byNode = new Map<NodeId, ToldAlarm>();
   for (const answer of answers) {
@@ -68,9 +64,6 @@ export function differenceAlarms(answers: readonly Answer[]): ToldAlarm[] {
   return [...byNode.values()].sort((a, b) => a.nodeId - b.nodeId);
 }
 
-/**
- * Returns one message for each divergence alarm, and one for each entry at which nodes are stuck.
- */
 export function alarmMessages(answers: readonly Answer[]): string[] {
   return [
     ...differenceAlarms(answers).map(({ message }) => message),
@@ -79,8 +72,8 @@ export function alarmMessages(answers: readonly Answer[]): string[] {
 }
 
 /**
- * Prefers the lower index, then the longer message. A node that has restarted since the alarm does
- * not know which code ran on each node, so its message is shorter.
+ * Prefers the lower index, then the longer message. A restarted node has lost some details, so its
+ * message is shorter.
  */
 function isBetter(alarm: ToldAlarm, known: ToldAlarm): boolean {
   return (known.index - alarm.index || alarm.message.length - known.message.length) > 0;

@@ -16,13 +16,9 @@ const WAIT_MS = 10_000;
 /** How much longer than `WAIT_MS` the client waits for the response. */
 const ANSWER_MS = 5_000;
 
-/**
- * How long callers should buffer an event, so that earlier events from other nodes can arrive
- * first.
- */
+/** How long callers should buffer an event, so that earlier events can arrive first. */
 export const EVENT_HOLD_MS = 300;
 
-/** A client that can request the events of one node that follow the event number `after`. */
 interface EventSource {
   events(
     options: RequestOptions & {
@@ -52,10 +48,7 @@ export class EventFollower {
     this.#options = options;
   }
 
-  /**
-   * Requests the new events of a node once. If there are none, the node waits up to `waitMs` for
-   * one.
-   */
+  /** If the node has no new events, it waits up to `waitMs` for one. */
   async ask(
     endpoint: Address,
     times: RequestOptions & { readonly waitMs: number },
@@ -68,10 +61,7 @@ export class EventFollower {
     if (answer.events.length > 0) heard?.();
   }
 
-  /**
-   * Polls a node until a request fails or `signal` aborts. Does nothing if the node is already
-   * being polled.
-   */
+  /** Polls a node until a request fails or `signal` aborts, unless it is already being polled. */
   async follow(endpoint: Address, signal: AbortSignal): Promise<void> {
     if (this.#asked.has(endpoint)) return;
     this.#asked.add(endpoint);
@@ -81,12 +71,11 @@ export class EventFollower {
       }
       this.#asked.delete(endpoint);
     } catch (error) {
-      // Never retry a node that is too old to support events. Other failures may be temporary.
+      // Never retry a node that is too old to support events.
       if (!(error instanceof InvalidRequestError)) this.#asked.delete(endpoint);
     }
   }
 
-  /** Removes and returns the buffered events up to the wall-clock time `untilMs`, oldest first. */
   take(untilMs: number): ClusterEvent[] {
     return this.#merger.take(untilMs);
   }

@@ -17,19 +17,15 @@ import type {
 } from "../../base/types.ts";
 import type { EventsAnswer, ToldEvent } from "../../core/wire/messages/client_messages.ts";
 
-/** A merged event, ready to be printed. */
 export interface ClusterEvent {
   /** The time of the event on the local wall clock. */
   readonly timeMs: number;
   /** The machine-readable event name, such as `leader`. */
   readonly event: string;
-  /** The human-readable description. */
   readonly message: string;
-  /** The structured details of the event. */
   readonly fields: JsonObject;
 }
 
-/** True if the event is reported as an alarm. */
 export function isAlarm({ event }: Pick<ClusterEvent, "event">): boolean {
   return event === "alarm" || event === "one_copy" || event === "witness_filling";
 }
@@ -81,30 +77,23 @@ const CLOCK_DIFFERENCE_MS_MAX = 500;
 
 type Told = Omit<ClusterEvent, "timeMs">;
 
-/** Sorts the events of several nodes by time, and reports each cluster-wide event only once. */
 export class EventMerger {
   #waiting: NodeEvent[] = [];
   #term: Term = 0;
   #machineVersion: MachineVersion = 0;
   #members: KnownMembers | null = null;
-  /**
-   * The nodes that currently have no leader. This set and the next two suppress duplicate reports
-   * of a missing leader, a lost connection and an alarm.
-   */
+  /** This set and the next two suppress duplicate reports. */
   readonly #leaderless = new Set<NodeId>();
   readonly #lost = new Set<NodeId>();
   readonly #alarms = new Set<string>();
-  /**
-   * The reason of the last `voters_wait` event. Used to drop the duplicate that each new leader
-   * sends.
-   */
+  /** The reason of the last `voters_wait` event, which each new leader repeats. */
   #votersWait: string | undefined = undefined;
 
-  /** Buffers the events of a response that arrived at the wall-clock time `nowMs`. */
+  /** `nowMs` is the wall-clock time at which the response arrived. */
   add({ nodeId, events }: EventsAnswer, nowMs: number): void {
     for (const { number, name, message, ageMs, details } of events) {
       // The event number is the node's wall-clock time. Prefer it, because it matches the node's
-      // log lines.
+      // log.
       const isInStep = Math.abs(nowMs - ageMs - number) <= CLOCK_DIFFERENCE_MS_MAX;
       const timeMs = isInStep ? number : nowMs - ageMs;
       this.#waiting.push({ nodeId, number, name, message, timeMs, details: JSON.parse(details) });
@@ -188,10 +177,7 @@ export class EventMerger {
     return [{ event: "alarm", message: `ALARM: ${what}`, fields }];
   }
 
-  /**
-   * Reports a new leader once per term. A term has at most one leader (§5.2), so the first report
-   * is enough.
-   */
+  /** A term has at most one leader (§5.2), so the first report of each term is enough. */
   #tellLeader(nodeId: NodeId, { term = 0, leader = nodeId }: Details): Told[] {
     this.#leaderless.delete(nodeId);
     if (term <= this.#term) return [];
@@ -221,12 +207,10 @@ function votersOf(known: KnownMembers | null): string {
   return known?.members.filter(({ voter }) => voter).map(({ id }) => id).join() ?? "";
 }
 
-/** Builds an event about the reporting node, with the message "node N …". */
 function ofNode({ name: event, nodeId: node, details }: NodeEvent, what: string): Told {
   return { event, message: `node ${node} ${what}`, fields: { node, ...details } };
 }
 
-/** Returns the part of the event's message that follows "node N". */
 function describe({ name, message, details }: NodeEvent): string {
   const { version, index, bytes = 0, reason, aside } = details;
   switch (name) {
@@ -254,7 +238,6 @@ function describe({ name, message, details }: NodeEvent): string {
   }
 }
 
-/** Returns an event for each difference between two configurations. */
 function changesBetween(before: KnownMembers, now: KnownMembers): Told[] {
   const { index } = now;
   const told: Told[] = [];

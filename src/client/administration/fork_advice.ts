@@ -8,7 +8,6 @@ import type { Address, ClusterId } from "../../base/types.ts";
 import type { LastWrite } from "../../core/wire/messages/node_status.ts";
 import type { Identity } from "../../core/wire/messages/storage_codec.ts";
 
-/** The available information about one of the two clusters in a fork. */
 export interface ForkSide {
   readonly clusterId: ClusterId;
   /** The known addresses of the cluster's members. May be empty. */
@@ -19,9 +18,7 @@ export interface ForkSide {
   readonly last: (Omit<LastWrite, "isReplayed"> & Partial<LastWrite>) | undefined;
 }
 
-/**
- * Returns the text of the fork alarm. Each command is on its own line, so that it can be copied.
- */
+/** Each command is on its own line, so that it can be copied. */
 export function forkAlarmText(
   clusterName: string,
   { own, other }: { readonly own: ForkSide; readonly other: ForkSide },
@@ -42,14 +39,12 @@ function describeSide({ clusterId, seen, last }: ForkSide): string {
   return `${clusterId}, seen only at the backup destination: ${describeLast("backup", last)}`;
 }
 
-/** Formats the time and index of the last write or backup. */
 export function describeLast(what: "write" | "backup", last: ForkSide["last"]): string {
   if (last === undefined) return `no ${what} is known`;
   const time = new Date(last.timeMs).toISOString().replace(/\.\d+Z$/, "Z");
   return `last ${what} ${last.isReplayed === true ? "before" : "at"} ${time}, index ${last.index}`;
 }
 
-/** Returns the CLI command that retires one side of a fork. */
 export function retireCommand(
   { clusterId, addresses }: Pick<ForkSide, "clusterId" | "addresses">,
 ): string {
@@ -59,13 +54,12 @@ export function retireCommand(
   return `raft recover retire ${clusterId} -e ${quoted} --confirm ${clusterId}`;
 }
 
-/** Returns the error message of a retired node, which stops and refuses to start again. */
+/** The error message of a retired node, which stops and refuses to start again. */
 export function retiredText({ nodeId, clusterName, clusterId }: Identity): string {
   return `Node ${nodeId} belongs to cluster "${clusterName}" (${clusterId}), which an operator ` +
     "has retired";
 }
 
-/** Advice about the data directory of a retired node. */
 export function retiredFix(path: string): Words[] {
   const join = "to join the remaining cluster, start it";
   return [
@@ -78,10 +72,7 @@ export function retiredFix(path: string): Words[] {
   ];
 }
 
-/**
- * Returns the error message of a witness that stops because all its servers moved to the cluster
- * `otherId`.
- */
+/** The error message of a witness that stops because all its servers moved to `otherId`. */
 export function abandonedWitnessText({ nodeId, clusterId }: Identity, otherId: ClusterId): string {
   return `Node ${nodeId} is the witness of cluster ${clusterId}, whose servers all belong to ` +
     `cluster ${otherId} now`;

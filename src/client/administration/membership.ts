@@ -1,9 +1,8 @@
 /**
  * Client operations to list the members, change them and transfer leadership.
  *
- * If the response to a change is lost, the client polls the leader until the requested state
- * appears. The outcome is reported as unknown only if that state does not appear before the
- * timeout.
+ * If the response to a change is lost, the client polls the leader. The outcome is unknown only if
+ * the requested state does not appear before the timeout.
  *
  * @module
  */
@@ -36,14 +35,10 @@ import {
 } from "../operations/leader_operation.ts";
 import { perform, type Place } from "../operations/operation.ts";
 
-/**
- * The end of a request's timeout is reserved for polling the outcome after a lost response. The
- * reserve is a quarter of the timeout, and at most one second.
- */
+/** The share of the timeout that is reserved for polling after a lost response. */
 const LOOK_PART = 1 / 4;
 const LOOK_MS_MAX = 1_000;
 
-/** The pause between two polls of the leader. */
 const LOOK_PAUSE_MS = 50;
 
 /** A member of the cluster. */
@@ -82,14 +77,9 @@ export interface Membership {
   readonly members: readonly ClusterMember[];
   /** The status of the witness (the member without a state machine). Omitted if there is none. */
   readonly witness?: WitnessStatus | undefined;
-  /**
-   * The ids of the spares: learners that can replace a missing voter. Omitted if there are none.
-   */
+  /** The ids of the spares (learners that can replace a missing voter), if there are any. */
   readonly spares?: readonly NodeId[] | undefined;
-  /**
-   * The ids of the members that are behind in applying committed entries. Omitted if there are
-   * none.
-   */
+  /** The ids of the members that are behind in applying committed entries, if there are any. */
   readonly applyBehind?: readonly NodeId[] | undefined;
   /**
    * The target of the leadership transfer in progress, or 0 if there is none.
@@ -101,7 +91,6 @@ export interface Membership {
   readonly transferTarget: NodeId;
 }
 
-/** Extracts the membership from the leader's status. */
 export function membershipOf({ id: leaderId, status }: LeaderStatus): Membership {
   const { clusterName, term, configurationIndex, commitIndex } = status;
   const { joint, promotions, transferTarget, witness, spares, applyBehind } = status;
@@ -162,7 +151,6 @@ function describeMembership({ members }: Membership): string {
     .join(", ");
 }
 
-/** Finds the leader and returns its own status. */
 export function findLeader(
   place: Place,
 ): Promise<LeaderStatus> {
@@ -175,7 +163,6 @@ export interface MembershipOutcome {
   readonly configurationIndex: Index;
 }
 
-/** Implements `RaftClient.changeMembership`. */
 export async function changeMembership(
   place: Place,
   { changes, force, isDrain }: {
@@ -203,13 +190,9 @@ export async function changeMembership(
   });
 }
 
-/**
- * The minimum data format for a change. From that format on, every possible leader supports the
- * change.
- */
+/** The data format from which every possible leader supports a change. */
 interface Need {
   readonly format: Format;
-  /** A description of the change, for the error message. */
   readonly what: string;
 }
 
@@ -221,8 +204,8 @@ function needOf({ action, id }: MemberChange): Need[] {
 }
 
 /**
- * Throws if the cluster's format is too old for a change. An older leader would close the
- * connection without an error message. Returns `place` with the remaining timeout.
+ * An older leader would close the connection without an error message, so the client checks the
+ * format first. Returns `call` with the remaining timeout.
  */
 async function checkFormat(place: Place, needed: Need): Promise<Place> {
   const { clock } = place.host;
@@ -245,7 +228,6 @@ export interface TransferOutcome {
   readonly term: Term;
 }
 
-/** Implements `RaftClient.transferLeadership`. */
 export async function transferLeadership(
   place: Place,
   target: NodeId | null,
@@ -267,13 +249,13 @@ export async function transferLeadership(
 }
 
 /**
- * Derives the outcome of a request from its response (`answered`) or from a later status of the
- * leader (`seen`). Each returns null if its input does not show success.
+ * Derives the outcome from the response or from a later status of the leader. Each function returns
+ * null if its input does not show success.
  */
 interface Judgement<Outcome> {
   readonly answered: (answer: LeaderRequestAnswer) => Outcome | null;
   readonly seen: (leader: LeaderStatus) => Outcome | null;
-  /** Describes the current state, for the error message if the outcome stays unknown. */
+  /** Describes the current state if the outcome stays unknown. */
   readonly describe: (leader: LeaderStatus) => string;
 }
 
@@ -315,7 +297,6 @@ async function askThenLook<Outcome>(
   }
 }
 
-/** Returns the leader's status, or null if no leader is found in the remaining time. */
 async function leaderOrNull(place: Place): Promise<LeaderStatus | null> {
   try {
     return await findLeader({ ...place, timeoutMs: Math.max(1, place.timeoutMs) });

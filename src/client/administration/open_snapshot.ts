@@ -14,7 +14,6 @@ import { askEveryMember } from "./ask_every_member.ts";
 import { findLeader } from "./membership.ts";
 import { SnapshotDownload } from "./snapshot_download.ts";
 
-/** The pause before a retry. */
 const RETRY_PAUSE_MS = 50;
 
 interface WantedSnapshot {
@@ -23,7 +22,6 @@ interface WantedSnapshot {
   readonly consistency: Consistency;
 }
 
-/** Implements `RaftClient.openSnapshot`. */
 export async function openSnapshot(
   place: Place,
   context: EndpointContext,
@@ -36,8 +34,7 @@ export async function openSnapshot(
   for (;;) {
     const address = endpoint ?? await nodeToSave({ ...place, timeoutMs: leftMs() }, consistency);
     checkOpen(host);
-    // Read the context on every attempt, because the client may have learned the cluster id since
-    // the last one.
+    // The client may have learned the cluster id since the last attempt.
     const { runtime, clusterName, isNameRequired, clusterId } = context;
     const from = { address, clusterName, isNameRequired, clusterId };
     try {
@@ -52,10 +49,7 @@ export async function openSnapshot(
   }
 }
 
-/**
- * Returns the address of the leader. If a stale snapshot is acceptable, prefers another server,
- * which has less load.
- */
+/** Returns the leader, or a less loaded server if a stale snapshot is acceptable. */
 async function nodeToSave(place: Place, consistency: Consistency): Promise<Address> {
   if (consistency !== "stale") return (await findLeader(place)).reachedAt;
   checkOpen(place.host);

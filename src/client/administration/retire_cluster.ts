@@ -12,7 +12,6 @@ import type { StatusAnswer } from "../../core/wire/messages/client_messages.ts";
 import { RETIRE_PROTOCOL } from "../../core/wire/messages/hello.ts";
 import { Link } from "../connections/link.ts";
 
-/** The cluster to retire. */
 export interface RetireTarget {
   readonly clusterId: ClusterId;
   /** Selects the cluster if several clusters share a port. May be empty. */
@@ -21,21 +20,16 @@ export interface RetireTarget {
   readonly timeoutMs: number;
 }
 
-/** A member of the cluster to retire. */
 export interface SideMember {
   readonly id: NodeId;
   readonly address: Address;
-  /** The member's status, or the error if the status request failed. */
   readonly status: StatusAnswer | RaftError;
 }
 
-/** The result of retiring one member. */
 export interface RetiredMember extends Pick<SideMember, "id" | "address"> {
   /** Null if the member was retired. Otherwise the error, and the member may still be running. */
   readonly error: RaftError | null;
-  /**
-   * The reason why the node could not record the retirement at the backup destination, or empty.
-   */
+  /** Why the node could not record the retirement at the backup destination, or empty. */
   readonly backupFailure: string;
 }
 
@@ -78,10 +72,7 @@ export async function findSide(
   return [...members.values()].sort((a, b) => a.id - b.id);
 }
 
-/**
- * Retires the members that responded to `findSide`. A failure on one member does not affect the
- * others.
- */
+/** Retires the members that responded to `findSide`, each independently of the others. */
 export function retireSide(
   runtime: DialingRuntime,
   target: RetireTarget & { readonly members: readonly SideMember[] },
@@ -104,10 +95,9 @@ async function statusOf(link: Link, { timeoutMs }: RetireTarget): Promise<Status
   return answer;
 }
 
-/** Sends the retire request to one node. Returns the `backupFailure` of the response. */
+/** Returns the `backupFailure` of the response. */
 async function retire(link: Link, target: RetireTarget): Promise<string> {
-  // Request the status first to learn the protocol version. An older node would close the
-  // connection on a retire request.
+  // Learn the protocol version first, because an older node would close the connection.
   await statusOf(link, target);
   if (link.protocol < RETIRE_PROTOCOL) {
     throw new RefusedError(
@@ -124,8 +114,8 @@ async function retire(link: Link, target: RetireTarget): Promise<string> {
 }
 
 /**
- * Calls `use` with a temporary connection, and returns a RaftError instead of throwing it. The
- * handshake includes the cluster id, so a node of any other cluster rejects the connection.
+ * Returns a RaftError instead of throwing it. The handshake includes the cluster id, so a node of
+ * any other cluster rejects the connection.
  */
 async function withLink<Result>(
   runtime: DialingRuntime,

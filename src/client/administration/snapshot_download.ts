@@ -1,9 +1,6 @@
 /**
- * Downloads a snapshot from a node over a dedicated connection. The download never switches to
- * another connection, so all bytes belong to the same snapshot.
- *
- * Only a few chunks are requested ahead of the consumer. This backpressure limits the memory use on
- * both sides.
+ * Downloads a snapshot over one dedicated connection, so all bytes belong to the same snapshot.
+ * Only a few chunks are requested ahead of the consumer, which limits memory use on both sides.
  *
  * @module
  */
@@ -28,7 +25,6 @@ import type {
 import { CONNECT_TIMEOUT_MS } from "../connections/client_connection.ts";
 import { Link } from "../connections/link.ts";
 
-/** The timeout for the response to one chunk request. */
 const PIECE_TIMEOUT_MS = 30_000;
 
 export interface SnapshotDownloadOptions {
@@ -37,14 +33,9 @@ export interface SnapshotDownloadOptions {
   readonly clusterName: string;
   /** If true, a cluster with a different name is rejected. Default: false. */
   readonly isNameRequired?: boolean;
-  /** The timeout for connecting. Default: CONNECT_TIMEOUT_MS. */
+  /** Default: CONNECT_TIMEOUT_MS. */
   readonly connectTimeoutMs?: number;
-  /**
-   * A linearizable snapshot includes every write that was acknowledged before the request. A stale
-   * snapshot includes only the entries that the node has applied.
-   */
   readonly consistency: Consistency;
-  /** Aborts the download. */
   readonly signal?: AbortSignal | undefined;
 }
 
@@ -56,9 +47,7 @@ export interface SnapshotSource {
   readonly address: Address;
   /** The id of the node's cluster. */
   readonly clusterId: ClusterId;
-  /**
-   * The id of the snapshot file. Two files have different ids even if they cover the same entries.
-   */
+  /** The id of the snapshot file. It is unique even among files with the same entries. */
   readonly snapshotId: SnapshotId;
   /** The index of the last log entry that the snapshot covers. */
   readonly index: Index;

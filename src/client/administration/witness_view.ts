@@ -1,8 +1,7 @@
 /**
- * Summarizes the state of a cluster's witness, and the effect of one more failure.
- *
- * The summary combines the status of several nodes. The leader reports which servers the witness is
- * storing entries for, and the witness reports how much it has stored.
+ * Summarizes the state of a cluster's witness, and the effect of one more failure. The leader
+ * reports which servers the witness stores entries for, and the witness reports how much it has
+ * stored.
  *
  * @module
  */
@@ -43,35 +42,24 @@ export interface WitnessView {
   readonly storedBytes: number | null;
   readonly storeBytesMax: number | null;
   /**
-   * The estimated time until the store is full, at the average rate so far. Null if the witness is
-   * not storing entries, or started too recently for an estimate.
+   * An estimate at the average rate so far. Null if the witness is not storing entries or has only
+   * just started.
    */
   readonly fullInMs: number | null;
-  /**
-   * The time since which only one server has all the data, in ms since the Unix epoch. Null unless
-   * the leader reports that condition.
-   */
+  /** The Unix time since which only one server has all the data, if the leader reports that. */
   readonly oneCopySinceMs: number | null;
-  /**
-   * The reason why the witness cannot store entries. Omitted unless the witness itself reports a
-   * fault.
-   */
+  /** Set only if the witness itself reports a fault. */
   readonly diskFault?: WitnessDiskFault;
-  /** A human-readable state, such as `idle`. */
   readonly text: string;
-  /** Human-readable descriptions of unavailable members, and of the effect of one more failure. */
+  /** Descriptions of unavailable members, and of the effect of one more failure. */
   readonly risks: readonly string[];
   readonly alarms: readonly WitnessAlarm[];
 }
 
-/**
- * Summarizes the witness from the status of one or more nodes. Returns null if the cluster has no
- * witness.
- */
+/** Returns null if the cluster has no witness. */
 export function viewWitness(answers: readonly Answer[]): WitnessView | null {
   const leads = ({ role }: Answer): number => Number(role === "leader");
-  // Use the most up-to-date status. A server that was disconnected may not know that it and the
-  // witness have lost their votes.
+  // Use the most up-to-date status. A disconnected server may not know that it has lost its vote.
   const [chosen] = answers.filter(({ term }) => term > 0).sort((a, b) =>
     b.term - a.term || leads(b) - leads(a) || b.commitIndex - a.commitIndex
   );
@@ -138,8 +126,7 @@ function oneCopy({ members, witness }: Answer): WitnessAlarm {
 
 function risksOf({ members, witness }: Answer, member: Answer["members"][number]): string[] {
   const voters = members.filter(({ voter }) => voter);
-  // A non-voting witness is no risk if it is reachable, or if the number of voters is odd without
-  // it.
+  // A non-voting witness is no risk if it is reachable or the number of voters is odd.
   if (!member.voter && (member.reachable || voters.length % 2 === 1)) return [];
   const away = voters.filter(({ reachable }) => !reachable).map(({ id }) => id);
   const spareCount = Math.floor((voters.length - 1) / 2) - away.length;
@@ -156,20 +143,16 @@ function risksOf({ members, witness }: Answer, member: Answer["members"][number]
   return [`${are(standsInFor)} behind, so the witness is active`];
 }
 
-/**
- * Returns a sentence for each witness problem that degrades the cluster, the most serious first.
- */
+/** Returns a sentence for each witness problem, the most serious first. */
 export function witnessReasons(view: WitnessView | null): string[] {
   return view === null ? [] : [...view.alarms.map(({ message }) => message), ...view.risks];
 }
 
-/** Summarizes the witness from the membership that the leader reported. */
 export function witnessOf({ leaderId, term, members, witness }: Membership): WitnessView | null {
   const none = { commitIndex: 0, promotions: [], drained: [] };
   return viewWitness([{ nodeId: leaderId, role: "leader", term, members, witness, ...none }]);
 }
 
-/** Returns the fields of the witness for JSON output. */
 export function witnessFields({ text: _, alarms, ...fields }: WitnessView): JsonObject {
   return { ...fields, alarms: alarms.map((alarm) => ({ ...alarm })) };
 }

@@ -18,11 +18,9 @@ import { codedReasonOf } from "../../base/reason_codes.ts";
 import type { ErrorAnswer } from "../../core/wire/messages/client_messages.ts";
 
 /**
- * Returns the error for a response that is final. Returns null if a retry may succeed, either later
- * or on another node.
+ * Returns null if a retry may succeed, either later or on another node.
  *
- * @param causedBy Builds the cause of the error. It is lazy because most error responses are
- *   retried and need no report.
+ * @param causedBy Builds the cause lazily, because most error responses are retried.
  */
 export function answerError(answer: ErrorAnswer, causedBy: () => ErrorOptions): RaftError | null {
   const { message, fix } = answer;

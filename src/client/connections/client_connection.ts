@@ -1,15 +1,9 @@
 /**
- * One connection from a client to one node. After the handshake it carries many concurrent
- * requests, which are matched to their responses by request id.
+ * One connection from a client to one node. It carries many concurrent requests, which are matched
+ * to their responses by request id.
  *
- * Connecting: the round-trip time is unknown before the first response, so a slow attempt is not
- * cancelled. Because its packets may have been lost, another attempt starts in parallel every
- * {@linkcode CONNECT_TIMEOUT_MS}, and the first to get a response wins. Requests that another node
- * can serve wait for only one such interval. Requests for this particular node wait until their
- * deadline.
- *
- * Batching: the requests that are sent in reaction to received data share one socket write. Later
- * requests in the same event loop iteration share a second write.
+ * Connecting: the round-trip time is still unknown, so a slow attempt is not cancelled. Another
+ * attempt starts in parallel every {@linkcode CONNECT_TIMEOUT_MS}, and the first response wins.
  *
  * Deadlines: one timer fires at the earliest deadline, and a scan then finds the next one. This is
  * cheaper than a priority queue, because most requests complete long before their deadline.
@@ -17,18 +11,15 @@
  * Failure detection has two stages:
  *
  * 1. If a command or query is pending and nothing arrives for a short time, the connection is
- *    _overdue_. The owner checks whether there is a new leader, and if so calls `recall` to move
- *    those requests there.
+ *    _overdue_. If there is a new leader, the owner calls `failOver` to move those requests there.
  * 2. If nothing arrives for longer, the connection sends a status probe. If the probe also gets no
- *    response, the connection is closed, so that its requests can be retried elsewhere before their
- *    deadlines.
+ *    response, the connection closes, so that its requests can be retried elsewhere.
  *
  * Queries that may be blocking the node are an exception (see wire/messages/query_notice.ts). They
  * are never moved, and they keep waiting as long as the node's host accepts TCP connections.
  *
- * Watches: a watch receives responses until it is cancelled or rejected. It does not count towards
- * the request limit. After its first response it moves to a separate map, which the deadline scan
- * skips. A progress notification for all watches is stored once, and each watch reads it on demand.
+ * Watches do not count towards the request limit. After its first response a watch moves to a
+ * separate map, which the deadline scan skips.
  *
  * Dismissal: if the client's certificate expires, the node sends errors for request id 0 (see
  * node/clients/client_service_connection.ts). Responses to requests in progress still arrive.
@@ -77,48 +68,34 @@ import { EarliestTimer } from "../pending/earliest_timer.ts";
 import { RequestWindow } from "../../base/collections/request_window.ts";
 import { HostCheck } from "./host_check.ts";
 
-/**
- * The time allowed for dialing and the handshake before a parallel attempt starts and requests go
- * to other nodes.
- */
+/** The time to connect before a parallel attempt starts and requests go to other nodes. */
 export const CONNECT_TIMEOUT_MS = 2_000;
 
-/** The total time allowed for dialing and the handshake, over all attempts. */
+/** The total time to connect, over all attempts. */
 export const CONNECT_TIMEOUT_MS_MAX = 10_000;
 
-/**
- * How long a connection with pending requests may receive nothing before it sends a status probe.
- * On a slow network the limit is two round trips, if that is longer.
- */
+/** The time without data before a status probe, or two round trips if that is longer. */
 const SILENCE_MS = 1_000;
 
 /**
- * How long a command or query may wait with nothing received before the connection is overdue. On a
- * slow network the limit is two round trips, if that is longer. A request that goes to a dead
- * leader just before the next election is delayed by this much.
+ * The time without data before a connection is overdue, or two round trips if that is longer. A
+ * request that goes to a dead leader just before the next election is delayed by this much.
  */
 const OVERDUE_MS = 200;
 
-/** After this much idle time the next request uses a new connection. See `isForgotten`. */
+/** After this much idle time the next request uses a new connection. */
 const FORGOTTEN_MS = 4 * 60 * 1000;
 
-/**
- * The limit on pending requests. It leaves a margin for the client's internal requests, which the
- * node does not count.
- */
+/** The margin is for the client's internal requests, which the node does not count. */
 export const CONNECTION_REQUESTS_MAX: number = CLIENT_REQUESTS_MAX + 64;
 
-/**
- * The request types that do not need a graceful close, because their responses are only
- * informational.
- */
+/** The request types that need no graceful close, because they only read information. */
 const ENDLESS: ReadonlySet<string> = new Set<OutgoingRequest["type"]>([
   "status",
   "activity",
   "watch",
 ]);
 
-/** The handshake rejections that are temporary. */
 const PASSING_REFUSALS: ReadonlySet<string> = new Set(["notReady", "tooManyConnections"]);
 
 /** A request type with a writable `requestId`, which the connection assigns. */
@@ -126,13 +103,10 @@ export type Unnumbered<Request> = Request extends unknown
   ? Omit<Request, "requestId"> & { requestId: number }
   : never;
 
-/** A request message to send. The connection sets its `requestId`. */
 export type OutgoingRequest = Unnumbered<Exclude<ClientRequest, CancelWatchRequest>>;
 
-/** The cluster and node identity that an endpoint reported in the handshake. */
 export type ClusterSeen = Pick<HelloReply, "clusterId" | "clusterName" | "nodeId">;
 
-/** The reason why a request failed without a response. */
 export interface SendFailure {
   /**
    * The kind of failure:
@@ -145,9 +119,7 @@ export interface SendFailure {
   readonly kind: "unreachable" | "denied" | "lost" | "deadline";
   /** True if the node may have received the request. */
   readonly sent: boolean;
-  /** A human-readable reason, such as `connection refused`. */
   readonly reason: string;
-  /** A machine-readable reason. Absent if no code applies. */
   readonly reasonCode?: ReasonCode | undefined;
   /** If `reasonCode` is `uninitialized`, describes what the node is waiting for. */
   readonly waitsFor?: string;
@@ -168,32 +140,21 @@ type Reason = Pick<SendFailure, "reason" | "reasonCode" | "waitsFor">;
  * a watch, `answered` is called for every response, up to and including the first error.
  */
 export interface ConnectionRequest {
-  /**
-   * The message to send. It is encoded lazily, so it must not change before `answered` or `failed`
-   * is called.
-   */
+  /** The message is encoded lazily, so it must not change while the request is pending. */
   readonly message: OutgoingRequest;
   /** The time at which the request fails, on the monotonic clock. */
   readonly deadlineMs: number;
   /**
-   * The time until which the request waits for a connection to this node, on the monotonic clock.
-   * If omitted, the request fails as soon as connecting is slow, so that it can go to another node.
+   * The monotonic time until which the request waits for a connection. If omitted, the request
+   * fails as soon as connecting is slow, so that it can go to another node.
    */
   readonly connectByMs?: number;
-  /**
-   * Called with the response, which may be an error response.
-   *
-   * @param atMs The arrival time on the monotonic clock.
-   */
+  /** Also called for an error response. `atMs` is the arrival time on the monotonic clock. */
   answered(answer: ClientAnswer, atMs: number): void;
-  /** Called after the handshake, just before the request is sent. It may still modify `message`. */
+  /** Called just before a queued request is sent. It may still modify `message`. */
   greeted?(): void;
-  /**
-   * Called before the first response of a watch, with the progress that all watches on the
-   * connection share.
-   */
+  /** Called before the first response of a watch. */
   served?(common: CommonNews): void;
-  /** Called if the request fails without a response. */
   failed(failure: SendFailure): void;
 }
 
@@ -202,39 +163,25 @@ export interface CommonNews {
   readonly result: Uint8Array | null;
 }
 
-/** Receives the lifecycle events of a connection. */
 export interface ConnectionOwner {
-  /** Called after the node has accepted the handshake. */
   connectionOpened(reply: HelloReply): void;
   /**
-   * Called if there is no handshake response within {@linkcode CONNECT_TIMEOUT_MS}. The connection
-   * may still open later.
+   * Called after {@linkcode CONNECT_TIMEOUT_MS} without a handshake. The connection may still open.
    */
   connectionDelayed(failure: SendFailure): void;
-  /** Called with the response to a status probe, which is sent if the node is unresponsive. */
+  /** Called with the response to a status probe. */
   connectionProbed?(status: StatusAnswer): void;
-  /**
-   * Called, possibly repeatedly, while the connection is overdue. `heardMs` is the time at which
-   * data last arrived.
-   */
+  /** May be called repeatedly. `receivedMs` is the time at which data last arrived. */
   connectionOverdue?(heardMs: number): void;
-  /**
-   * Called when the connection stops accepting requests. It stays open for the pending responses.
-   */
+  /** The connection accepts no more requests, but stays open for the pending responses. */
   connectionDismissed?(failure: SendFailure): void;
-  /**
-   * Called when the connection has closed or has failed to open. Pending requests fail after this
-   * call.
-   */
+  /** Also called if the connection failed to open. Pending requests fail after this call. */
   connectionClosed(failure: SendFailure): void;
 }
 
 export interface ClientConnectionOptions {
   readonly address: Address;
-  /**
-   * The expected cluster id, or empty to accept any cluster. It may change from empty during the
-   * dial.
-   */
+  /** The expected cluster id, or empty for any cluster. It may be set during the dial. */
   readonly clusterId: ClusterId | "";
   /** Selects the cluster if several clusters share a port. May be empty. */
   readonly clusterName: string;
@@ -242,10 +189,7 @@ export interface ClientConnectionOptions {
   readonly isNameRequired?: boolean;
   /** The expected node id. Default: any node. */
   readonly targetNodeId?: NodeId;
-  /**
-   * Controls whether a node that is not the leader forwards requests to the leader. Default:
-   * "none", so it rejects them.
-   */
+  /** Whether a follower forwards requests to the leader. Default: "none". */
   readonly forwarding?: Forwarding;
   /** If `forwarding` is `done`, the identity of the original client. */
   readonly caller?: Caller;
@@ -254,84 +198,62 @@ export interface ClientConnectionOptions {
 
 interface Try {
   readonly dial: Dial;
-  /** Requests with a lower id were sent together with the hello. */
   firstUnsentId: number;
 }
 
-/**
- * A connection to one node. The constructor starts dialing. A closed connection cannot be reopened.
- */
+/** The constructor starts dialing. A closed connection cannot be reopened. */
 export class ClientConnection {
   readonly #runtime: DialingRuntime;
   readonly #clock: Clock;
   readonly #options: ClientConnectionOptions;
   readonly #timer: EarliestTimer;
   readonly #builder = new ByteBuilder();
-  /** The connection attempts in progress. Empty after the connection has opened or closed. */
+  /** Empty after the connection has opened or closed. */
   readonly #tries = new Set<Try>();
-  /** The time at which connecting fails if no attempt has had a response. */
   readonly #connectDeadlineMs: number;
-  /** The time at which the next parallel attempt starts. */
   #nextTryMs: number;
   #silenceMs = SILENCE_MS;
   #overdueMs = OVERDUE_MS;
   /** The send time of the first command or query since data last arrived. Null if none was sent. */
   #askedMs: number | null = null;
   /**
-   * True if a sent request was abandoned and no data has arrived since then. The next request then
-   * does not reset `#heardMs`. Otherwise requests with short timeouts would never detect an
-   * unresponsive node.
+   * True if a sent request was abandoned and no data has arrived since. The next request then does
+   * not reset `#waitStartMs`, so that short timeouts still detect an unresponsive node.
    */
   #isOwed = false;
   readonly #pending = new RequestWindow<ConnectionRequest>();
-  /** The number of watches in `#pending`, which have not had their first response yet. */
+  /** The number of watches in `#pending`. */
   #beginningCount = 0;
   /** The watches that have had their first response, by request id. */
   readonly #served = new Map<number, ConnectionRequest>();
   readonly #common: { result: Uint8Array | null } = { result: null };
-  /** The ids of the cancelled watches for which `cancelWatch` has not been sent yet. */
   readonly #cancelled: number[] = [];
   #state: "connecting" | "open" | "closed" = "connecting";
   #stream: ByteStream | null = null;
-  /** The id of the first request that has not been written to the stream. */
   #firstUnsentId = 1;
   #flushScheduled = false;
   /**
-   * True if the next flush may run in a microtask. Set when data arrives, because callers often
-   * send their next request right after a response.
+   * Set when data arrives, because callers often send their next request right after a response.
    */
   #mayHurry = true;
-  /**
-   * The start of the current wait: the time at which data last arrived, or at which a request was
-   * sent on an idle connection.
-   */
+  /** The time at which data last arrived, or at which a request was sent on an idle connection. */
   #heardMs = 0;
-  /** The time at which data last arrived. Unlike `#heardMs`, sending does not change it. */
   #arrivedMs = -Infinity;
   /** The time at which the wait for a status probe started. Null if no probe is pending. */
   #probedMs: number | null = null;
   /**
-   * The wall clock minus the monotonic clock, measured when the connection opened. The difference
-   * grows while the host is suspended.
+   * The wall clock minus the monotonic clock when the connection opened. The difference grows while
+   * the host is suspended.
    */
   #sleepFreeMs = 0;
-  /**
-   * The failure to report for requests that the node rejects after dismissing this client. Null
-   * until then.
-   */
+  /** The failure to report for requests that the node rejects after dismissing this client. */
   #dismissal: SendFailure | null = null;
   /**
    * Queries with a lower id may be blocking the node. 0 unless the last message was a query notice.
    */
   #runningBelowId = 0;
-  /**
-   * A TCP reachability check that runs with the status probe while queries may be blocking the
-   * node.
-   */
+  /** Runs with the status probe while queries may be blocking the node. */
   #hostCheck: HostCheck | null = null;
-  /**
-   * True if the owner no longer uses the connection, and it stays open only for running queries.
-   */
   #isDetached = false;
 
   constructor(runtime: DialingRuntime, options: ClientConnectionOptions) {
@@ -346,7 +268,6 @@ export class ClientConnection {
     this.#dial();
   }
 
-  /** True if the handshake has completed and the connection has not closed. */
   get isOpen(): boolean {
     return this.#state === "open";
   }
@@ -356,9 +277,8 @@ export class ClientConnection {
   }
 
   /**
-   * True if the connection has been idle for so long that a NAT or firewall may have dropped it. A
-   * request sent on it could be lost and have an unknown outcome, so the caller should reconnect
-   * first.
+   * True if a NAT or firewall may have dropped the idle connection. A request sent on it could have
+   * an unknown outcome, so the caller should reconnect first.
    */
   get isForgotten(): boolean {
     if (this.#state !== "open" || this.pendingCount > 0) return false;
@@ -367,7 +287,6 @@ export class ClientConnection {
     return nowMs - this.#heardMs + sleptMs > FORGOTTEN_MS;
   }
 
-  /** True if a command or query is pending and nothing has arrived for `#overdueMs`. */
   get isOverdue(): boolean {
     if (this.#clock.nowMs() < this.#overdueAtMs) return false;
     return this.#pending.requestIds().some((id) => isMovable(this.#pending.get(id)));
@@ -378,9 +297,8 @@ export class ClientConnection {
   }
 
   /**
-   * Called when another node is the leader. If this connection is overdue, fails its commands and
-   * queries so that they are retried on the leader. Requests that are unsafe to retry keep waiting,
-   * because the node may only be slow.
+   * If this connection is overdue, fails its commands and queries so that they are retried on the
+   * new leader. Requests that are unsafe to retry keep waiting, because the node may only be slow.
    */
   recall(): void {
     if (!this.isOverdue) return;
@@ -392,8 +310,8 @@ export class ClientConnection {
       this.#take(requestId)?.failed({ kind: "lost", sent, ...noResponse(reason) });
     }
     if (!this.isOpen || this.pendingCount > 0) return;
-    // Probe now, because an unresponsive connection is detected only while a request is pending.
-    // Otherwise the next read would be sent to this node.
+    // An unresponsive node is detected only while a request is pending. Without this probe, the
+    // next read would be sent to this node.
     this.#probedMs = this.#clock.nowMs();
     this.#probe();
   }
@@ -407,25 +325,18 @@ export class ClientConnection {
     this.#stream?.destroy();
   }
 
-  /** The number of pending requests, including watches and status probes. */
   get pendingCount(): number {
     return this.#pending.size + this.#served.size;
   }
 
-  /**
-   * Queues a request, which is sent as soon as the connection is open.
-   *
-   * @returns False if the request was not queued, because the connection is closed or too many
-   *   requests are pending.
-   */
+  /** Returns false if the connection is closed or too many requests are pending. */
   send(request: ConnectionRequest): boolean {
     if (this.#state === "closed") return false;
     if (request.message.type === "watch") this.#beginningCount += 1;
     else if (this.#pending.size - this.#beginningCount >= CONNECTION_REQUESTS_MAX) return false;
     const wasIdle = this.pendingCount === 0 && !this.#isOwed;
     if (wasIdle) this.#heardMs = this.#clock.nowMs();
-    // Arm the overdue timer only for the first request. For later requests the overdue time may be
-    // in the past, and the timer would fire on every send.
+    // Arm the overdue timer only for the first request. Otherwise it could fire on every send.
     if ((this.#askedMs === null || this.pendingCount === 0) && isMovable(request)) {
       this.#askedMs ??= wasIdle ? this.#heardMs : this.#clock.nowMs();
       this.#timer.arm(this.#overdueAtMs);
@@ -434,16 +345,13 @@ export class ClientConnection {
     return true;
   }
 
-  /** Lets the process exit while this connection is open. */
   unref(): void {
     this.#stream?.unref?.();
   }
 
   /**
-   * Cancels a request. None of its callbacks are called afterwards.
-   *
-   * @returns True if the node may have received the request. False if it was not sent or is not
-   *   pending on this connection.
+   * Cancels a request without calling its callbacks. Returns true if the request was pending on
+   * this connection and the node may have received it.
    */
   withdraw(request: ConnectionRequest): boolean {
     const { requestId } = request.message;
@@ -457,15 +365,14 @@ export class ClientConnection {
     return isSent;
   }
 
-  /** Cancels connecting. Does nothing if the connection is already open or closed. */
   abandonDial(): void {
     if (this.#state !== "connecting") return;
     this.#end({ kind: "lost", sent: false, ...noResponse("no response yet") });
   }
 
   /**
-   * Closes the connection if its remote address is not in `hosts`, the current addresses of its
-   * host name. It stays open if a pending request is unsafe to retry.
+   * Closes the connection if its host name no longer resolves to its remote address, unless a
+   * pending request is unsafe to retry.
    */
   closeIfStale(hosts: readonly string[]): void {
     if (!this.isOpen || hosts.includes(hostOf(this.#stream!.remoteAddress))) return;
@@ -478,8 +385,8 @@ export class ClientConnection {
   /** Flushes the queued requests, closes the connection and fails all pending requests. */
   close(): void {
     if (this.#state === "closed") return;
-    // Destroy the socket if only informational requests are pending. A graceful close waits for the
-    // node, so a paused node would keep this process from exiting.
+    // Avoid a graceful close if possible, because a paused node would keep this process from
+    // exiting.
     const isInUse = this.#state === "open" &&
       this.#pending.requestIds().some((requestId) =>
         !ENDLESS.has(this.#pending.get(requestId)?.message.type ?? "status")
@@ -489,7 +396,6 @@ export class ClientConnection {
     this.#end({ kind: "lost", sent: true, reason: "closed by this client" }, how);
   }
 
-  /** True if the request is a query that may be blocking the node. */
   #isRunning(requestId: number): boolean {
     return requestId < this.#runningBelowId &&
       this.#pending.get(requestId)?.message.type === "query";
@@ -514,10 +420,7 @@ export class ClientConnection {
     return watch;
   }
 
-  /**
-   * Returns all pending ids. Established watches come last, so that the other requests are retried
-   * first.
-   */
+  /** Established watches come last, so that the other requests are retried first. */
   #requestIds(): number[] {
     return [...this.#pending.requestIds(), ...this.#served.keys()];
   }
@@ -536,7 +439,6 @@ export class ClientConnection {
         address,
         timeoutMs: Math.max(1, this.#connectDeadlineMs - this.#clock.nowMs()),
         greeting: () => {
-          // Send the hello first, followed by any status requests that are already queued.
           const builder = new ByteBuilder();
           writeClientMessage(builder, { type: "hello", hello: this.#hello });
           attempt.firstUnsentId = this.#writeQuestions(builder);
@@ -556,8 +458,7 @@ export class ClientConnection {
   get #hello(): Hello {
     const { forwarding = "none", targetNodeId = 0, caller } = this.#options;
     const hello = helloOfClient(this.#options, targetNodeId);
-    // Require the protocol version that added forwarding, so that an older node rejects the
-    // connection.
+    // An older node, which cannot forward, must reject the connection.
     return forwarding === "none"
       ? hello
       : { ...hello, forwarding, ...(caller && { caller }), protocolMin: FORWARDING_PROTOCOL };
@@ -565,8 +466,8 @@ export class ClientConnection {
 
   /**
    * Writes the status requests at the head of the queue right after the hello, which saves a round
-   * trip. This is safe because they have no side effects. Returns the id of the first request that
-   * was not written.
+   * trip. They have no side effects, so this is safe. Returns the id of the first unwritten
+   * request.
    */
   #writeQuestions(builder: ByteBuilder): number {
     let requestId = this.#firstUnsentId;
@@ -638,7 +539,7 @@ export class ClientConnection {
       );
     }
     if (answer.requestId === 0 && answer.type === "errorAnswer") return this.#onDismissed(answer);
-    // The request is null if it has already timed out. The response is then dropped.
+    // The request is null if it has already timed out.
     const request = this.#take(answer.requestId);
     if (this.#dismissal !== null && isNotTaken(answer)) request?.failed(this.#dismissal);
     else request?.answered(answer, this.#heardMs);
@@ -649,21 +550,18 @@ export class ClientConnection {
     if (applied === "no") return this.#end(failure);
     this.#dismissal = failure;
     this.#options.owner.connectionDismissed?.(failure);
-    // Fail the watches and event polls, because they will receive nothing more on this connection.
+    // Watches and event polls will receive nothing more on this connection.
     for (const requestId of this.#requestIds()) {
       const type = this.#get(requestId)?.message.type;
       if (type === "watch" || type === "events") this.#take(requestId)?.failed(failure);
     }
   }
 
-  /**
-   * Delivers a watch response. A response for a cancelled watch can still arrive, and is ignored.
-   */
+  /** A response for a cancelled watch can still arrive, and is ignored. */
   #onWatchAnswer(answer: WatchAnswer): void {
     if (answer.requestId === EVERY_WATCH) {
       this.#common.result = new Uint8Array(answer.result);
-      // Deliver it to just one watch, which triggers the periodic work that the client does while
-      // watching.
+      // One watch is enough to trigger the periodic work that the client does while watching.
       return this.#served.values().next().value?.answered(answer, this.#heardMs);
     }
     this.#tell(answer.requestId, answer);
@@ -686,9 +584,6 @@ export class ClientConnection {
     request.answered(answer, this.#heardMs);
   }
 
-  /**
-   * Handles a handshake response. The first response decides whether the connection opens or fails.
-   */
   #onReply(attempt: Try, connection: AnsweredConnection): void {
     if (this.#state !== "connecting") return;
     const { reply } = connection;
@@ -715,13 +610,11 @@ export class ClientConnection {
     } else this.#open(attempt, connection);
   }
 
-  /** Returns an error text if the node belongs to the wrong cluster, and null otherwise. */
   #objectionTo(reply: HelloReply): string | null {
     const { clusterId, clusterName, isNameRequired = false } = this.#options;
     const own = `the node belongs to cluster "${reply.clusterName}"`;
     if (isNameRequired && reply.clusterName !== clusterName) return `${own}, not "${clusterName}"`;
-    // The hello may have been sent before the client learned the cluster id, so check the id here
-    // too.
+    // The hello may have been sent before the client learned the cluster id.
     const isOther = clusterId !== "" && reply.clusterId !== clusterId;
     return isOther ? `${own} (${reply.clusterId})` : null;
   }
@@ -754,9 +647,8 @@ export class ClientConnection {
   }
 
   /**
-   * Schedules a write of the queued requests. The first flush after data has arrived runs in a
-   * microtask, so that the node can start working while the client reads its other connections.
-   * Later requests in the same event loop iteration share one deferred write.
+   * The first flush after data has arrived runs in a microtask, so that the node can start working
+   * early. Later requests in the same event loop iteration share one deferred write.
    */
   #scheduleFlush(): void {
     if (this.#flushScheduled) return;
@@ -777,8 +669,7 @@ export class ClientConnection {
         writeClientMessage(this.#builder, { type: "cancelWatch", requestId });
       }
     }
-    // Encode requests as late as possible. A request that failed while queued was reported as not
-    // sent, and so must not be written.
+    // Encode late, because a request that failed while queued was reported as not sent.
     const nextId = this.#pending.next;
     for (let requestId = this.#firstUnsentId; requestId < nextId; requestId += 1) {
       const request = this.#pending.get(requestId);
@@ -816,8 +707,7 @@ export class ClientConnection {
     } else if (this.#isDetached) this.close();
     if (this.isClosed) return;
     if (hasMovable) {
-      // Keep checking while overdue, because the connection may receive another response and then
-      // become overdue again.
+      // Keep checking, because the connection may receive a response and become overdue again.
       const isOverdue = nowMs >= this.#overdueAtMs;
       earliestMs = Math.min(earliestMs, isOverdue ? nowMs + this.#overdueMs : this.#overdueAtMs);
       if (isOverdue) this.#options.owner.connectionOverdue?.(this.#arrivedMs);
@@ -825,10 +715,7 @@ export class ClientConnection {
     if (earliestMs < Infinity && !this.isClosed) this.#timer.arm(earliestMs);
   }
 
-  /**
-   * Handles a slow connect. Fails the requests that can go to another node, and starts a parallel
-   * attempt.
-   */
+  /** Fails the requests that can go to another node, and starts a parallel attempt. */
   #delayed(nowMs: number): void {
     const isDialed = [...this.#tries].some(({ dial }) => dial.reachedAtMs !== null);
     const reason = noResponse(isDialed ? "handshake timed out" : "connection timed out");
@@ -845,15 +732,11 @@ export class ClientConnection {
     this.#dial();
   }
 
-  /**
-   * Probes an unresponsive node, and closes the connection if the probe gets no response. Returns
-   * the time of the next check.
-   */
+  /** Returns the time of the next check. */
   #checkSilence(nowMs: number): number {
     const quietMs = nowMs - Math.max(this.#heardMs, this.#probedMs ?? 0);
     if (quietMs < this.#silenceMs) return nowMs + this.#silenceMs - quietMs;
-    // If this process was paused, responses may be waiting unread. Wait one more interval in that
-    // case.
+    // If this process was paused, responses may be waiting unread, so wait one more interval.
     const selfPaused = quietMs > 2 * this.#silenceMs;
     if (this.#probedMs !== null && !selfPaused) {
       const reason = noResponse(`unresponsive for ${Math.round(nowMs - this.#heardMs)} ms`);
@@ -888,9 +771,7 @@ export class ClientConnection {
     }
   }
 
-  /**
-   * Sends a status request. Any data that arrives afterwards proves that the node is responsive.
-   */
+  /** Any data that arrives after the probe proves that the node is responsive. */
   #probe(): void {
     this.#enqueue({
       message: { type: "status", requestId: 0 },
@@ -911,7 +792,6 @@ export class ClientConnection {
     else this.#unreachable(reason);
   }
 
-  /** Closes the connection because the node is unresponsive or violated the protocol. */
   #giveUp(reason: Reason): void {
     if (this.#state === "connecting") return this.#unreachable(reason);
     this.#end({ kind: "lost", sent: true, ...reason });
@@ -921,7 +801,6 @@ export class ClientConnection {
     this.#end({ kind: "unreachable", sent: false, ...reason });
   }
 
-  /** Closes the connection, notifies the owner, and then fails all pending requests. Idempotent. */
   #end(failure: SendFailure, how: "close" | "destroy" = "destroy"): void {
     if (this.#state === "closed") return;
     this.#state = "closed";
@@ -956,7 +835,6 @@ function noResponse(reason: string): Reason {
   return { reason, reasonCode: "no_response" };
 }
 
-/** Builds the failure reason for a temporary handshake rejection. */
 function notReady({ reason: sent, reasonCode }: HelloReply): Reason {
   const reason = `not ready: ${sent}`;
   if (reasonCode === "uninitialized") {
@@ -973,7 +851,6 @@ function foreignAnswer(error: ProtocolError): Reason {
   };
 }
 
-/** Readable messages for the most common system errors during a dial. */
 const REASONS: ReadonlyMap<string, string> = new Map([
   ["EACCES", "permission denied"],
   ["EAI_AGAIN", "host name lookup failed"],
@@ -986,7 +863,6 @@ const REASONS: ReadonlyMap<string, string> = new Map([
   ["ETIMEDOUT", "connection timed out"],
 ]);
 
-/** Maps system error codes to reason codes. */
 const REASON_CODES: ReadonlyMap<string, ReasonCode> = new Map([
   ["EAI_AGAIN", "name_not_resolved"],
   ["ECONNREFUSED", "connection_refused"],
@@ -994,7 +870,6 @@ const REASON_CODES: ReadonlyMap<string, ReasonCode> = new Map([
   ["ETIMEDOUT", "no_response"],
 ]);
 
-/** Converts a network error into a short message and a reason code. */
 function describeNetworkError(error: unknown): Reason {
   if (!(error instanceof NetworkError)) {
     return { reason: error instanceof Error ? error.message : String(error) };
@@ -1005,7 +880,6 @@ function describeNetworkError(error: unknown): Reason {
   };
 }
 
-/** True if the error shows that the certificate of either side was rejected. */
 function isIdentityRefused(error: unknown): boolean {
   // The local certificate files are unusable, so a retry cannot help.
   if (error instanceof InvalidRequestError) return true;

@@ -1,15 +1,14 @@
 /**
- * Decides which cluster a client uses, and detects endpoints that belong to different clusters.
- *
- * Only the user can resolve such a conflict. For example, a member that lost its data directory may
- * have bootstrapped a new cluster, and writes to that cluster would be lost with it.
+ * Decides which cluster a client uses, and detects endpoints that belong to different clusters. For
+ * example, a member that lost its data directory may have bootstrapped a new cluster. Only the user
+ * can resolve such a conflict.
  *
  * The first request therefore waits until every seed (an endpoint that the user listed) has
- * responded or is unreachable. The wait is short if the cluster has enough uncontacted members to
- * account for the missing seeds, because those seeds are then probably members that are down.
+ * responded or is unreachable. The wait is short if the missing seeds are probably members that are
+ * down.
  *
  * After the choice, the client skips nodes of other clusters. It keeps dialing unreachable seeds
- * that cannot be explained as members, because they may belong to the cluster that the user meant.
+ * that cannot be members, because they may belong to the cluster that the user meant.
  *
  * @module
  */
@@ -24,51 +23,38 @@ import type { Endpoint } from "./endpoint.ts";
 const MEMBER_PATIENCE_MS = 50;
 
 export class ClusterChoice {
-  /** True after the cluster is chosen, so that requests may be sent. */
   isMade: boolean;
   readonly #isGiven: boolean;
-  /**
-   * The identity that each endpoint reported on its last dial. Null if the endpoint was
-   * unreachable.
-   */
+  /** The result of each endpoint's last dial. Null if the endpoint was unreachable. */
   readonly #seen = new Map<Endpoint, ClusterSeen | null>();
   /** Unreachable seeds that may belong to a different cluster than the chosen one. */
   #doubted: readonly Endpoint[] = [];
   #members: readonly NodeId[] = [];
-  /**
-   * The time at which dialing started, and (next field) the time of the first response. Null until
-   * then.
-   */
   #lookedMs: number | null = null;
   #heardMs: number | null = null;
   readonly #clock: Clock;
 
-  /**
-   * If `clusterId` is not empty, the user has already chosen the cluster and no checks are needed.
-   */
+  /** If `clusterId` is not empty, the user has already chosen the cluster. */
   constructor(clock: Clock, clusterId: ClusterId | "") {
     this.#clock = clock;
     this.#isGiven = clusterId !== "";
     this.isMade = this.#isGiven;
   }
 
-  /** Records the result of a dial. `seen` is null if the dial failed or is slow. */
+  /** `seen` is null if the dial failed or is slow. */
   saw(endpoint: Endpoint, seen: ClusterSeen | null): void {
     if (this.#isGiven) return;
     this.#seen.set(endpoint, seen);
     if (seen !== null) this.#heardMs ??= this.#clock.nowMs();
   }
 
-  /** Records the member list that a node reported, and dials the seeds in `#doubted` again. */
+  /** Records the member list that a node reported. */
   learned(members: readonly { readonly id: NodeId }[]): void {
     if (members.length > 0) this.#members = members.map(({ id }) => id);
     for (const endpoint of this.#doubted) endpoint.connect();
   }
 
-  /**
-   * Chooses the cluster if enough endpoints have responded. Returns an error if they belong to
-   * different clusters, and null otherwise.
-   */
+  /** Chooses the cluster if enough endpoints have responded. Returns an error if they conflict. */
   judge(endpoints: readonly Endpoint[]): DeniedError | null {
     if (this.#isGiven) return null;
     const clusters = this.#clusters(this.isMade ? this.#relevant(endpoints) : endpoints);
@@ -85,16 +71,12 @@ export class ClusterChoice {
     return null;
   }
 
-  /** Dials the seeds that have no dial result yet. */
   look(endpoints: readonly Endpoint[]): void {
     this.#lookedMs ??= this.#clock.nowMs();
     for (const one of endpoints) if (one.isSeed && !this.#seen.has(one)) one.connect();
   }
 
-  /**
-   * Undoes the choice and drops the results of disconnected endpoints, so that the next request
-   * checks again.
-   */
+  /** Undoes the choice, so that the next request checks again. */
   reset(): void {
     this.isMade = this.#isGiven;
     this.#doubted = [];
@@ -103,7 +85,6 @@ export class ClusterChoice {
     for (const endpoint of this.#seen.keys()) if (!endpoint.isOpen) this.#seen.delete(endpoint);
   }
 
-  /** True while a running node may still need more time to respond. */
   get #isPatient(): boolean {
     const nowMs = this.#clock.nowMs();
     const sinceMs = this.#lookedMs ?? nowMs;
@@ -111,10 +92,6 @@ export class ClusterChoice {
     return nowMs - sinceMs < Math.max(MEMBER_PATIENCE_MS, fairMs);
   }
 
-  /**
-   * Returns the endpoints to compare after the choice is made: the connected ones and those in
-   * `#doubted`.
-   */
   #relevant(endpoints: readonly Endpoint[]): Endpoint[] {
     return endpoints.filter((one) => one.isOpen || this.#doubted.includes(one));
   }

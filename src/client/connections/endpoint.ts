@@ -33,29 +33,22 @@ export interface EndpointContext {
   readonly isNameRequired: boolean;
   /** The expected cluster id. Empty until it is known. */
   clusterId: ClusterId | "";
-  /** Called after an endpoint has accepted the handshake. */
   readonly opened: (endpoint: Endpoint, reply: HelloReply) => void;
-  /** Called when an endpoint that was unresponsive responds to a status probe. */
+  /** Called when an unresponsive endpoint responds to a status probe. */
   readonly probed: (endpoint: Endpoint, status: StatusAnswer) => void;
-  /** Called when a command or query has waited unusually long for an endpoint's response. */
   readonly overdue: (endpoint: Endpoint, heardMs: number) => void;
   /** Called when an endpoint's connection has closed or is slow to open. */
   readonly closed: (endpoint: Endpoint, failure: SendFailure) => void;
 }
 
-/**
- * The address of a node, with its last known state. At most one of its connections accepts requests
- * at a time.
- */
 export class Endpoint {
   readonly address: Address;
   /** True if the user listed this endpoint. A seed is never removed from the directory. */
   readonly isSeed: boolean;
   /** The id of the node at this address, or 0 if it is unknown. */
   nodeId: NodeId = 0;
-  /** True if the node is a voter. Null if that is unknown. */
   voter: boolean | null = null;
-  /** True if the node is known to be the witness, which does not serve client requests. */
+  /** The witness does not serve client requests. */
   isWitness = false;
   /** True if the last dial failed or is slow, and the endpoint has not been retried since. */
   isDown = false;
@@ -63,7 +56,6 @@ export class Endpoint {
   denial: string | null = null;
   /** The time of the node's last response, on the monotonic clock. */
   answeredMs = -Infinity;
-  /** True while a status request to this endpoint is pending. */
   isProbed = false;
   /** The monotonic time since which every dial has failed. Null after a successful dial. */
   unreachedSinceMs: number | null = null;
@@ -72,13 +64,10 @@ export class Endpoint {
   /** The duration of the last successful dial, including the handshake. */
   dialTookMs = 0;
   /**
-   * The node id from the last handshake, or 0. It can differ from `nodeId`, which the member list
-   * also sets.
+   * The node id from the last handshake, or 0. Unlike `nodeId`, the member list does not set it.
    */
   metId: NodeId = 0;
-  /**
-   * For a forwarding endpoint (see `detour`), the normal endpoint of the same node. Otherwise null.
-   */
+  /** For a forwarding endpoint (see `forwarder`), the normal endpoint of the same node. */
   readonly direct: Endpoint | null;
   readonly #context: EndpointContext;
   #connection: ClientConnection | null = null;
@@ -92,10 +81,8 @@ export class Endpoint {
   #notes: readonly string[] = [];
   /** The leader that the node last reported, or 0 for none. */
   #leaderId: NodeId = 0;
-  /** The node's protocol version. 0 before the first handshake. */
   protocol = 0;
   #detour: Endpoint | null = null;
-  /** The earliest monotonic time for the next `recheckName` lookup. */
   #nameCheckDueMs = -Infinity;
 
   constructor(
@@ -108,8 +95,8 @@ export class Endpoint {
   }
 
   /**
-   * A second endpoint for the same node, on which the node forwards requests to the leader. Used if
-   * the client cannot reach the leader directly. Null if the node does not support forwarding.
+   * A second endpoint for the same node, on which the node forwards requests to the leader. Null if
+   * the node does not support forwarding.
    */
   get detour(): Endpoint | null {
     if (this.protocol < FORWARDING_PROTOCOL) return null;
@@ -118,32 +105,24 @@ export class Endpoint {
     return this.#detour ??= new Endpoint({ address, isSeed: false, context, direct: this });
   }
 
-  /** True if the connection is open, so that requests can be sent immediately. */
   get isOpen(): boolean {
     return this.#connection?.isOpen === true;
   }
 
-  /** True if a command or query has waited unusually long for this node's response. */
   get isOverdue(): boolean {
     return this.#connection?.isOverdue === true;
   }
 
-  /**
-   * Called when another node is the leader. If this endpoint is overdue, fails its commands and
-   * queries so that they are retried on the leader.
-   */
   recall(): void {
     this.#connection?.recall();
   }
 
-  /** The number of pending requests on all connections to this address. */
   get pendingCount(): number {
     let count = (this.#connection?.pendingCount ?? 0) + (this.#detour?.pendingCount ?? 0);
     for (const { pendingCount } of this.#dismissed) count += pendingCount;
     return count;
   }
 
-  /** The last known state of this endpoint, for error reports. */
   get observation(): EndpointObservation {
     const { address, nodeId, voter } = this;
     const reached = this.isOpen;
@@ -151,10 +130,7 @@ export class Endpoint {
     return { address, id: nodeId || null, nodeId, voter, reached, ...said, ...this.#seen };
   }
 
-  /**
-   * Returns the current connection. Dials a new one if there is none or if it has been idle for too
-   * long.
-   */
+  /** Returns the current connection, and dials a new one if necessary. */
   connect(): ClientConnection {
     if (this.#connection?.isForgotten === false) return this.#connection;
     this.#connection?.retire();
@@ -174,12 +150,11 @@ export class Endpoint {
     return this.#connection = connection;
   }
 
-  /** Cancels a request. Returns true if the node may have received it. */
+  /** Returns true if the node may have received the request. */
   withdraw(request: ConnectionRequest): boolean {
     return [this.#connection, ...this.#dismissed].some((one) => one?.withdraw(request));
   }
 
-  /** Records the status that the node reported. */
   observeStatus(status: StatusAnswer): void {
     this.nodeId = status.nodeId;
     this.isWitness = status.witness?.id === status.nodeId;
@@ -194,9 +169,8 @@ export class Endpoint {
   }
 
   /**
-   * Resolves the host name again, and closes the connection if the name points to a different
-   * address. Simply reconnecting would not work, because behind a proxy a name can permanently lead
-   * to another node.
+   * Closes the connection if the host name now resolves to a different address. Simply reconnecting
+   * would not work, because behind a proxy a name can permanently lead to another node.
    */
   recheckName(): void {
     const { clock, network: { routes } } = this.#context.runtime;
@@ -228,10 +202,7 @@ export class Endpoint {
     this.#connection?.abandonDial();
   }
 
-  /**
-   * Returns the callbacks for a connection. After a connection is dismissed, its closing does not
-   * change the state of the endpoint.
-   */
+  /** The closing of a dismissed connection does not change the state of the endpoint. */
   #ownerOf(connection: () => ClientConnection): ConnectionOwner {
     return {
       connectionOpened: (reply) => this.#opened(reply),
@@ -287,7 +258,6 @@ export class Endpoint {
 
 /** A member that cannot be contacted because another member has taken over its address. */
 interface DisplacedMember extends Pick<StatusMember, "id" | "address" | "voter"> {
-  /** A message that names the node that now uses the address. */
   readonly reason: string;
 }
 
@@ -315,22 +285,16 @@ export class EndpointDirectory implements Dialer {
     return this.#endpoints.values();
   }
 
-  /** The members that have no endpoint because another member has taken over their address. */
   get displaced(): readonly DisplacedMember[] {
     return this.#displaced;
   }
 
-  /**
-   * Returns the endpoint for an address that the user specified. A new address is added as a seed.
-   */
+  /** Returns the endpoint for an address from the user. A new address is added as a seed. */
   named(address: Address): Endpoint {
     return this.#endpoints.get(address) ?? this.#add(address, true);
   }
 
-  /**
-   * Returns the endpoint for a leader hint from a node, and adds the endpoint if it is new. Returns
-   * null if the hint names no leader, or if no usable address is known.
-   */
+  /** Returns or adds the endpoint for a leader hint. Returns null if the hint is not usable. */
   hinted(leaderId: NodeId, address: Address | ""): Endpoint | null {
     if (leaderId === 0) return null;
     if (address === "") return this.#byNodeId(leaderId);
@@ -343,9 +307,7 @@ export class EndpointDirectory implements Dialer {
   }
 
   /**
-   * Updates the endpoints from the member list in a status response, and removes discovered
-   * endpoints that are not in the list. Ignores the response if a newer configuration is already
-   * known.
+   * Updates the endpoints from a member list, and removes discovered endpoints that are not in it.
    */
   learn(status: StatusAnswer): void {
     if (status.configurationIndex < this.#configurationIndex) return;
@@ -370,7 +332,7 @@ export class EndpointDirectory implements Dialer {
     }
   }
 
-  /** Returns the last known state of each node, once per node even if two addresses lead to it. */
+  /** Lists each node once, even if two addresses lead to it. */
   observations(): EndpointObservation[] {
     const observations: EndpointObservation[] = [];
     for (const endpoint of this.#endpoints.values()) {
@@ -406,8 +368,7 @@ export class EndpointDirectory implements Dialer {
 
   /**
    * Returns the member that currently uses the address of `member`. A spare may have taken over the
-   * address of a failed member. In that case, prefers the member that responds there, then a
-   * reachable member, then the highest id.
+   * address of a failed member.
    */
   #holderOf(member: StatusMember, members: readonly StatusMember[]): StatusMember {
     const there = members.filter(({ address }) => address === member.address);
@@ -442,10 +403,7 @@ export class EndpointDirectory implements Dialer {
     return null;
   }
 
-  /**
-   * The limit allows for the members of an old and a new configuration, plus the same number of
-   * seeds.
-   */
+  /** The limit allows for an old and a new configuration, plus the same number of seeds. */
   #hasRoom(): boolean {
     return this.#endpoints.size < 4 * MEMBERS_MAX;
   }

@@ -2,10 +2,6 @@
 import type { Words } from "../../base/advice.ts";
 import type { Address } from "../../base/types.ts";
 
-/**
- * Advice for endpoints that belong to different clusters. `endpoint` is used in the example
- * command.
- */
 export function severalClustersFix(endpoint: Address): Words[] {
   const founded = "on an empty directory has created a new cluster: if that was a mistake, " +
     "restart the node with its original data directory, and keep the new directory too";

@@ -10,7 +10,6 @@ import type { Address } from "../../base/types.ts";
 
 /** One TCP connection attempt. It starts immediately and sends no data. */
 export class HostCheck {
-  /** True after the TCP handshake has completed. */
   isReachable = false;
   readonly #abort = new AbortController();
 
@@ -29,7 +28,6 @@ export class HostCheck {
     });
   }
 
-  /** Cancels the attempt if it is still pending. */
   cancel(): void {
     this.#abort.abort();
   }

@@ -1,21 +1,16 @@
 /**
  * Finds the leader. All requests of a client share one search.
  *
- * While requests are waiting, the finder requests the status of every endpoint in rounds, with
- * jittered exponential backoff. It accepts a node as the leader if the node reports that role
- * itself, or if another node names it when rejecting a request. A hint that leads nowhere is
- * dropped until the next response. The leader id in a follower's *status* only adds an address to
+ * While requests are waiting, the finder probes every endpoint in rounds, with jittered exponential
+ * backoff. It accepts a node as the leader if the node reports that role itself, or if another node
+ * names it when rejecting a request. The leader id in a follower's *status* only adds an address to
  * probe, because it is often stale after a failure.
  *
- * A leader on a dead host does not reject requests; it just stops responding. So the other nodes
- * are also probed while the leader is overdue (see client_connection.ts). If one of them is the new
- * leader, the pending requests are moved there. Followers report how long they have had no leader,
- * which lets the finder time its next round.
+ * A leader on a dead host just stops responding, so the other nodes are also probed while the
+ * leader is overdue (see client_connection.ts).
  *
- * The client may be unable to reach a running leader, for example behind a load balancer. The
- * finder detects this if a follower has had contact with the leader after the client's dial failed.
- * It then sends requests to that follower, which forwards them. It periodically tries the leader
- * directly again.
+ * The client may be unable to reach a running leader, for example behind a load balancer. It then
+ * sends requests to a follower, which forwards them, and periodically tries the leader again.
  *
  * @module
  */
@@ -28,39 +23,25 @@ import { EarliestTimer } from "../pending/earliest_timer.ts";
 import { CONNECT_TIMEOUT_MS_MAX } from "./client_connection.ts";
 import type { Endpoint, EndpointDirectory } from "./endpoint.ts";
 
-/**
- * The timeout of a status probe. A hung node is detected sooner, because its connection is closed
- * for being unresponsive.
- */
+/** A hung node is detected sooner than this, because its unresponsive connection is closed. */
 const PROBE_TIMEOUT_MS: number = CONNECT_TIMEOUT_MS_MAX;
 
-/**
- * How often a busy client refreshes the member list from the leader. The client needs a current
- * list to find the next leader, even if the current leader is removed from the cluster.
- */
+/** How often a busy client refreshes the member list, which it needs to find the next leader. */
 const MEMBERS_REFRESH_MS = 1_000;
 
 /**
- * A dial to the leader that takes longer than this is assumed to be blocked, because dropped
- * packets cause no error. The limit is twice the follower's dial time if that is longer. A wrong
- * guess is cheap: the client forwards through a follower for a moment, and then finds the leader
- * directly.
+ * A dial to the leader that takes longer is assumed to be blocked, because dropped packets cause no
+ * error. A wrong guess is cheap: the client only forwards through a follower for a moment.
  */
 const DIAL_PATIENCE_MS = 200;
 
-/**
- * How often to retry an unreachable leader directly while requests are forwarded through a
- * follower.
- */
+/** How often to retry an unreachable leader while requests are forwarded. */
 const RETRY_DIRECT_MS = 10_000;
 
 /** The maximum delay before the second round of probes. The first round starts immediately. */
 const BACKOFF_FIRST_MS = 20;
 
-/**
- * The maximum delay between rounds. It adds to the failover time, so it is well below the election
- * timeout.
- */
+/** This delay adds to the failover time, so it is well below the election timeout. */
 const BACKOFF_MAX_MS = 400;
 
 /**
@@ -71,7 +52,7 @@ const ELECTION_PAUSE_MS = 50;
 
 /**
  * The other nodes are probed within this time after the last data from an overdue leader. It is
- * below the default election timeout, which leaves time to connect before a new leader is elected.
+ * below the default election timeout, to leave time for connecting.
  */
 const DOUBT_MS_MAX = 800;
 
@@ -80,45 +61,33 @@ const FORMER_MS = 2_000;
 
 const TWO_POW_32 = 4294967296;
 
-/** The component that uses the finder and receives its notifications. */
 export interface LeaderFinderOwner {
-  /** The endpoints to probe. */
   readonly directory: EndpointDirectory;
   /** True while any request is waiting. The search stops when this becomes false. */
   readonly isWaiting: boolean;
-  /**
-   * Called when waiting requests should be retried: a node has responded, or a new round has
-   * started.
-   */
+  /** Called when waiting requests should be retried. */
   progressed(): void;
   /** Called if at least one endpoint rejects this client and the rest are unreachable. */
   denied(reason: string): void;
-  /** Called with each status that a node reports. */
   learned(status: StatusAnswer): void;
 }
 
-/** Searches for the leader and caches the result. */
 export class LeaderFinder {
   readonly #clock: Clock;
   readonly #directory: EndpointDirectory;
   readonly #owner: LeaderFinderOwner;
   readonly #random: Random;
-  /** The backoff state of the current search. Null if no search is running. */
   #backoff: Backoff | null = null;
   readonly #timer: EarliestTimer;
   #leader: Endpoint | null = null;
   /** The term that the leader reported. 0 if the leader is known only from another node's hint. */
   #leaderTerm: Term = 0;
-  /**
-   * The previous leader and the time of the change, if it was not overdue yet at that time.
-   * Otherwise null.
-   */
+  /** The previous leader and the time of the change, unless that leader was already overdue. */
   #former: { readonly endpoint: Endpoint; readonly atMs: number } | null = null;
   #round = 0;
   #lastRoundMs = -Infinity;
   /** The time at which the member list was last requested, or received from a leader. */
   #refreshedMs = -Infinity;
-  /** The time of the last direct attempt to reach the leader while requests are forwarded. */
   #triedDirectMs = -Infinity;
   #isScheduled = false;
   #isClosed = false;
@@ -131,23 +100,16 @@ export class LeaderFinder {
     this.#timer = new EarliestTimer(clock, () => this.#startRound());
   }
 
-  /** The endpoint to send commands to, or null if the leader is unknown. */
   get leader(): Endpoint | null {
     return this.#leader;
   }
 
-  /**
-   * The number of probe rounds started so far. A request that is rejected in one round waits for
-   * the next.
-   */
+  /** The number of probe rounds so far. A request that is rejected waits for the next round. */
   get round(): number {
     return this.#round;
   }
 
-  /**
-   * Schedules a round of probes, unless one is already scheduled. Called when a request starts to
-   * wait.
-   */
+  /** Schedules a round of probes, unless one is already scheduled. */
   wake(): void {
     if (this.#isScheduled || this.#isClosed) return;
     this.#isScheduled = true;
@@ -164,72 +126,55 @@ export class LeaderFinder {
   }
 
   /**
-   * Handles an overdue endpoint, which may be a dead leader that another node has replaced.
-   *
-   * @param heardMs The monotonic time at which data last arrived from the endpoint.
+   * An overdue endpoint may be a dead leader that another node has replaced. `receivedMs` is the
+   * monotonic time at which data last arrived from it.
    */
   doubt(endpoint: Endpoint, heardMs: number): void {
     const nowMs = this.#clock.nowMs();
     if (endpoint === this.#leader) {
-      // Limit the rate of rounds, because this method is called repeatedly and the leader may only
-      // be slow.
+      // Limit the rate of rounds, because the leader may only be slow.
       if (nowMs - this.#lastRoundMs < BACKOFF_MAX_MS) return;
-      // Add jitter. All clients of a slow leader get here at the same time, and their handshakes
-      // would overload the followers.
+      // Add jitter, because all clients of a slow leader get here at the same time.
       this.#timer.arm(nowMs + this.#jittered(Math.max(0, heardMs + DOUBT_MS_MAX - nowMs)));
     } else if (endpoint === this.#former?.endpoint) {
-      // Move the requests only shortly after the leader change. Later the node is a normal
-      // follower, on which a slow query is legitimate.
+      // Long after the leader change, the node is a follower on which a slow query is legitimate.
       const isRecent = nowMs - this.#former.atMs < FORMER_MS;
       this.#former = null;
       if (isRecent) endpoint.recall();
     }
   }
 
-  /**
-   * Called after a node has served a request. Resets the backoff and keeps the member list fresh
-   * for the next search.
-   *
-   * @param nowMs The current time on the monotonic clock.
-   */
+  /** Called after a node has served a request. */
   confirmed(nowMs: number): void {
     this.#backoff = null;
     if (this.#leader !== null) this.refreshMembers(nowMs, this.#leader);
   }
 
-  /**
-   * Requests the member list, unless that was done recently. Uses `server` if the leader is
-   * unknown.
-   */
+  /** Requests the member list, unless that was done recently. */
   refreshMembers(nowMs: number, server: Endpoint): void {
     if (nowMs - this.#refreshedMs < MEMBERS_REFRESH_MS) return;
     this.#refreshedMs = nowMs;
     this.#probe(this.#leader ?? server);
   }
 
-  /**
-   * Handles a "not leader" rejection from `refuser`, and follows the leader hint if there is one.
-   */
   follow(refuser: Endpoint, hint: { leaderId: NodeId; leaderAddress: Address | "" }): void {
     this.dismiss(refuser);
     if (this.#leader !== null) return;
     const named = this.#directory.hinted(hint.leaderId, hint.leaderAddress);
     if (named === null || named === refuser || named.isDown) return;
-    // The hinted node may be unreachable, so probe it instead of queueing requests on it. This adds
-    // no delay, because the status arrives as soon as the connection opens.
+    // Probe the hinted node instead of queueing requests on it, because it may be unreachable. This
+    // adds no delay, because the status arrives with the handshake.
     if (!named.isOpen) return this.#probe(named);
     this.#leader = named;
     this.#leaderTerm = 0;
   }
 
-  /** Clears the cached leader if it is `endpoint`. */
   dismiss(endpoint: Endpoint): void {
     if (this.#leader !== endpoint) return;
     this.#leader = null;
     this.#leaderTerm = 0;
   }
 
-  /** Stops the finder permanently. */
   close(): void {
     this.#isClosed = true;
     this.#timer.clear();
@@ -243,7 +188,7 @@ export class LeaderFinder {
     this.#round++;
     this.#lastRoundMs = this.#clock.nowMs();
     for (const endpoint of [...this.#directory.values()]) {
-      // Give down endpoints another chance, except those whose previous probe is still pending.
+      // Retry down endpoints, except those whose previous probe is still pending.
       if (!endpoint.isProbed) endpoint.isDown = false;
     }
     if (this.#leader === null || isInDoubt) {
@@ -261,7 +206,6 @@ export class LeaderFinder {
     endpoint.isProbed = endpoint.connect().send({
       message: { type: "status", requestId: 0 },
       deadlineMs,
-      // Let the probe wait for a slow connection instead of failing early.
       connectByMs: deadlineMs,
       answered: (answer) => this.#onProbed(endpoint, answer),
       failed: () => this.#onProbed(endpoint, null),
@@ -286,10 +230,7 @@ export class LeaderFinder {
     this.#owner.progressed();
   }
 
-  /**
-   * Schedules the next round for shortly after the expected election, based on how long this node
-   * has had no contact with a leader.
-   */
+  /** Schedules the next round for shortly after the expected election. */
   #expectElection({ role, leaderContactAgeMs }: StatusAnswer): void {
     const leader = this.#leader;
     if (role === "leader" || !(leader === null ? this.#owner.isWaiting : leader.isOverdue)) return;
@@ -307,14 +248,12 @@ export class LeaderFinder {
     return boundMs * (1 - this.#random.uint32() / TWO_POW_32 / 2);
   }
 
-  /** Updates the endpoints and the cached leader from a node's status. */
   learnStatus(endpoint: Endpoint, status: StatusAnswer): void {
     endpoint.observeStatus(status);
     this.#directory.learn(status);
     this.#owner.learned(status);
     if (status.role === "leader") this.#refreshedMs = this.#clock.nowMs();
-    // Never use a witness. It is the leader only until it can transfer leadership, and it cannot
-    // route reads to the leader.
+    // Never use a witness. It leads only until it can transfer leadership, and cannot route reads.
     if (endpoint.isWitness) this.dismiss(endpoint);
     else if (status.role !== "leader") this.#learnFollower(endpoint, status);
     else if (status.term > this.#leaderTerm) {
@@ -349,7 +288,7 @@ export class LeaderFinder {
   ): boolean {
     const there = this.#directory.hinted(leaderId, leaderAddress);
     if (there === null) return true;
-    // If a different node responds at the leader's address, the leader cannot be reached there.
+    // A different node may respond at the leader's address.
     if (there.isOpen) return there.metId !== leaderId;
     const heardMs = this.#clock.nowMs() - leaderContactAgeMs;
     const patienceMs = Math.max(DIAL_PATIENCE_MS, 2 * dialTookMs);
@@ -357,10 +296,7 @@ export class LeaderFinder {
     return heardMs > sinceMs;
   }
 
-  /**
-   * Probes the leader directly while requests are being forwarded. A leader that is known to be
-   * unreachable is probed only every `RETRY_DIRECT_MS`.
-   */
+  /** Probes the leader directly while requests are being forwarded. */
   #tryDirect({ leaderId, leaderAddress }: StatusAnswer): void {
     const there = this.#directory.hinted(leaderId, leaderAddress);
     const nowMs = this.#clock.nowMs();

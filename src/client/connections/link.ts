@@ -15,7 +15,6 @@ import { ClientConnection, type OutgoingRequest, type SendFailure } from "./clie
 import { answerError } from "./answer_error.ts";
 import { ProcessHold } from "../pending/process_hold.ts";
 
-/** The node that a link connects to. */
 interface LinkOptions {
   readonly address: Address;
   readonly clusterId: ClusterId | "";
@@ -26,7 +25,6 @@ interface LinkOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
-/** A connection to one node whose requests are never retried. The constructor starts dialing. */
 export class Link {
   /** The node's protocol version. 0 before the handshake has completed. */
   protocol = 0;
@@ -36,7 +34,6 @@ export class Link {
   readonly #hold: ProcessHold;
   readonly #signal: AbortSignal | null;
   readonly #abort = (): void => this.close();
-  /** The reason why the connection ended, or null if it has not ended. */
   #failure: SendFailure | null = null;
 
   constructor(runtime: DialingRuntime, options: LinkOptions) {
@@ -95,7 +92,6 @@ export class Link {
     this.#connection.close();
   }
 
-  /** Throws an AbortedError if the signal was aborted. */
   checkWanted(): void {
     if (this.#signal?.aborted === true) throw new AbortedError(this.#signal, "no");
   }

@@ -16,22 +16,17 @@ import { Link } from "./link.ts";
 /** The maximum time for which the check delays the client's first request. */
 const CHECK_MS_MAX = 250;
 
-/**
- * Returns the endpoints that have a host name. Returns none if the runtime cannot resolve names.
- */
+/** Returns no names if the runtime cannot resolve them. */
 export function namesAmong(runtime: DialingRuntime, endpoints: readonly Address[]): Address[] {
   if (runtime.network.routes === undefined) return [];
   return endpoints.filter(isName);
 }
 
-/** True if the host of the address is a name and not an IP address. */
 export function isName(address: Address): boolean {
   return !/^(\[|[\d.]+:)/.test(address);
 }
 
-/**
- * Returns an error if one of the names resolves to nodes of different clusters, and null otherwise.
- */
+/** Returns an error if one of the names resolves to nodes of different clusters. */
 export async function checkNames(
   runtime: DialingRuntime,
   { names, clusterName }: { readonly names: readonly Address[]; readonly clusterName: string },

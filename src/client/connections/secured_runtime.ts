@@ -8,9 +8,6 @@ import type { DialingRuntime, Runtime } from "../../base/runtime/runtime.ts";
 import { Credentials, type TlsSource } from "../../core/transport/credentials.ts";
 import { connectSecured } from "../../core/transport/secured_network.ts";
 
-/**
- * Returns a runtime whose connections use TLS. Returns `runtime` unchanged if `tls` is undefined.
- */
 export function securedRuntime(
   runtime: DialingRuntime & Partial<Pick<Runtime, "files">>,
   tls: TlsSource | undefined,

@@ -1,6 +1,5 @@
 /**
- * Builds the findings and suggested actions of the health report, and assigns a severity to each
- * reason code.
+ * Builds the findings and suggested actions of the health report, and assigns their severities.
  *
  * @module
  */
@@ -45,7 +44,6 @@ function severityOf(code: FindingCode): HealthFinding["severity"] {
   return CRITICAL.includes(code) ? "critical" : INFO.includes(code) ? "info" : "warning";
 }
 
-/** Builds a finding. By default it concerns the whole cluster and has no suggested actions. */
 export function finding(
   code: FindingCode,
   message: string,
@@ -54,15 +52,11 @@ export function finding(
   return { code, severity: severityOf(code), nodes, message, actions };
 }
 
-/** Builds a suggested action, optionally with the CLI command that performs it. */
 export function action(code: ActionCode, text: string, command?: string): HealthAction {
   return { code, text, command: command ?? null };
 }
 
-/**
- * Marks every action after the first as an alternative, so that the list is not read as a sequence
- * of steps.
- */
+/** Marks the actions as alternatives, so that the list is not read as a sequence of steps. */
 export function alternatives(actions: readonly HealthAction[]): HealthAction[] {
   return actions.map((one, at) => at === 0 ? one : { ...one, text: `alternatively, ${one.text}` });
 }

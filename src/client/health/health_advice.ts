@@ -9,10 +9,8 @@ import type { HealthAction } from "../../core/wire/messages/health_verdict.ts";
 import type { NoteCode } from "../../core/wire/messages/note_codes.ts";
 import { action } from "./finding.ts";
 
-/** Advice for servers that run different state machines. */
 export const SAME_MACHINE_FIX = "start all nodes with the same --state-machine";
 
-/** Suggests starting a member whose process is not running. */
 export function startAction(id: NodeId): HealthAction {
   return action(
     "start_node",
@@ -21,7 +19,6 @@ export function startAction(id: NodeId): HealthAction {
   );
 }
 
-/** Suggests restoring the vote of a drained node. */
 export function undrainAction(id: NodeId): HealthAction {
   return action(
     "undrain",
@@ -30,7 +27,6 @@ export function undrainAction(id: NodeId): HealthAction {
   );
 }
 
-/** Suggests replacing or removing an unreachable member that will not be replaced automatically. */
 export function replaceAction(id: NodeId, kind: "voter" | "witness" | "learner"): HealthAction {
   const steps = {
     voter: ["replace the node", `raft member replace ${id} NEW HOST:PORT`],
@@ -45,10 +41,6 @@ export function replaceAction(id: NodeId, kind: "voter" | "witness" | "learner")
   );
 }
 
-/**
- * Suggests checking the hosts of unreachable voters that are needed for a quorum and may still be
- * running.
- */
 export function checkHostsAction(ids: readonly NodeId[]): HealthAction {
   return action(
     "check_node",
@@ -59,8 +51,8 @@ export function checkHostsAction(ids: readonly NodeId[]): HealthAction {
 }
 
 /**
- * Suggests recovery for a cluster that has lost its quorum. The text asks for a check on the hosts
- * first, because a refused connection can also come from a firewall.
+ * The text asks for a check on the hosts first, because a refused connection can also come from a
+ * firewall.
  */
 export function recoverAction(missing: readonly NodeId[]): HealthAction {
   return action(
@@ -74,8 +66,8 @@ export function recoverAction(missing: readonly NodeId[]): HealthAction {
 }
 
 /**
- * Returns the suggested actions for a note (a problem that node `id` reports in its status). Notes
- * that are not listed here include advice in their own text.
+ * Returns the actions for a note in the status of node `id`. Notes that are not listed here include
+ * advice in their own text.
  */
 export function actionsFor(code: NoteCode, id: NodeId): HealthAction[] {
   switch (code) {

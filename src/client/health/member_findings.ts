@@ -13,10 +13,6 @@ import { replaceAction, startAction, undrainAction } from "./health_advice.ts";
 import { type ClusterState, lacksConnection, type MemberState } from "./survey.ts";
 import { LAG_MAX } from "./tolerance.ts";
 
-/**
- * Returns the findings about members, with at most one for each member's state and one for each
- * missing connection.
- */
 export function memberFindings(state: ClusterState): HealthFinding[] {
   return [
     ...configurationFindings(state),
@@ -26,12 +22,10 @@ export function memberFindings(state: ClusterState): HealthFinding[] {
   ];
 }
 
-/** Returns the message that explains how a drained node gets its vote back. */
 export function drainedText(id: NodeId): string {
   return `node ${id} is drained: it has no vote until you run raft undrain ${id}`;
 }
 
-/** Returns the message that states when the leader will replace an unreachable voter. */
 function replacementText({ id, dueInMs, hasSpare }: PendingReplacement): string {
   const when = dueInMs === 0 ? "now" : `in ${formatDuration(Math.ceil(dueInMs / 1000) * 1000)}`;
   return hasSpare
@@ -48,8 +42,7 @@ function configurationFindings({ reference, members, leaderId }: ClusterState): 
       actions: [undrainAction(id)],
     })
   );
-  // One drained node is normal maintenance. If several are drained and one voter is left, the
-  // operator probably forgot to undrain them.
+  // One drained node is normal maintenance. Several were probably forgotten by the operator.
   if (drained.length >= 2 && members.filter(({ voter }) => voter).length <= 1) {
     const message =
       `only one voter is left, and ${drained.length} nodes are drained: if the voter fails, ` +
@@ -58,8 +51,7 @@ function configurationFindings({ reference, members, leaderId }: ClusterState): 
       finding("single_voter", message, { nodes: drained, actions: drained.map(undrainAction) }),
     );
   }
-  // Without a leader, ignore `outgoingVoters`. A restarted node learns only from a leader that the
-  // last change was committed.
+  // A restarted node learns only from a leader that the last change was committed.
   if (joint || (outgoingVoters !== undefined && leaderId !== null)) {
     const message = "a membership change is in progress: writes need a majority of the old " +
       "voters and of the new voters";
@@ -87,8 +79,7 @@ function memberFinding(member: MemberState, state: ClusterState): HealthFinding 
   }
   if (leader === null || id === leader.nodeId) return null;
   if (!member.reachable) {
-    // Suggest a downgrade as the cause. The leader rejects a downgraded node, and that node cannot
-    // report the reason.
+    // Suggest a downgrade as the cause, because a downgraded node cannot report it.
     const guess = own !== null && own.format < leader.format
       ? `: it may run an older raft. The cluster uses data format ${leader.format}, so upgrade ` +
         "the node"
@@ -126,8 +117,8 @@ function absenceFinding(member: MemberState, state: ClusterState): HealthFinding
 }
 
 /**
- * Suggests how to replace a missing member. Returns nothing without the leader's status, because a
- * replacement needs a quorum and only the leader knows whether it can reach the member.
+ * Returns nothing without the leader's status, because a replacement needs a quorum and only the
+ * leader knows whether it can reach the member.
  */
 function replacementActions(
   { id, voter, failure }: MemberState,
@@ -170,10 +161,7 @@ function clientFindings({ members, probes }: ClusterState): HealthFinding[] {
   return [finding("unreachable_from_client", message, { nodes, actions: [check] }), ...findings];
 }
 
-/**
- * Returns a finding for each missing connection between running members. `memberFinding` covers the
- * members to which the leader has no connection.
- */
+/** `memberFinding` covers the members to which the leader has no connection. */
 function linkFindings({ members, leader }: ClusterState): HealthFinding[] {
   const running = members.filter(({ presence, own, reachable }) =>
     (presence === "connected" || (own !== null && own.configurationIndex > 0)) &&

@@ -17,7 +17,7 @@ import type { ClusterState } from "./survey.ts";
 
 const STORE_NOTES: readonly FindingCode[] = ["store_full", "store_nearly_full"];
 
-/** Returns the reported findings. A problem appears once even if several nodes report it. */
+/** A problem appears once even if several nodes report it. */
 export function reportedFindings(state: ClusterState): HealthFinding[] {
   const { statuses } = state;
   return [
@@ -28,8 +28,7 @@ export function reportedFindings(state: ClusterState): HealthFinding[] {
     ...stuckEntries(statuses).map((entry) =>
       finding("stuck", stuckMessage(entry.nodes, entry), { nodes: entry.nodes })
     ),
-    // All servers have the same key-value store, so take its notes only from the most up-to-date
-    // node.
+    // All servers have the same store, so take its notes only from the most up-to-date node.
     ...statuses.flatMap((status, at) =>
       noteFindings(status, statuses.slice(0, at)).filter(({ code }) =>
         !STORE_NOTES.includes(code) || status === state.reference || isOfWitness(state.reference)
@@ -40,10 +39,7 @@ export function reportedFindings(state: ClusterState): HealthFinding[] {
   ];
 }
 
-/**
- * Summarizes the witness from the statuses that are not newer than the reference node's term.
- * Returns null if the cluster has no witness.
- */
+/** Returns null if the cluster has no witness. */
 export function witnessOfState({ statuses, reference }: ClusterState): WitnessView | null {
   return viewWitness(statuses.filter(({ term }) => term <= reference.term));
 }
@@ -60,17 +56,13 @@ function witnessFindings(state: ClusterState): HealthFinding[] {
   ];
 }
 
-/**
- * Notes that get no finding here. `witnessFindings` covers the first two, and the last is only the
- * advice for another note.
- */
+/** `witnessFindings` covers the first two notes, and the last is only advice for another note. */
 const SKIPPED_NOTES: readonly NoteCode[] = ["one_copy", "witness_filling", "other_cluster_fix"];
 
 function noteFindings(status: NodeStatus, earlier: readonly NodeStatus[]): HealthFinding[] {
   const { nodeId, forkedClusterIds = [] } = status;
   const notes = notesOf(status);
-  // Report each fork once, because every node repeats its long description. The fork notes are in
-  // the same order as `forkedClusterIds`.
+  // Report each fork once. The fork notes are in the same order as `forkedClusterIds`.
   const repeatedForks = notes.filter(({ code }) => code === "forked_cluster").filter((_, at) =>
     earlier.some((other) => other.forkedClusterIds?.includes(forkedClusterIds[at]!))
   );
@@ -106,16 +98,12 @@ function machineOf({ version }: NodeStatus): { readonly program: string; readonl
   return { program, name };
 }
 
-/**
- * Returns a finding for each server that runs a different state machine than the reference node.
- */
 function mismatchFindings({ reference, statuses }: ClusterState): HealthFinding[] {
   if (isOfWitness(reference)) return [];
   const expected = machineOf(reference);
   return statuses.filter((status) => !isOfWitness(status)).flatMap((status) => {
     const { program, name } = machineOf(status);
-    // Compare only equal program versions, because applications that use the library choose their
-    // own version strings.
+    // Compare only equal program versions, because applications choose their own version strings.
     if (program !== expected.program || name === expected.name) return [];
     // Nodes that report a code checksum compare it themselves. Older nodes use a different
     // checksum, so compare only the file names in a mixed pair.

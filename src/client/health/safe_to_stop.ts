@@ -9,10 +9,7 @@ import type { HealthVerdict } from "../../core/wire/messages/health_verdict.ts";
 import type { ClusterState } from "./survey.ts";
 import { survivesLossOf } from "./tolerance.ts";
 
-/**
- * True if the cluster has a quorum and would keep it without node `id`. If `id` is null, checks
- * this for every member.
- */
+/** If `id` is null, checks every member. */
 export function isSafeToStop(
   state: ClusterState,
   verdict: HealthVerdict,

@@ -2,8 +2,7 @@
  * Combines the statuses of several nodes into one view of the cluster.
  *
  * The view distinguishes the nodes that the observer (the client that checks health) can reach from
- * those that the members can reach. For example, a client behind a forwarded port may reach only
- * one node of a healthy cluster.
+ * those that the members can reach. A client may reach only one node of a healthy cluster.
  *
  * @module
  */
@@ -13,7 +12,6 @@ import type { MemberStatus } from "../administration/ask_every_member.ts";
 import { heardLeader } from "../connections/heard_leader.ts";
 import type { ProbeFailure } from "../pending/probe_failure.ts";
 
-/** The result of requesting the status at one address. */
 export type Probe = Pick<MemberStatus, "address" | "id" | "status" | "failure">;
 
 /**
@@ -26,21 +24,16 @@ export type Probe = Pick<MemberStatus, "address" | "id" | "status" | "failure">;
  */
 export type Presence = "responding" | "connected" | "down" | "unreachable";
 
-/** A member of the configuration, with everything that is known about it. */
 export interface MemberState extends StatusMember {
   readonly presence: Presence;
   /** The status that the member itself reported. Null if it did not respond. */
   readonly own: NodeStatus | null;
-  /** The reason why the probe failed. Null if the member responded or was not probed. */
+  /** Null if the member responded or was not probed. */
   readonly failure: ProbeFailure | null;
-  /**
-   * False for a member that is running without any configuration, for example after losing its
-   * disk.
-   */
+  /** False for a member that runs without a configuration, for example after losing its disk. */
   readonly isAdmitted: boolean;
 }
 
-/** The state of the cluster according to the nodes that responded. */
 export interface ClusterState {
   readonly probes: readonly Probe[];
   readonly statuses: readonly NodeStatus[];
@@ -56,17 +49,14 @@ export interface ClusterState {
 /** A leader is not considered active if its last contact with a node is older than this. */
 export const CONTACT_AGE_MS_MAX = 10_000;
 
-/**
- * The probe failures that prove that a member is not running, because they come from the member's
- * host.
- */
+/** These failures prove that a member is not running, because they come from its host. */
 const PROOFS_OF_DOWN: readonly ProbeFailure["code"][] = [
   "connection_refused",
   "address_reused",
   "uninitialized",
 ];
 
-/** Builds the cluster state from the probe results. Returns null if no node responded. */
+/** Returns null if no node responded. */
 export function readSurvey(probes: readonly Probe[]): ClusterState | null {
   const statuses = probes.flatMap(({ status }) => status ?? []);
   if (statuses.length === 0) return null;
@@ -87,7 +77,6 @@ export function readSurvey(probes: readonly Probe[]): ClusterState | null {
   return { probes, statuses, reference, leader, leaderId, members };
 }
 
-/** True if `from` reports that it has no connection to the member `to`. */
 export function lacksConnection(from: NodeStatus, to: NodeId): boolean {
   return from.members.some(({ id, reachable }) => id === to && !reachable);
 }
@@ -97,19 +86,13 @@ export function hasConnection(from: NodeStatus, to: NodeId): boolean {
   return from.members.some(({ id, reachable }) => id === to && reachable);
 }
 
-/**
- * Sorts the most up-to-date status first. The commit index is compared last, because it is low
- * after a restart.
- */
+/** The commit index is compared last, because it is low after a restart. */
 function byRecency(a: NodeStatus, b: NodeStatus): number {
   return b.term - a.term || b.configurationIndex - a.configurationIndex ||
     b.commitIndex - a.commitIndex;
 }
 
-/**
- * Returns the status of the current leader, or null. A leader is ignored if one of its members has
- * a higher term. A higher term on a removed node does not count.
- */
+/** A leader is ignored if one of its members has a higher term. A removed node does not count. */
 function activeLeader(statuses: readonly NodeStatus[]): NodeStatus | null {
   const [leader] = statuses.filter(({ role }) => role === "leader").sort(byRecency);
   if (leader === undefined) return null;
@@ -119,14 +102,11 @@ function activeLeader(statuses: readonly NodeStatus[]): NodeStatus | null {
   return isDeposed ? null : leader;
 }
 
-/**
- * Returns the id of a leader that did not respond itself but is in contact with a node that did.
- */
+/** Returns a leader that did not respond itself but is in contact with a node that did. */
 function followedLeader(statuses: readonly NodeStatus[], reference: NodeStatus): NodeId | null {
   const follower = statuses.find((status) => {
     const id = heardLeader(status);
-    // For a learner, require a listed connection. A learner never clears its leader id, and a
-    // removed leader is missing from its member list.
+    // A learner never clears its leader id, and does not list a removed leader as a member.
     const isLost = status.role === "learner"
       ? !hasConnection(status, id)
       : lacksConnection(status, id);

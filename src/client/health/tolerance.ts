@@ -17,7 +17,6 @@ import { type ClusterState, lacksConnection, type MemberState } from "./survey.t
 /** A follower that is behind by more than this many entries has not caught up. */
 export const LAG_MAX = 100_000;
 
-/** A node that reports one of these notes cannot store entries. */
 const STORAGE_FAULTS: readonly NoteCode[] = [
   "disk_full",
   "disk_stalled",
@@ -31,23 +30,20 @@ function majority(count: number): number {
 
 /**
  * Returns how many of `ids` can fail while the rest still form a quorum. Negative if `ids` do not
- * form a quorum. In a joint configuration, a quorum is a majority of both the old and the new
- * voters.
+ * form a quorum.
  */
 export function quorumMargin(state: ClusterState, ids: readonly NodeId[]): number {
   return state.reference.joint ? failoverMargin(state, ids) : incomingMargin(state, ids);
 }
 
-/** Like `quorumMargin`, but counts only the new voters if a membership change is in progress. */
 function incomingMargin({ reference }: ClusterState, ids: readonly NodeId[]): number {
   const voters = reference.members.filter(({ voter }) => voter).map(({ id }) => id);
   return majorityMargin(reference.incomingVoters ?? voters, ids);
 }
 
 /**
- * Returns the quorum margin that still holds after a leader change. Until the last entry of a
- * membership change is committed, the next leader may lack that entry and so need a majority of the
- * old voters too.
+ * The quorum margin after a leader change. Until a membership change is committed, the next leader
+ * may lack its last entry and so need a majority of the old voters too.
  */
 function failoverMargin(state: ClusterState, ids: readonly NodeId[]): number {
   const { outgoingVoters } = state.reference;
@@ -60,20 +56,16 @@ function majorityMargin(voters: readonly NodeId[], ids: readonly NodeId[]): numb
   return voters.filter((id) => ids.includes(id)).length - majority(voters.length);
 }
 
-/**
- * Returns the running voters that the reference node is connected to, including that node itself.
- */
+/** Returns the voters that the reference node is connected to, including that node itself. */
 export function connectedVoters({ members }: ClusterState): MemberState[] {
   return members.filter(({ voter, reachable, isAdmitted }) => voter && reachable && isAdmitted);
 }
 
-/** False if the member has reported a disk fault, either in its own status or to the leader. */
 export function canStore({ id, own }: MemberState, { leader }: ClusterState): boolean {
   if (own === null) return leader?.withoutSpace?.includes(id) !== true;
   return !notesOf(own).some(({ code }) => STORAGE_FAULTS.includes(code));
 }
 
-/** Returns the ids of the members whose state machine is stuck at an entry or has diverged. */
 function failedStateMachines({ statuses }: ClusterState): NodeId[] {
   return [
     ...differenceAlarms(statuses).map(({ nodeId }) => nodeId),
@@ -81,15 +73,11 @@ function failedStateMachines({ statuses }: ClusterState): NodeId[] {
   ];
 }
 
-/**
- * Returns how many more voters can fail without stopping writes. Returns null if the result depends
- * on members that did not respond.
- */
+/** Returns null if the result depends on members that did not respond. */
 export function failuresTolerated(state: ClusterState): number | null {
   const { reference } = state;
   if (state.leaderId === null) return 0;
-  // An older version does not report the old and new voters separately, so assume that any failure
-  // stops writes.
+  // An older version does not report the old voters, so assume that any failure stops writes.
   if (reference.joint && reference.outgoingVoters === undefined) return 0;
   const candidates = dependableVoters(state);
   const tolerated = (voters: readonly MemberState[]): number =>
@@ -124,9 +112,8 @@ function dependableVoters(state: ClusterState): MemberState[] {
 }
 
 /**
- * Returns a subset of `voters` that are all connected to each other, by repeatedly dropping the
- * voter with the most missing connections. Followers need their connections to each other to elect
- * the next leader.
+ * Returns a subset of `voters` that are all connected to each other. Followers need those
+ * connections to elect the next leader.
  */
 function fullyConnected(voters: readonly MemberState[]): NodeId[] {
   const isBroken = (a: MemberState, b: MemberState): boolean =>

@@ -17,7 +17,7 @@ import { type ClusterState, readSurvey } from "./survey.ts";
 import { failuresTolerated } from "./tolerance.ts";
 import { writeFindings } from "./write_findings.ts";
 
-/** The findings that set the status to `no_quorum`, because both reads and writes fail. */
+/** With these findings, both reads and writes fail. */
 const OUTAGES: readonly FindingCode[] = [
   "no_leader",
   "no_quorum",
@@ -28,9 +28,7 @@ const OUTAGES: readonly FindingCode[] = [
 const SEVERITIES: readonly HealthFinding["severity"][] = ["critical", "warning", "info"];
 
 /**
- * Returns the health verdict of a cluster.
- *
- * @param state The result of `readSurvey`. Null if no node responded.
+ * @param state Null if no node responded.
  * @param readError The error message of a failed linearizable read, if the caller tried one.
  */
 export function assessCluster(state: ClusterState | null, readError?: string): HealthVerdict {
@@ -42,7 +40,7 @@ export function assessCluster(state: ClusterState | null, readError?: string): H
   const blockers = writeFindings(state);
   const reported = reportedFindings(state);
   if (readError !== undefined) {
-    // Omit the read error if a node is stuck, because the error would repeat that node's alarm.
+    // The read error would only repeat the alarm of a stuck node.
     const why = reported.some(({ code }) => code === "stuck") ? "" : `: ${readError}`;
     blockers.unshift(finding("leader_unconfirmed", `a linearizable read failed${why}`));
   }
@@ -59,16 +57,12 @@ export function assessCluster(state: ClusterState | null, readError?: string): H
   };
 }
 
-/**
- * Assesses the cluster from a single node's status, without probing other nodes. The result covers
- * that node's connections, but not faults that only another node can report.
- */
+/** The result covers that node's connections, but not faults that only another node can report. */
 export function assessFromNode(told: Omit<ToldStatus, "type" | "requestId">): HealthVerdict {
   const status = nodeStatusOf(told);
   return assessCluster(readSurvey([{ address: "", id: status.nodeId, status, failure: null }]));
 }
 
-/** Returns the verdict for the case that no node's status is available. */
 export function unknownVerdict(message: string, steps: readonly string[]): HealthVerdict {
   const actions = steps.map((step) => action("check_client_access", step));
   const findings = [finding("no_response", message, { actions })];

@@ -5,34 +5,25 @@
  */
 import type { HealthAction, HealthVerdict } from "../../core/wire/messages/health_verdict.ts";
 
-/** A verdict with the extra field `reasons`, which lists the messages of its findings. */
 export type VerdictFields = HealthVerdict & { readonly reasons: readonly string[] };
 
-/**
- * Returns the JSON fields of a verdict. `status` and `reasons` come first, as in earlier releases.
- */
+/** `status` and `reasons` come first, as in earlier releases. */
 export function verdictFields({ status, ...rest }: HealthVerdict): VerdictFields {
   return { status, reasons: rest.findings.map(({ message }) => message), ...rest };
 }
 
-/**
- * Returns one line that states whether writes are available and how many failures the cluster
- * tolerates.
- */
 export function capacityText({ canWrite, failuresTolerated }: HealthVerdict): string {
   const writes = canWrite === null ? "unknown" : canWrite ? "available" : "unavailable";
   return `writes: ${writes}; failures tolerated: ${failuresTolerated ?? "unknown"}`;
 }
 
-/** Formats an action as one line, with its command at the end. */
 export function actionText({ text, command }: HealthAction): string {
   return command === null ? text : `${text}: ${command}`;
 }
 
 /** Returns the suggested actions as lines without duplicates, the most urgent first. */
 export function fixLines({ findings }: HealthVerdict): string[] {
-  // Skip the actions for individual missing voters, because the actions for a lost quorum include
-  // them.
+  // The actions for a lost quorum include those for the individual missing voters.
   const covered = findings.find(({ code }) => code === "no_quorum")?.nodes ?? [];
   const open = findings.filter(({ code, severity, nodes }) =>
     severity !== "info" &&

@@ -17,16 +17,11 @@ import {
 } from "./survey.ts";
 import { canStore, connectedVoters, quorumMargin } from "./tolerance.ts";
 
-/**
- * Returns the findings that block writes. Empty if the cluster has a leader and a quorum that can
- * store entries.
- */
 export function writeFindings(state: ClusterState): HealthFinding[] {
   const { leader, leaderId, reference } = state;
   if (leaderId === null) return leaderlessFindings(state);
   const connected = connectedVoters(state);
-  // Check this only with the leader's own status, because a commit depends only on the leader's
-  // connections.
+  // Use only the leader's own status, because a commit depends only on its connections.
   if (leader !== null && quorumMargin(state, idsOf(connected)) < 0) {
     return [
       finding("no_quorum", `leader ${leaderId} is not connected to a majority of the voters`),
@@ -59,7 +54,6 @@ export function writeFindings(state: ClusterState): HealthFinding[] {
   return [];
 }
 
-/** Returns a message that states how many voters are available and how many are needed. */
 export function votersText({ members, reference }: ClusterState): string {
   const count = members.filter(({ voter }) => voter).length;
   const running = members.filter(isRunningVoter).length;
@@ -87,8 +81,7 @@ function isAllStuck(state: ClusterState): boolean {
 
 function leaderlessFindings(state: ClusterState): HealthFinding[] {
   const { members, reference, statuses } = state;
-  // The cluster has not formed yet. Suggest no action, because the nodes' own notes explain what
-  // they are waiting for.
+  // The cluster has not formed yet. The nodes' own notes explain what they are waiting for.
   if (reference.configurationIndex === 0) return [finding("no_leader", "no leader")];
   const running = members.filter(isRunningVoter);
   const canElect = statuses.some((status) =>
@@ -114,9 +107,8 @@ function leaderlessFindings(state: ClusterState): HealthFinding[] {
 }
 
 /**
- * Suggests how to restore a quorum. Recovery is suggested only if the voters that are known to be
- * down make a quorum impossible, because it creates a second cluster if the missing voters are
- * still running.
+ * Suggests recovery only if the voters that are known to be down make a quorum impossible. Recovery
+ * creates a second cluster if the missing voters are still running.
  */
 function quorumActions(state: ClusterState, missing: readonly MemberState[]): HealthAction[] {
   const running = idsOf(state.members.filter(isRunningVoter));

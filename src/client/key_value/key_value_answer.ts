@@ -105,7 +105,6 @@ export function resultOf<Type extends KvResult["type"]>(
   throw new InternalError(`Unexpected response of type "${result.type}"`, applied);
 }
 
-/** Returns the error for a request that a member with an older release does not support. */
 export function olderNodeError(why: string): RefusedError {
   return new RefusedError(`Cannot accept the request until every node is upgraded: ${why}`, [why], {
     fix: ["upgrade the older nodes one at a time, then try again"],
@@ -119,9 +118,7 @@ function isOf<Type extends KvResult["type"]>(
   return result.type === type;
 }
 
-/**
- * Decodes a result. Throws an InternalError if the bytes are not a result of the key-value store.
- */
+/** Throws an InternalError if the bytes are not a result of the key-value store. */
 export function readResult(bytes: Uint8Array, applied: "no" | "yes"): KvResult {
   try {
     return decodeKvResult(bytes);

@@ -78,9 +78,7 @@ import {
 
 /** Grants a client access to the keys that start with a prefix. */
 export interface AccessRule {
-  /**
-   * The common name of the client's certificate. `*` matches every client that has a certificate.
-   */
+  /** The common name of the client's certificate. `*` matches every certificate. */
   readonly name: string;
   /** The permission to grant. `write` includes `read`. */
   readonly may: "read" | "write";
@@ -94,10 +92,7 @@ export interface AppliedCommand {
   readonly term: Term;
   /** The index of the command's log entry. */
   readonly index: Index;
-  /**
-   * True if the command was a retry that had already been applied. The result is then the original
-   * one.
-   */
+  /** True if an earlier attempt had applied the command. The result is then the original one. */
   readonly duplicate: boolean;
   /** The 16-byte id of the command, which is used to deduplicate retries. */
   readonly commandId: Bytes;
@@ -113,10 +108,7 @@ export interface LeaseOutcome extends KvLease, AppliedCommand {
 export interface AnsweredQuery {
   /** The id of the node that served the read. */
   readonly servedBy: NodeId;
-  /**
-   * For a stale read, the milliseconds since the node last had all committed writes. 0 for other
-   * reads.
-   */
+  /** The milliseconds since the node last had all committed writes. 0 unless the read is stale. */
   readonly ageMs: number;
 }
 
@@ -140,8 +132,8 @@ export interface PutOptions extends ConditionOptions {
   /** If true, the result includes the previous value of the key. Default: false. */
   readonly returnPrevious?: boolean;
   /**
-   * Makes the key expire after a time to live, or together with a lease. Default: the key does not
-   * expire, even if it had a lifetime before this write.
+   * Makes the key expire after a time to live, or with a lease. Default: the key does not expire,
+   * even if it had a lifetime before.
    */
   readonly lifetime?: KvLifetime;
 }
@@ -163,10 +155,7 @@ export interface IncrementOptions extends ProposeOptions {
 
 /** The options of {@linkcode KeyValueClient.getItem} and the other read methods. */
 export interface ReadOptions extends QueryOptions {
-  /**
-   * Reads the data as it was at this revision, which must still be in the retained history.
-   * Default: the current data.
-   */
+  /** Reads the data at this revision, which must not be compacted. Default: the current data. */
   readonly revision?: Index;
 }
 
@@ -230,8 +219,8 @@ export class KeyValueClient {
   readonly #client: TakingProposer;
 
   /**
-   * Creates a client that sends its requests through a `RaftClient`, a `Session` or a node in this
-   * process. The caller remains responsible for closing that object.
+   * Sends requests through a `RaftClient`, a `Session` or a node in this process. The caller
+   * remains responsible for closing that object.
    */
   constructor(client: Proposer) {
     this.#client = clusterOf(client);
@@ -508,8 +497,7 @@ export class KeyValueClient {
       const { entries, more, servedBy, ageMs } = await this.#range(range, options);
       return { type: "list", revision, items: entries, more, servedBy, ageMs };
     }
-    // `list` is the older form of a range query, and every release supports it. For other features,
-    // such as counting, send a range query as above.
+    // Every release supports `list`, which is the older form of a range query.
     const outcome = await this.#query(query, options);
     const result = resultOf(outcome, "list");
     return { ...result, servedBy: outcome.servedBy, ageMs: outcome.ageMs };
@@ -629,7 +617,6 @@ export class KeyValueClient {
     return this.#watch(keys, options);
   }
 
-  /** Runs a range query, which reads or counts keys. Omitted fields default to `PLAIN_RANGE`. */
   async #range(
     range: Pick<KvRange, "keys" | "revision"> & Partial<KvRange>,
     options: QueryOptions,
@@ -908,15 +895,11 @@ export class KeyValueClient {
   #propose(command: FirstCommand, options: ProposeOptions): Promise<ProposeOutcome> {
     const bytes = encodeKvCommand(command);
     this.#client[handOver]?.handOver(bytes);
-    // The cast is safe. A Proposer may declare its result as Uint8Array, but never returns shared
-    // memory.
+    // A Proposer may declare its result as Uint8Array, but never returns shared memory.
     return this.#client.propose(bytes, options) as Promise<ProposeOutcome>;
   }
 
-  /**
-   * Proposes a command that an older leader may not support, and explains the rejection in that
-   * case.
-   */
+  /** Proposes a command that an older leader may not support. */
   #proposeLater(command: LaterCommand, options: ProposeOptions): Promise<ProposeOutcome> {
     const bytes = encodeKvCommand(command);
     this.#client[handOver]?.handOver(bytes);
@@ -930,8 +913,8 @@ export class KeyValueClient {
     triesLeft = LEASE_GRANT_TRIES,
   ): Promise<LeaseOutcome> {
     const outcome = await this.#propose(command, options);
-    // The lease id is the command's log index, and an etcd client may already use that id. A retry
-    // gets a different index.
+    // An etcd client may already use the command's log index as a lease id. A retry gets a
+    // different index.
     const isTaken = readResult(outcome.result, "no").type === "leaseIdTaken";
     if (isTaken && options.commandId === undefined && triesLeft > 1) {
       return await this.#changeLease(command, options, triesLeft - 1);
@@ -952,15 +935,11 @@ export class KeyValueClient {
   }
 }
 
-/** The field values for a key that does not exist. */
 const NOTHING = { revision: 0, createRevision: 0, version: 0, value: new Uint8Array(0) };
 
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 
-/**
- * Rethrows `error`. If an older leader did not recognize the command, throws an error that advises
- * an upgrade instead.
- */
+/** Rethrows `error`, or advises an upgrade if an older leader did not recognize the command. */
 export function explainNewerCommand(error: unknown): never {
   if (!(error instanceof InvalidRequestError) || !isNewerCommand(error)) throw error;
   throw olderNodeError("the leader runs an older raft");
@@ -970,7 +949,6 @@ const UNDEFINED_CONDITION = "The option ifUnchanged is undefined, so the key is 
   "deleted unconditionally. Pass the result of getItem, or null if the key must not exist. " +
   "Omit the option if you need no condition";
 
-/** Returns the condition from `ifUnchanged` or `condition`. Throws if both are set. */
 function conditionOf(options: ConditionOptions): KvCondition {
   const { ifUnchanged, condition } = options;
   if (ifUnchanged === undefined) {
@@ -978,8 +956,7 @@ function conditionOf(options: ConditionOptions): KvCondition {
       checkCondition(condition);
       return condition;
     }
-    // Only warn about an explicit `undefined`. It may be a harmless pass-through from a wrapper, or
-    // a bug such as a Map lookup for a key that was never read.
+    // An explicit `undefined` may be a bug, but may also be a harmless pass-through from a wrapper.
     if ("ifUnchanged" in options) warnOnce("ifUnchanged undefined", () => UNDEFINED_CONDITION);
     return NO_CONDITION;
   }

@@ -1,11 +1,9 @@
 /**
- * The client side of a key watch. It delivers every change exactly once and in order, even if the
- * serving node changes.
+ * The client side of a key watch. It delivers every change exactly once and in order.
  *
- * The watch tracks the last revision that it has received. If the stream breaks, the watch resumes
- * after that revision on another node, which replays the changes from its history. The same
- * mechanism provides backpressure: if the application is slow and the buffer is full, the watch
- * closes its stream, and resumes after the application has drained the buffer.
+ * If the stream breaks, the watch resumes on another node after the last revision that it has
+ * received. The same mechanism provides backpressure: if the buffer is full, the watch closes its
+ * stream, and resumes after the application has drained the buffer.
  *
  * @module
  */
@@ -56,18 +54,13 @@ export interface WatchOptions extends Omit<QueryOptions, "spread"> {
    * After the watch has started, it never times out. It keeps reconnecting until you close it.
    */
   readonly timeoutMs?: number;
-  /**
-   * If true, waiting for a change keeps the process alive. Set it to false for a background watch
-   * that should not prevent the process from exiting. Default: true.
-   */
+  /** If false, waiting for a change does not keep the process alive. Default: true. */
   readonly keepsProcess?: boolean;
 }
 
-/** The client functions from which a watch gets its data. */
 export interface WatchSource {
-  /** Opens a stream of changes from the cluster. */
   readonly open: WatchOpener;
-  /** Reads one page of keys at the given revision. Revision 0 reads the current state. */
+  /** Reads one page of keys. Revision 0 reads the current state. */
   readonly read: (keys: KvKeys, revision: Index) => Promise<KvRangeResult>;
 }
 
@@ -76,8 +69,7 @@ const CHANGE_BYTES = 128;
 
 /**
  * A stream of changes to a key or a range of keys, created by {@linkcode KeyValueClient.watch}. If
- * its node fails, the watch resumes on another node. It runs until you leave the loop or close the
- * watch. Waiting for a change keeps the process alive.
+ * its node fails, the watch resumes on another node. It runs until you leave the loop or close it.
  */
 export class KeyValueWatch implements AsyncIterableIterator<KvChange> {
   readonly #source: WatchSource;
@@ -90,19 +82,16 @@ export class KeyValueWatch implements AsyncIterableIterator<KvChange> {
     lost: () => void (this.#isCutOff = true),
     failed: (error) => this.#failed(error),
   };
-  /**
-   * Buffer of received changes. The application has already consumed those before index `#taken`.
-   */
+  /** The application has already consumed the changes before index `#taken`. */
   #queue: KvChange[] = [];
   #taken = 0;
   #queuedBytes = 0;
   /** All changes up to this revision have been received. Null until the start revision is known. */
   #toldTo: Index | null;
-  /** The number of changes received after `#toldTo`, from a revision that may be incomplete. */
+  /** The number of changes received after `#receivedTo`, from a possibly incomplete revision. */
   #aheadCount = 0;
   /** The number of changes to skip after a reconnect, because the new node sends them again. */
   #repeatedCount = 0;
-  /** The watch ends after it has delivered this revision. */
   #lastRevision = Infinity;
   #isServed = false;
   #isCutOff = false;
@@ -144,17 +133,12 @@ export class KeyValueWatch implements AsyncIterableIterator<KvChange> {
     return Math.min(this.#toldTo ?? 0, next === undefined ? Infinity : next.revision - 1);
   }
 
-  /**
-   * True while the watch has lost its node and is looking for another node. Changes are delayed,
-   * but not lost.
-   */
+  /** True while the watch is looking for a new node. Changes are delayed, but not lost. */
   get isCutOff(): boolean {
     return this.#isCutOff;
   }
 
-  /**
-   * Resolves after the watch has started. The watch delivers every change made after that point.
-   */
+  /** Resolves after the watch has started. Every later change is delivered. */
   async ready(): Promise<void> {
     if (this.#options.initial === true) return void await this.#readFirst();
     while (!this.#isServed && !this.#isClosed && this.#failure === null) await this.#awaitNews();
@@ -219,10 +203,7 @@ export class KeyValueWatch implements AsyncIterableIterator<KvChange> {
     }
   }
 
-  /**
-   * Yields the existing keys, all read at one revision. The change stream starts after that
-   * revision.
-   */
+  /** Yields the existing keys at one revision. The change stream starts after that revision. */
   async *#readPresent(): AsyncGenerator<KvChange, void> {
     let page = await this.#readFirst();
     const { revision } = page;
@@ -254,9 +235,7 @@ export class KeyValueWatch implements AsyncIterableIterator<KvChange> {
     return change;
   }
 
-  /**
-   * Waits until changes arrive, or the watch starts or ends. Opens the stream if it is not open.
-   */
+  /** Opens the stream if necessary, and waits until changes arrive or the watch starts or ends. */
   async #awaitNews(): Promise<void> {
     const news = this.#news ??= new Promise((resolve) => {
       this.#tellNews = () => {
@@ -285,7 +264,6 @@ export class KeyValueWatch implements AsyncIterableIterator<KvChange> {
     this.#open = null;
   }
 
-  /** Encodes the request that starts or resumes the watch on a node. */
   #request(): Uint8Array {
     this.#repeatedCount = this.#aheadCount;
     return encodeKvWatch({
@@ -325,8 +303,8 @@ export class KeyValueWatch implements AsyncIterableIterator<KvChange> {
   }
 
   #add({ changes, revision }: KvChanges): void {
-    // A progress notification without changes does not wake the application, because the node sends
-    // such notifications to all watches at once.
+    // A progress notification does not wake the application, because all watches receive it at
+    // once.
     const isNews = changes.length > 0 || !this.#isServed || revision >= this.#lastRevision;
     this.#isServed = true;
     this.#isCutOff = false;
@@ -350,7 +328,6 @@ export class KeyValueWatch implements AsyncIterableIterator<KvChange> {
   }
 }
 
-/** Returns the remainder of a key range after the given entry, for reading the next page. */
 function keysBehind({ key }: KvEntry, { end }: KvKeys): KvKeys {
   const next = new Uint8Array(key.length + 1);
   next.set(key);

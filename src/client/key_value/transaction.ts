@@ -1,6 +1,5 @@
 /**
- * The public types for transactions and their results, and the conversion to and from the wire
- * messages.
+ * The public types for transactions and their results, and their conversion to wire messages.
  *
  * @module
  */
@@ -193,10 +192,7 @@ export type TransactionResult<
   Else extends readonly TransactionStep[] = readonly TransactionStep[],
 > =
   & {
-    /**
-     * The revision that the transaction created. If the transaction changed nothing, this is the
-     * revision of the last change to any key.
-     */
+    /** The revision that the transaction created, or the latest revision if it changed nothing. */
     readonly revision: Index;
   }
   & (
@@ -214,9 +210,6 @@ export type TransactionResult<
     }
   );
 
-/**
- * Maps each comparable property of a {@linkcode Compare} to its target name in the wire message.
- */
 const TARGETS = {
   value: "value",
   revision: "revision",
@@ -227,11 +220,7 @@ const TARGETS = {
 const RELATIONS = ["=", "!=", "<", ">"];
 const ORDERS = ["key", "version", "createRevision", "revision", "value"];
 
-/**
- * Validates a transaction and converts it to the state machine's message type.
- *
- * @throws {InvalidRequestError} If the transaction is malformed.
- */
+/** Throws an InvalidRequestError if the transaction is malformed. */
 export function encodeTransaction(transaction: Transaction): KvTransaction {
   checkObject("the transaction", transaction, "an object with compare, then and else");
   checkNames(transaction, OPTIONS.steps);
@@ -278,9 +267,6 @@ function encodeCompare(compare: Compare): KvCompare {
   return { keys, target: TARGETS[name], relation, operand: checkedIndex(name, compare[name]) };
 }
 
-/**
- * Encodes a step. The field that holds the key (`put`, `get`, …) determines the type of the step.
- */
 function encodeStep(step: TransactionStep): KvOperation {
   checkObject("a step", step, "an object such as { put: key, value }");
   if ("put" in step) return encodePut(step);
@@ -298,8 +284,7 @@ function encodeStep(step: TransactionStep): KvOperation {
 function encodePut(step: PutStep): KvOperation {
   checkNames(step, OPTIONS.putStep);
   const { value, keepValue = false, lifetime, keepLifetime = false, returnPrevious } = step;
-  // Require an explicit `keepValue`. Otherwise a value that is undefined by mistake would silently
-  // keep the old value.
+  // Require `keepValue`, so that a value that is undefined by mistake does not keep the old value.
   if ((value === undefined) !== keepValue) {
     throw new InvalidRequestError("Invalid put: expected exactly one of value and keepValue");
   }
@@ -344,17 +329,11 @@ function asOf({ revision }: { readonly revision?: Index }): { readonly revision:
   return { revision: checkedIndex("revision", revision) };
 }
 
-/** Validates and returns an index or a count. Returns 0 if the value is undefined. */
 function checkedIndex(name: string, value: Index = 0): Index {
   checkIndex(name, value);
   return value;
 }
 
-/**
- * Validates the `lifetime` option.
- *
- * @throws {InvalidRequestError} If it is neither a valid TTL nor a valid lease.
- */
 export function checkLifetime(lifetime: KvLifetime): void {
   checkWord("lifetime.type", lifetime?.type, ["ttl", "lease"]);
   if (lifetime.type === "lease") checkedIndex("lifetime.leaseId", lifetime.leaseId);
@@ -362,12 +341,8 @@ export function checkLifetime(lifetime: KvLifetime): void {
 }
 
 /**
- * Converts the state machine's response to the public result type.
- *
- * @param isApplied True if the transaction was sent as a command, so it may have changed keys.
- * @throws {TooLargeError | AnswerForgottenError} If a key that a step read did not fit in the
- *   response.
- * @throws {InternalError} If the response does not match the steps of the transaction.
+ * Converts the state machine's response to the public result type. `isApplied` is true if the
+ * transaction was sent as a command, so it may have changed keys.
  */
 export function describeResult(
   transaction: Transaction,

@@ -28,38 +28,24 @@ import type { RaftClient } from "../raft_client.ts";
 import { furthestFirst, heirsOf } from "./leave_cluster.ts";
 import type { ClusterMember, Membership } from "../administration/membership.ts";
 
-/** The pause between two rounds, in milliseconds. */
 const ROUND_PAUSE_MS = 50;
 
-/** The timeout for checking whether a member is stopping, in milliseconds. */
 const PROBE_TIMEOUT_MS = 500;
 
-/**
- * The timeout of one membership change or leadership transfer, in milliseconds. The next round
- * retries.
- */
+/** The timeout of one membership change or leadership transfer. */
 const STEP_TIMEOUT_MS = 2_000;
 
-/**
- * Stop waiting for a caught-up spare after the leader has refused to promote it this many times.
- * The spare may be drained, for example.
- */
+/** Stop waiting for a caught-up spare after this many refused promotions. It may be drained. */
 const REJECTIONS_MAX = 3;
 
-/**
- * The maximum number of rounds for which a stopping leader waits so that stopping followers can
- * leave first.
- */
+/** The rounds for which a stopping leader waits, so that stopping followers can leave first. */
 const DEFERRALS_MAX = 10;
 
-/**
- * The last part of the timeout is reserved for leaving without a replacement. The reserve is this
- * fraction of the timeout, and at most `RESERVE_MS_MAX`.
- */
+/** The share of the timeout that is reserved for leaving without a replacement. */
 const RESERVE_FRACTION = 1 / 3;
 const RESERVE_MS_MAX = 3_000;
 
-/** After these errors the next round reads the member list again and plans from that. */
+/** After these errors the next round plans from a fresh member list. */
 const RETRIED_ERRORS = [
   ChangeInProgressError,
   NoQuorumError,
@@ -95,11 +81,8 @@ class Leave {
   readonly #cluster: Cluster;
   readonly #options: LeaveBeforeStopOptions;
   readonly #endMs: number;
-  /** The members that are known to be stopping. */
   readonly #stopping = new Set<NodeId>();
-  /**
-   * The number of refused promotions per spare, in the configuration with index `#rejectionsIndex`.
-   */
+  /** The refused promotions per spare, in the configuration with index `#rejectionsIndex`. */
   readonly #rejections = new Map<NodeId, number>();
   #rejectionsIndex: Index = 0;
   #deferralCount = 0;
@@ -134,8 +117,7 @@ class Leave {
     const { id, timeoutMs } = this.#options;
     const { members, commitIndex, leaderId, witness } = membership;
     const candidates = this.#candidates(membership);
-    // Do not require the commit index here, because under load a spare is usually one batch behind
-    // it. The leader decides whether the spare has caught up.
+    // Do not require the commit index, because under load a spare is usually one batch behind.
     const heirs = heirsOf(membership, id).filter((spare) =>
       candidates.includes(spare) && spare.matchIndex >= membership.configurationIndex
     );
@@ -150,8 +132,8 @@ class Leave {
     if (leaderId === id && servers.length > 0) {
       const [target] = furthestFirst(membership, staying);
       if (target !== undefined && !this.#hasTriedTransfer) return await this.#transfer(target.id);
-      // All other servers are stopping too, so let a follower leave first. The spare that replaces
-      // the follower can then receive the leadership without an election timeout.
+      // All other servers are stopping too, so let a follower leave first. Its replacement can then
+      // receive the leadership without an election timeout.
       const defers = staying.length === 0 && heirs.length > 0 && mayWait;
       if (defers && (this.#deferralCount += 1) <= DEFERRALS_MAX) return "again";
     }
@@ -174,10 +156,7 @@ class Leave {
     );
   }
 
-  /**
-   * Returns the learners that are worth waiting for, because they can become voters after they
-   * catch up.
-   */
+  /** Returns the learners that can become voters after they catch up. */
   #candidates({ members, spares = [], configurationIndex }: Membership): ClusterMember[] {
     if (configurationIndex !== this.#rejectionsIndex) this.#rejections.clear();
     this.#rejectionsIndex = configurationIndex;
@@ -187,10 +166,7 @@ class Leave {
     );
   }
 
-  /**
-   * Adds the member to `#stopping` if its events show that it is stopping. A member that does not
-   * respond is assumed to keep running.
-   */
+  /** A member that does not respond is assumed to keep running. */
   async #probe({ id, address }: ClusterMember): Promise<void> {
     if (this.#stopping.has(id)) return;
     const within = this.#within(Math.min(PROBE_TIMEOUT_MS, this.#remainingMs / 2));
@@ -199,10 +175,7 @@ class Leave {
     if (answer.events.some(({ name }) => name === "stopping")) this.#stopping.add(id);
   }
 
-  /**
-   * Transfers leadership before the removal. A removed leader also transfers leadership, but only
-   * if a follower has every entry at that moment.
-   */
+  /** A removed leader also transfers leadership, but only if a follower has every entry. */
   async #transfer(target: NodeId): Promise<RoundResult> {
     this.#hasTriedTransfer = true;
     const within = this.#within(Math.min(STEP_TIMEOUT_MS, this.#remainingMs / 2));
@@ -210,16 +183,12 @@ class Leave {
     return "again";
   }
 
-  /**
-   * Removes the member and promotes the spare `heir` in one membership change. Returns "again" if
-   * `membership` was stale or the change must be retried.
-   */
+  /** Removes the member and promotes the spare `standby` in one membership change. */
   async #remove({ members }: Membership, heir?: NodeId): Promise<RoundResult> {
     const { id } = this.#options;
     // A `setAddress` with a voter's current address changes nothing, but fails if that voter has
-    // left. Without this precondition, voters that stop together would all promote the same spare
-    // and shrink the cluster to that one node. Leaders of older versions enforce this precondition
-    // too.
+    // left, also on older leaders. Without this precondition, voters that stop together would all
+    // promote the same spare and shrink the cluster to that one node.
     const preconditions = members.filter((member) => member.voter && member.id !== id)
       .map(({ id, address }): MemberChangeRequest => ({ action: "setAddress", id, address }));
     const leaves: MemberChangeRequest[] = this.#options.staysSpare

@@ -15,13 +15,9 @@ import type { Index, NodeId } from "../../base/types.ts";
 import type { RaftClient } from "../raft_client.ts";
 import type { ClusterMember, Membership } from "../administration/membership.ts";
 
-/**
- * The number of attempts to promote each spare. A new leader refuses the promotion until the spare
- * has responded to it.
- */
+/** A new leader refuses to promote a spare until the spare has responded to it. */
 const OFFERS_MAX = 3;
 
-/** The pause between two rounds of promotion attempts, in milliseconds. */
 const OFFER_PAUSE_MS = 100;
 
 type Cluster = Pick<RaftClient, "changeMembership" | "transferLeadership">;
@@ -31,21 +27,18 @@ export interface LeaveOptions {
   /** The current member list, freshly read from the leader. */
   readonly membership: Membership;
   readonly clock: Clock;
-  /** The timeout for the whole operation, in milliseconds. */
   readonly timeoutMs: number;
   readonly signal?: AbortSignal;
 }
 
 export interface LeaveOutcome {
-  /** The spare that was promoted to replace the member, or null if no spare was promoted. */
+  /** The spare that was promoted to replace the member, or null. */
   readonly heir: NodeId | null;
   /** The log index of the configuration that no longer contains the member. */
   readonly configurationIndex: Index;
 }
 
 /**
- * Removes a member from the cluster, and replaces it with a spare if possible.
- *
  * @throws {RefusedError} If the member is the last voter, or too few other voters are reachable.
  * @throws {RaftError} If the removal failed or its outcome is unknown. See `applied`.
  */
@@ -58,8 +51,7 @@ export async function leaveCluster(cluster: Cluster, options: LeaveOptions): Pro
   });
   const heirs = heirsOf(membership, id);
   if (membership.leaderId === id && hasSuccessor(membership, heirs)) {
-    // A removed leader also transfers leadership, but only if a follower has every entry at that
-    // moment.
+    // A removed leader also transfers leadership, but only if a follower has every entry.
     await cluster.transferLeadership(within(1 / 2)).catch(() => {});
   }
   const remove = { action: "remove", id } as const;
@@ -79,10 +71,7 @@ export async function leaveCluster(cluster: Cluster, options: LeaveOptions): Pro
   return { heir: null, configurationIndex };
 }
 
-/**
- * Returns the reachable spares that could replace voter `id`, the most up-to-date first. A spare
- * never replaces a witness.
- */
+/** Returns the spares that could replace voter `id`, the most up-to-date first. */
 export function heirsOf(membership: Membership, id: NodeId): ClusterMember[] {
   const { members, spares = [], witness } = membership;
   if (id === witness?.id || !members.some((one) => one.id === id && one.voter)) return [];
@@ -92,10 +81,7 @@ export function heirsOf(membership: Membership, id: NodeId): ClusterMember[] {
   );
 }
 
-/**
- * Sorts members so that those whose state machine is not lagging come first. Ties go to the longer
- * log.
- */
+/** Puts members with a lagging state machine last. Ties go to the longer log. */
 export function furthestFirst(
   { applyBehind = [] }: Membership,
   members: readonly ClusterMember[],

@@ -2,10 +2,9 @@
  * Client operations that must be sent to the leader: commands (see propose_operation.ts), the
  * leader lookup, and admin requests.
  *
- * Membership changes and leadership transfers have no request id, so the cluster cannot deduplicate
- * them. If the response is lost, the request is not retried, because a retry could undo a change
- * that another client made in between. The operation fails with an unknown outcome, and
- * membership.ts then polls the cluster to find out what happened.
+ * The cluster cannot deduplicate admin requests. If the response is lost, the request is not
+ * retried, because a retry could undo another client's change. Instead, membership.ts polls the
+ * cluster for the outcome.
  *
  * @module
  */
@@ -28,17 +27,12 @@ import type { SendFailure, Unnumbered } from "../connections/client_connection.t
 import { answerError } from "../connections/answer_error.ts";
 import { Operation, type OperationOptions } from "./operation.ts";
 
-/**
- * The number of leader redirects that a request follows before it waits for the next probing round
- * of the `LeaderFinder`.
- */
+/** A request follows this many redirects before it waits for the next probing round. */
 const HINTS_FOLLOWED_MAX = 3;
 
-/** Base class for operations that are sent to the leader. */
 export abstract class LeaderOperation<Outcome> extends Operation<Outcome> {
   #hintsFollowed = 0;
 
-  /** Sends the request to the leader. Returns false if no usable leader is known. */
   place(_nowMs: number): boolean {
     const { finder } = this.host;
     const { leader } = finder;
@@ -48,7 +42,7 @@ export abstract class LeaderOperation<Outcome> extends Operation<Outcome> {
     return false;
   }
 
-  /** Retries after a temporary error response, at the same node or at another node. */
+  /** Retries after a temporary error response. */
   protected goOn(answer: ErrorAnswer): void {
     this.refusal = answer;
     switch (answer.code) {
@@ -62,13 +56,11 @@ export abstract class LeaderOperation<Outcome> extends Operation<Outcome> {
     }
   }
 
-  /** Discards the current node as the presumed leader, and retries. */
   protected lookElsewhere(): void {
     if (this.endpoint !== null) this.host.finder.dismiss(this.endpoint);
     this.retry();
   }
 
-  /** Follows the leader hint of a `notLeader` response. */
   #redirect(hint: { leaderId: NodeId; leaderAddress: Address | "" }): void {
     if (this.endpoint !== null) this.host.finder.follow(this.endpoint, hint);
     this.#hintsFollowed++;
@@ -88,11 +80,8 @@ export interface Leader {
   readonly term: Term;
 }
 
-/** The leader together with its status response. */
 export interface LeaderStatus extends Leader {
-  /**
-   * The leader's status. If this client cannot reach the leader directly, the status of a follower.
-   */
+  /** The status of a follower if this client cannot reach the leader directly. */
   readonly status: StatusAnswer;
   /** The address at which this client reaches the node that sent `status`. */
   readonly reachedAt: Address;
@@ -124,12 +113,10 @@ export class FindLeaderOperation extends LeaderOperation<LeaderStatus> {
   }
 }
 
-/** The admin requests that only the leader accepts. */
 export type LeaderRequest = Exclude<AdminRequest, { readonly type: "triggerSnapshot" }>;
 
 export type LeaderRequestAnswer = Exclude<AdminAnswer, SnapshotAnswer>;
 
-/** Sends an admin request (a membership change or a leadership transfer) to the leader. */
 export class LeaderRequestOperation extends LeaderOperation<LeaderRequestAnswer> {
   readonly message: Unnumbered<LeaderRequest>;
   /** The name of the request in error messages, such as `the change`. */

@@ -1,6 +1,5 @@
 /**
- * Client operations that address a single node: reading its status, reading its events, and
- * triggering a snapshot.
+ * Client operations that address a single node: status, events and triggering a snapshot.
  *
  * @module
  */
@@ -17,7 +16,6 @@ import type { SendFailure, Unnumbered } from "../connections/client_connection.t
 import type { OperationOptions } from "./operation.ts";
 import { ReadOperation, type ReadRoute } from "./read_operation.ts";
 
-/** Requests the status of one node, optionally with its recent Raft activity. */
 export class StatusOperation extends ReadOperation<StatusAnswer> {
   readonly message: { type: "status" | "activity"; requestId: number };
   readonly #type: "status" | "activity";
@@ -40,10 +38,7 @@ export class StatusOperation extends ReadOperation<StatusAnswer> {
     return isPlaced;
   }
 
-  /**
-   * Falls back to a plain status request if the node is too old for `activity`. Such a node would
-   * close the connection.
-   */
+  /** A node that is too old for `activity` would close the connection. */
   greeted(): void {
     if (this.endpoint!.protocol < ACTIVITY_PROTOCOL) this.message.type = "status";
   }
@@ -64,7 +59,6 @@ export class StatusOperation extends ReadOperation<StatusAnswer> {
   }
 }
 
-/** Requests the recent events of one node. */
 export class EventsOperation extends ReadOperation<EventsAnswer> {
   readonly message: Unnumbered<EventsRequest>;
 
@@ -89,7 +83,7 @@ export class EventsOperation extends ReadOperation<EventsAnswer> {
   }
 }
 
-/** Triggers a snapshot on one node. The request is safe to retry. */
+/** The request is safe to retry. */
 export class TriggerSnapshotOperation extends ReadOperation<SnapshotAnswer> {
   readonly message = { type: "triggerSnapshot" as const, requestId: 0 };
   #isSent = false;

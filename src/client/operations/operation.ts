@@ -1,7 +1,6 @@
 /**
- * The base class for client requests. An operation covers one call from its start to its single
- * outcome, including all retries. Each subclass decides which node receives an attempt, and whether
- * to retry.
+ * The base class for client requests. An operation covers one call up to its single outcome,
+ * including all retries. Each subclass chooses the node for an attempt, and whether to retry.
  *
  * @module
  */
@@ -32,42 +31,27 @@ import type { ByteSlab } from "../pending/byte_slab.ts";
 import type { ProcessHold } from "../pending/process_hold.ts";
 import { formatSpan, RequestReport, unreachedLeader } from "../pending/request_report.ts";
 
-/** The services that the client provides to its operations. `RequestScheduler` implements them. */
+/** The services that `RequestScheduler` provides to operations. */
 export interface OperationHost {
   readonly clock: Clock;
   readonly finder: LeaderFinder;
   readonly directory: EndpointDirectory;
-  /** True if the client was closed. */
   readonly isClosed: boolean;
-  /** The error message for requests that fail because the client was closed. */
   readonly endNote: string;
-  /**
-   * True if the client has determined which cluster its endpoints belong to. Requests to the
-   * cluster wait until then.
-   */
+  /** Requests to the cluster wait until the client knows which cluster its endpoints belong to. */
   readonly isClusterKnown: boolean;
-  /** The allocator for copies of request and result bytes. */
   readonly slab: ByteSlab;
-  /** Dispatches abort signals to operations. */
   readonly aborts: AbortWatch;
-  /** Keeps the process alive while operations are pending. */
   readonly processHold: ProcessHold;
-  /**
-   * Parks an operation that cannot be sent yet. The host calls `Operation.place` again after a
-   * connection or the leader has changed.
-   */
+  /** Parks an operation until a connection or the leader has changed. */
   wait(operation: Operation): void;
-  /** Releases the resources of an operation that has succeeded or failed. */
   finished(operation: Operation): void;
-  /** Returns a new command id, which contains the client's estimate of the cluster's log time. */
+  /** The id contains the client's estimate of the cluster's log time. */
   newCommandId(nowMs: number): Uint8Array;
-  /** Records the log time that a node reported. */
   setLogTime(logTimeMs: LogTimeMs): void;
-  /** Schedules a new operation. */
   start(operation: Operation): void;
 }
 
-/** The callbacks that receive the outcome of an operation. */
 export interface Settle<Outcome> {
   readonly resolve: (outcome: Outcome) => void;
   readonly reject: (error: Error) => void;
@@ -87,10 +71,7 @@ export interface OperationOptions<Outcome> {
 /** The client that runs an operation, with the timeout and the abort signal. */
 export type Place = Pick<OperationOptions<never>, "host" | "timeoutMs" | "signal">;
 
-/**
- * Starts an operation and returns a promise for its outcome. Intended for infrequent requests, not
- * for the hot path.
- */
+/** Starts an operation and returns a promise for its outcome. Not intended for the hot path. */
 export function perform<Outcome>(
   { host, timeoutMs, signal }: Place,
   create: (options: OperationOptions<Outcome>) => Operation,
@@ -105,21 +86,19 @@ export abstract class Operation<Outcome = never> implements ConnectionRequest, A
   /** The time at which the operation times out, on the host's clock. */
   deadlineMs: number;
   readonly startedMs: number;
-  /** The payload size, which counts towards the client's limits on pending bytes. */
   readonly bytes: number;
   readonly signal: AbortSignal | null;
-  /** True if the pending operation keeps the process alive. */
   readonly isAwaited: boolean;
   /** The operation must not be sent before the `LeaderFinder` has reached this probing round. */
   heldUntilRound = 0;
   /** The sequence number of the operation within its client. Infinity for watches. */
   order = Infinity;
-  /** True after the scheduler has admitted the operation. False while it is queued. */
+  /** False while the operation is queued. */
   isUnderWay = false;
   protected readonly host: OperationHost;
   /** The endpoint of the current or most recent attempt. */
   protected endpoint: Endpoint | null = null;
-  /** The most recent error response that was temporary and so allowed a retry. */
+  /** The most recent temporary error response. */
   protected refusal: Pick<ErrorAnswer, "code" | "message"> | null = null;
   readonly #settle: Settle<Outcome>;
   #attempts = 0;
@@ -140,26 +119,20 @@ export abstract class Operation<Outcome = never> implements ConnectionRequest, A
     return false;
   }
 
-  /**
-   * Sends the request if a suitable node is available. Returns false if the operation must wait.
-   */
+  /** Sends the request. Returns false if the operation must wait for a suitable node. */
   abstract place(nowMs: number): boolean;
 
-  /** Called with the node's response, which may be an error response. */
   abstract answered(answer: ClientAnswer, atMs: number): void;
 
-  /** Called if an attempt ended without a response. */
   failed(failure: SendFailure): void {
     if (failure.kind === "deadline") this.giveUp();
     else this.retry();
   }
 
-  /** The command id, or null if the operation is not a command. */
   protected get commandId(): Uint8Array | null {
     return null;
   }
 
-  /** Returns the error to report after a timeout. */
   protected abstract giveUpError(): RaftError;
 
   /** Makes the next attempt, or the first one. Parks the operation if it cannot be sent yet. */
@@ -168,7 +141,6 @@ export abstract class Operation<Outcome = never> implements ConnectionRequest, A
     else if (!this.place(nowMs)) this.host.wait(this);
   }
 
-  /** Delays the next attempt until the next probing round of the `LeaderFinder`. */
   protected waitForNextRound(): void {
     this.heldUntilRound = this.host.finder.round + 1;
     if (this.#isOver(this.host.clock.nowMs())) this.giveUp();
@@ -180,16 +152,13 @@ export abstract class Operation<Outcome = never> implements ConnectionRequest, A
     this.fail(this.host.isClosed ? new ShutdownError(this.host.endNote) : this.giveUpError());
   }
 
-  /** Withdraws the request and fails the operation with an `AbortedError`. */
   aborted(signal: AbortSignal): void {
     const isSent = this.endpoint?.withdraw(this) === true;
     const applied = this.isInDoubt(isSent) ? "unknown" : "no";
     this.fail(new AbortedError(signal, applied, this.causedBy()));
   }
 
-  /**
-   * True if the operation may have taken effect. `isSent` is true if the current attempt was sent.
-   */
+  /** True if the operation may have taken effect. `isSent` refers to the current attempt. */
   protected isInDoubt(_isSent: boolean): boolean {
     return false;
   }
@@ -204,7 +173,6 @@ export abstract class Operation<Outcome = never> implements ConnectionRequest, A
     this.#settle.reject(error);
   }
 
-  /** Fails the operation because the response has an unexpected message type. */
   protected failForeign({ type }: ClientAnswer, applied: "no" | "unknown" = "no"): void {
     this.fail(new InternalError(`Unexpected response of type "${type}"`, applied, this.causedBy()));
   }
@@ -215,9 +183,7 @@ export abstract class Operation<Outcome = never> implements ConnectionRequest, A
     this.host.finished(this);
   }
 
-  /**
-   * Passes the request to the connection of `endpoint`. Returns false if the operation must wait.
-   */
+  /** Returns false if the operation must wait. */
   protected sendTo(endpoint: Endpoint): boolean {
     if (this.isForCluster && !this.host.isClusterKnown) return false;
     if (!endpoint.connect().send(this)) {
@@ -229,22 +195,17 @@ export abstract class Operation<Outcome = never> implements ConnectionRequest, A
     return true;
   }
 
-  /**
-   * The time until which a dial should continue for this operation. An operation that is pinned to
-   * one endpoint waits until its deadline. Other operations return 0.
-   */
+  /** Only an operation that is pinned to one endpoint waits for a slow dial. */
   get connectByMs(): number {
     return this.onlyEndpoint === null ? 0 : this.deadlineMs;
   }
 
-  /**
-   * True if the request addresses the cluster as a whole. False if it addresses an individual node.
-   */
+  /** False if the request addresses an individual node. */
   get isForCluster(): boolean {
     return this.onlyEndpoint === null;
   }
 
-  /** The endpoint to which the operation is pinned, or null if any endpoint may serve it. */
+  /** Null if any endpoint may serve the operation. */
   protected get onlyEndpoint(): Endpoint | null {
     return null;
   }
@@ -257,7 +218,6 @@ export abstract class Operation<Outcome = never> implements ConnectionRequest, A
     return false;
   }
 
-  /** The time since the start of the operation, formatted for error messages. */
   protected get elapsed(): string {
     return formatSpan(this.host.clock.nowMs() - this.startedMs);
   }
@@ -280,7 +240,7 @@ export abstract class Operation<Outcome = never> implements ConnectionRequest, A
   protected notAppliedError(subject: string): RaftError {
     const cause = this.causedBy();
     if (this.refusal?.code === "overloaded") {
-      // Quote the node's message, because it names the limit that was reached.
+      // The node's message names the limit that was reached.
       const message = `The cluster is busy, so ${subject}. ` +
         `The node responded: "${this.refusal.message}"`;
       return new OverloadedError(message, cause);
@@ -298,8 +258,7 @@ export abstract class Operation<Outcome = never> implements ConnectionRequest, A
     for (const { denial } of this.#candidates) {
       if (denial !== null) return new DeniedError(`Refused: ${denial}`, cause);
     }
-    // List the addresses in the message itself, because the usual cause is a wrong address or a
-    // node that was not started.
+    // List the addresses, because the usual cause is a wrong address or a stopped node.
     const seen = cause.cause.observations.map(({ address, text }) => `${address} ${text}`);
     const message = `No endpoint responded within ${this.elapsed}: ${subject}; ${seen.join(", ")}`;
     return new UnreachableError(message, cause);

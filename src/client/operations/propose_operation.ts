@@ -33,7 +33,6 @@ import { answerError } from "../connections/answer_error.ts";
 import { LeaderOperation } from "./leader_operation.ts";
 import type { OperationOptions } from "./operation.ts";
 
-/** How many times an expired command id is replaced before the command fails. */
 const RENEWALS_MAX = 3;
 
 export class ProposeOperation extends LeaderOperation<ProposeOutcome> {
@@ -43,7 +42,6 @@ export class ProposeOperation extends LeaderOperation<ProposeOutcome> {
     commandId: Uint8Array;
     readonly command: Uint8Array;
   };
-  /** True if the caller supplied the command id, which must then never be replaced. */
   readonly #isIdGiven: boolean;
   /** True if an earlier call may have sent the same id. */
   readonly #isRetry: boolean;
@@ -73,16 +71,14 @@ export class ProposeOperation extends LeaderOperation<ProposeOutcome> {
     };
   }
 
-  /** Sends the command to the leader. Generates the command id first if there is none yet. */
   override place(nowMs: number): boolean {
     if (!this.#hasId && this.host.finder.leader !== null) this.#renewId(nowMs);
     return super.place(nowMs);
   }
 
   /**
-   * Regenerates the command id after a handshake, which reports the node's log time. The previous
-   * id may be based on a very old log time from another node. The leader would reject that id as
-   * expired, and if that response were lost, the outcome would be unknown.
+   * The previous id may be based on a very old log time from another node. The leader would reject
+   * it as expired, and if that response were lost, the outcome would be unknown.
    */
   greeted(): void {
     if (!this.#isIdGiven && !this.#isUnknown) this.#renewId(this.host.clock.nowMs());
@@ -114,10 +110,7 @@ export class ProposeOperation extends LeaderOperation<ProposeOutcome> {
     super.failed(failure);
   }
 
-  /**
-   * Fails the command. Reports an unknown outcome if an earlier attempt may have been applied,
-   * because a later rejection says nothing about that attempt.
-   */
+  /** If an earlier attempt may have been applied, the outcome stays unknown despite a rejection. */
   override fail(error: RaftError): void {
     const isSettled = !this.#isUnknown || error.applied === "yes" ||
       error instanceof UnknownOutcomeError || error instanceof SessionExpiredError ||
@@ -156,9 +149,7 @@ export class ProposeOperation extends LeaderOperation<ProposeOutcome> {
     else this.goOn(answer);
   }
 
-  /**
-   * True if the command id was rejected because its timestamp is too old or too far in the future.
-   */
+  /** True if the id was rejected because its timestamp is too old or too far in the future. */
   #isIdOff(answer: ErrorAnswer): boolean {
     if (answer.code === "requestExpired") return true;
     // The command ids of a session contain no timestamp.
@@ -167,15 +158,11 @@ export class ProposeOperation extends LeaderOperation<ProposeOutcome> {
     return answer.code === "invalidRequest" && answer.logTimeMs + REQUEST_WINDOW_MS < issuedMs;
   }
 
-  /**
-   * Handles a command id whose timestamp was rejected. The cluster may have applied this id
-   * earlier, so the id is replaced only if that is impossible.
-   */
+  /** The id is replaced only if the cluster cannot have applied it earlier. */
   #expired(answer: ErrorAnswer): void {
     this.host.setLogTime(answer.logTimeMs);
     if (this.#isIdGiven && !this.#isUnknown && answer.code === "invalidRequest") {
-      // An id that is in the future now was also in the future for every earlier attempt, so the
-      // command was never applied.
+      // An id that is in the future now was also in the future for every earlier attempt.
       return super.fail(new InvalidRequestError(answer.message, this.causedBy()));
     }
     if (this.#isUnknown || this.#isIdGiven || this.#renewals >= RENEWALS_MAX) {
@@ -199,5 +186,4 @@ export class ProposeOperation extends LeaderOperation<ProposeOutcome> {
   }
 }
 
-/** Placeholder until the command id is generated. */
 const NO_ID = new Uint8Array(16);

@@ -1,7 +1,6 @@
 /**
  * Client operations that any node can serve. They change no data, so every failed attempt can be
- * retried. The exception is a query that may be blocking its node's state machine. The connection
- * keeps such a query pending, so it is not sent to another node.
+ * retried. The exception is a query that may be blocking its node's state machine.
  *
  * @module
  */
@@ -18,7 +17,6 @@ import type { Endpoint } from "../connections/endpoint.ts";
 import { answerError } from "../connections/answer_error.ts";
 import { Operation, type OperationOptions } from "./operation.ts";
 
-/** Determines which node receives a read. */
 export interface ReadRoute {
   /** The only endpoint to use, or null for any endpoint. */
   readonly pinned: Endpoint | null;
@@ -29,13 +27,9 @@ export interface ReadRoute {
 /** A shared empty list, which avoids an allocation for each read. */
 const NONE: readonly Endpoint[] = [];
 
-/** Base class for operations that any node can serve. */
 export abstract class ReadOperation<Outcome> extends Operation<Outcome> {
   readonly #route: ReadRoute;
-  /**
-   * The endpoints that have failed this read during probing round `#triedRound` of the
-   * `LeaderFinder`.
-   */
+  /** The endpoints that have failed this read during probing round `#triedRound`. */
   #tried: readonly Endpoint[] = NONE;
   #triedRound = 0;
 
@@ -58,7 +52,7 @@ export abstract class ReadOperation<Outcome> extends Operation<Outcome> {
     else this.tryAnother();
   }
 
-  /** Retries at another endpoint. The failed endpoint is skipped until the next probing round. */
+  /** The failed endpoint is skipped until the next probing round. */
   protected tryAnother(): void {
     if (this.endpoint !== null) this.#tried = [...this.#tried, this.endpoint];
     this.retry();
@@ -85,10 +79,7 @@ export abstract class ReadOperation<Outcome> extends Operation<Outcome> {
     return this.#route.pinned;
   }
 
-  /**
-   * Returns the endpoint for the next attempt, or null if no endpoint is left in this probing
-   * round.
-   */
+  /** Returns null if no endpoint is left in this probing round. */
   protected choose(): Endpoint | null {
     const { pinned, turn } = this.#route;
     if (pinned !== null) return this.#isChoice(pinned) ? pinned : null;
@@ -98,7 +89,6 @@ export abstract class ReadOperation<Outcome> extends Operation<Outcome> {
     return this.chooseOpen();
   }
 
-  /** Returns a connected endpoint, preferably the leader. */
   protected chooseOpen(): Endpoint | null {
     const { leader } = this.host.finder;
     if (leader !== null && leader.isOpen && this.#isChoice(leader)) return leader;

@@ -12,10 +12,7 @@ import { EarliestTimer } from "../pending/earliest_timer.ts";
 import { Fifo } from "../../base/collections/fifo.ts";
 import type { Operation } from "./operation.ts";
 
-/**
- * The minimum interval between two scans for expired requests, in milliseconds. Each scan walks the
- * whole queue, so a timeout is allowed to be this late.
- */
+/** Each scan for expired requests walks the whole queue, so a timeout may be this late. */
 const LATE_MS_MAX = 25;
 
 export class RequestQueue {
@@ -24,7 +21,6 @@ export class RequestQueue {
   readonly #operations = new Fifo<Operation>();
   #bytes = 0;
 
-  /** `expired` is called for each queued operation whose deadline has passed. */
   constructor(clock: Clock, expired: (operation: Operation) => void) {
     this.#clock = clock;
     this.#timer = new EarliestTimer(clock, () => this.#expire(expired));
@@ -39,8 +35,8 @@ export class RequestQueue {
   }
 
   /**
-   * Enqueues an operation, or fails it if the queue is full. A watch is always accepted, because it
-   * may be a long-running watch that is only reconnecting.
+   * Fails the operation if the queue is full. A watch is always accepted, because it may only be
+   * reconnecting.
    */
   add(operation: Operation): void {
     const count = this.#operations.size;

@@ -35,14 +35,12 @@ export interface RequestSchedulerOptions {
 
 /** Request counters from which the CLI detects that it is waiting for the cluster. */
 export interface RequestCounts {
-  /** The number of pending requests. */
   readonly open: number;
-  /** The number of requests that have succeeded or failed since the client was created. */
+  /** The number of requests that have succeeded or failed. */
   readonly settled: number;
 }
 
 export class RequestScheduler implements OperationHost, LeaderFinderOwner {
-  /** The settings and callbacks that all endpoints of this client share. */
   readonly context: EndpointContext;
   readonly clock: Clock;
   readonly finder: LeaderFinder;
@@ -51,30 +49,22 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
   readonly aborts = new AbortWatch();
   readonly processHold: ProcessHold;
   readonly #choice: ClusterChoice;
-  /**
-   * Endpoint host names that have not been checked yet. One name could resolve to nodes of several
-   * clusters.
-   */
+  /** Host names that could still resolve to nodes of several clusters. */
   #uncheckedNames: readonly Address[];
   #isCheckingNames = false;
-  /** Admitted operations that are waiting for a node to which they can be sent. */
+  /** Admitted operations that are waiting for a node. */
   readonly #waiting = new Set<Operation>();
   readonly #timer: EarliestTimer;
-  /** Operations that have not been admitted yet. Created lazily. */
   #queue: RequestQueue | null = null;
   #isAdmitting = false;
   /** The number and the total payload size of the admitted operations. */
   #count = 0;
   #bytes = 0;
   #startedCount = 0;
-  /**
-   * The pending call of `settled`. It waits for the operations whose `order` is less than `before`,
-   * and `left` of them are still pending.
-   */
+  /** The pending call of `settled`. `left` counts the operations with an `order` below `before`. */
   #settling: { readonly before: number; left: number; readonly resolve: () => void } | null = null;
   #endNote = "";
   #logTimeMs: LogTimeMs = 0;
-  /** The local time at which `#logTimeMs` was received. */
   #logTimeHeardMs = -Infinity;
   readonly #commandIds: RequestIds;
 
@@ -103,14 +93,13 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
     this.#timer = new EarliestTimer(runtime.clock, () => this.#onTimer());
   }
 
-  /** The cluster id. Unless it was configured, it is empty until the first handshake. */
+  /** Empty until the first handshake, unless it was configured. */
   get clusterId(): ClusterId | "" {
     return this.context.clusterId;
   }
 
   /**
-   * True if the client has determined which cluster its endpoints belong to. Otherwise this getter
-   * starts or continues that check as a side effect.
+   * If the cluster is not known yet, this getter starts or continues the check as a side effect.
    */
   get isClusterKnown(): boolean {
     if (this.#uncheckedNames.length > 0) {
@@ -124,7 +113,6 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
     return this.#choice.isMade;
   }
 
-  /** True if any operation is waiting for a node, so the `LeaderFinder` must keep probing. */
   get isWaiting(): boolean {
     return this.#waiting.size > 0;
   }
@@ -133,14 +121,11 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
     return this.#endNote !== "";
   }
 
-  /**
-   * The error message for requests that fail because of `close`. Empty while the client is open.
-   */
+  /** Empty while the client is open. */
   get endNote(): string {
     return this.#endNote;
   }
 
-  /** Starts an operation, or queues it if too many requests or bytes are in flight. */
   start(operation: Operation): void {
     if (this.isClosed) return operation.giveUp();
     const { signal } = operation;
@@ -176,8 +161,8 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
   }
 
   /**
-   * Admits queued operations while there is capacity. An operation that fails immediately re-enters
-   * this method, so `#isAdmitting` prevents recursion.
+   * An operation that fails immediately re-enters this method, so `#isAdmitting` prevents
+   * recursion.
    */
   #admitQueued(queue: RequestQueue): void {
     if (this.#isAdmitting) return;
@@ -192,7 +177,6 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
     this.#isAdmitting = false;
   }
 
-  /** Fails an operation that timed out in the queue. */
   #expired(operation: Operation): void {
     // Without a connection to the leader, report that problem instead of an overload.
     if (this.finder.leader?.isOpen !== true) return operation.giveUp();
@@ -214,9 +198,7 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
     return { open, settled: this.#startedCount - open };
   }
 
-  /**
-   * Resolves after all operations started so far have finished. Supports only one caller at a time.
-   */
+  /** Waits for all operations started so far. Supports only one caller at a time. */
   settled(): Promise<void> {
     const left = this.#count + this.#queuedCount;
     if (left === 0) return Promise.resolve();
@@ -240,10 +222,6 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
     if (operation.isAwaited) this.processHold.leave();
   }
 
-  /**
-   * Tries again to send the waiting operations. Called after the leader or a connection has
-   * changed.
-   */
   progressed(): void {
     const nowMs = this.clock.nowMs();
     for (const operation of this.#waiting) {
@@ -252,10 +230,7 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
     }
   }
 
-  /**
-   * Fails all waiting operations. The `LeaderFinder` calls this if the cluster denies access,
-   * because retrying cannot help.
-   */
+  /** Fails all waiting operations, because retrying cannot help. */
   denied(reason: string): void {
     const message = `The cluster refuses this client: ${reason}`;
     for (const operation of [...this.#waiting]) {
@@ -263,9 +238,7 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
     }
   }
 
-  /**
-   * Called by the `LeaderFinder` with a node's status. Only the leader's log time is authoritative.
-   */
+  /** Only the leader's log time is authoritative. */
   learned(status: StatusAnswer): void {
     this.#choice.learned(status.members);
     if (status.role === "leader") this.setLogTime(status.logTimeMs);
@@ -275,10 +248,7 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
     return this.#commandIds.next(Math.floor(this.#logTimeNow(nowMs)));
   }
 
-  /**
-   * Estimates the current log time as the last reported value plus the time since then. Log time
-   * advances while the cluster has a leader.
-   */
+  /** This is an estimate, because log time advances only while the cluster has a leader. */
   #logTimeNow(nowMs: number): LogTimeMs {
     const sinceMs = Math.max(0, nowMs - this.#logTimeHeardMs);
     return this.#logTimeMs + (sinceMs < Infinity ? sinceMs : 0);
@@ -289,30 +259,24 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
     this.#logTimeHeardMs = this.clock.nowMs();
   }
 
-  /** Fails all pending operations and closes all connections. */
   close(reason: string): void {
     if (this.isClosed) return;
     this.#endNote = reason === "" ? "The client was closed" : `The client was closed: ${reason}`;
     this.finder.close();
     this.#timer.clear();
     for (const operation of [...this.#waiting]) operation.giveUp();
-    // Closing the connections fails the requests in flight. Each failure admits a queued request,
-    // which then fails too.
+    // This fails the requests in flight. Each failure admits a queued request, which fails too.
     this.directory.close();
     this.processHold.close();
   }
 
-  /**
-   * Records which cluster was found at an endpoint (null if no cluster was found). Fails the
-   * waiting operations if the endpoints belong to different clusters.
-   */
+  /** Fails the waiting operations if the endpoints belong to different clusters. */
   #saw(endpoint: Endpoint, cluster: ClusterSeen | null): void {
     const wasMade = this.#choice.isMade;
     this.#choice.saw(endpoint, cluster);
     const endpoints = [...this.directory.values()];
     const refusal = this.#choice.judge(endpoints);
-    // If all connections close before a cluster is chosen, forget the id of the first cluster that
-    // responded.
+    // If all connections close before a cluster is chosen, forget the first cluster's id.
     if (!this.#choice.isMade && !endpoints.some(({ isOpen }) => isOpen)) {
       this.context.clusterId = "";
     }
@@ -336,8 +300,7 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
   }
 
   #refuseWaiting(refusal: DeniedError): void {
-    // Requests to an individual node, such as status requests, are valid whichever cluster the node
-    // belongs to.
+    // A request to an individual node is valid whichever cluster the node belongs to.
     for (const operation of [...this.#waiting]) {
       if (!operation.isForCluster) continue;
       const { message, fix } = saidOf(refusal);
@@ -348,8 +311,7 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
   #onOpened(endpoint: Endpoint, reply: HelloReply): void {
     if (this.context.clusterId === "") this.context.clusterId = reply.clusterId;
     this.#saw(endpoint, reply);
-    // A follower reports the log time of its last entry, which can be very old. Use that value only
-    // if it is ahead of the client's estimate.
+    // A follower reports the log time of its last entry, which can be very old.
     const isLeader = endpoint === this.finder.leader && endpoint.direct === null;
     if (isLeader || reply.logTimeMs > this.#logTimeNow(this.clock.nowMs())) {
       this.setLogTime(reply.logTimeMs);

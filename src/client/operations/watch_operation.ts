@@ -22,13 +22,10 @@ import type { OperationOptions } from "./operation.ts";
 import { ReadOperation, type ReadRoute } from "./read_operation.ts";
 import type { WatchTurns } from "./watch_turns.ts";
 
-/**
- * The number of `LeaderFinder` probing rounds to wait for a connection to the chosen node, before
- * the watch uses another node.
- */
+/** The probing rounds to wait for the chosen node to connect, before another node is used. */
 const PATIENCE_ROUNDS = 2;
 
-/** A running watch. The operation succeeds, without a value, when the watch is closed. */
+/** The operation succeeds when the watch is closed. */
 export class WatchOperation extends ReadOperation<void> implements OpenWatch {
   readonly message: Unnumbered<WatchRequest> & { watch: Uint8Array };
   readonly #reader: WatchReader;
@@ -36,10 +33,7 @@ export class WatchOperation extends ReadOperation<void> implements OpenWatch {
   readonly #patienceMs: number;
   readonly #timeoutMs: number;
   #isServed = false;
-  /**
-   * The latest progress notification that the serving node sent to all watches on the connection.
-   * Null while no node serves this watch.
-   */
+  /** Null while no node serves this watch. */
   #common: CommonNews | null = null;
   /** The last shared progress notification that the reader has received or does not need. */
   #known: Uint8Array | null = null;
@@ -47,19 +41,13 @@ export class WatchOperation extends ReadOperation<void> implements OpenWatch {
   /** The probing round in which the watch chose a node that is not connected yet, or null. */
   #chosenRound: number | null = null;
 
-  /**
-   * The timeout applies only until a node first serves the watch. After that, the watch retries
-   * forever.
-   */
+  /** The timeout applies only until a node first serves the watch. */
   constructor(
     options: Omit<OperationOptions<void>, "settle"> & QueryFreshness & {
       readonly route: ReadRoute;
       readonly reader: WatchReader;
       readonly turns: WatchTurns;
-      /**
-       * While this watch is queued, its deadline is extended to this many milliseconds after the
-       * most recent start of another watch.
-       */
+      /** A queued watch times out no earlier than this long after another watch has started. */
       readonly patienceMs: number;
     },
   ) {
@@ -81,7 +69,7 @@ export class WatchOperation extends ReadOperation<void> implements OpenWatch {
     return this.host.processHold;
   }
 
-  /** Makes the next attempt, or queues the watch if too many watches are starting. */
+  /** Queues the watch if too many watches are starting. */
   override retry(nowMs: number = this.host.clock.nowMs()): void {
     this.#isServed = false;
     if (this.#hasWaitedForTurn) {
@@ -103,15 +91,11 @@ export class WatchOperation extends ReadOperation<void> implements OpenWatch {
     super.tryAnother();
   }
 
-  /** Called after a node has started to serve the watch. */
   served(common: CommonNews): void {
     this.#common = common;
   }
 
-  /**
-   * Passes the latest shared progress notification to the reader, unless the reader has already
-   * received it or a newer response.
-   */
+  /** Passes the latest shared progress notification to the reader, unless the reader is ahead. */
   catchUp(): void {
     const result = this.#common?.result ?? null;
     if (result === null || result === this.#known) return;
@@ -119,10 +103,7 @@ export class WatchOperation extends ReadOperation<void> implements OpenWatch {
     this.#reader.told(result as Bytes);
   }
 
-  /**
-   * Stops following the current node's shared progress notifications, because later ones do not
-   * apply to this watch.
-   */
+  /** Later progress notifications from the current node do not apply to this watch. */
   #leaveNode(): void {
     this.catchUp();
     this.#common = null;
@@ -135,7 +116,6 @@ export class WatchOperation extends ReadOperation<void> implements OpenWatch {
     this.#turns.leave(this);
   }
 
-  /** Sends a watch request that resumes from the reader's current position. */
   protected override sendTo(endpoint: Endpoint): boolean {
     if (endpoint.isOpen && !knowsWatches(endpoint)) {
       this.#refuse(endpoint);
@@ -147,19 +127,13 @@ export class WatchOperation extends ReadOperation<void> implements OpenWatch {
     return isSent;
   }
 
-  /**
-   * Called after the handshake, which reveals whether the node's protocol version supports watches.
-   */
   greeted(): void {
     if (this.endpoint === null || knowsWatches(this.endpoint)) return;
     this.endpoint.withdraw(this);
     this.#refuse(this.endpoint);
   }
 
-  /**
-   * Fails the watch without trying another node, because no node serves watches until all nodes are
-   * upgraded.
-   */
+  /** Does not try another node, because no node serves watches until all nodes are upgraded. */
   #refuse({ nodeId, address }: Endpoint): void {
     const why = `node ${nodeId} at ${address} runs a version that does not support watches`;
     const message = `Cannot watch until every node is upgraded: ${why}`;
@@ -194,11 +168,7 @@ export class WatchOperation extends ReadOperation<void> implements OpenWatch {
     this.#turns.leave(this);
   }
 
-  /**
-   * Chooses only connected nodes, because it takes seconds to detect a node that hangs. If the
-   * preferred node does not connect within `PATIENCE_ROUNDS` rounds, another connected node is
-   * used.
-   */
+  /** Chooses only connected nodes, because it takes seconds to detect a node that hangs. */
   protected override choose(): Endpoint | null {
     const choice = super.choose();
     if (choice === null || choice.isOpen || this.onlyEndpoint !== null) return choice;
@@ -212,8 +182,7 @@ export class WatchOperation extends ReadOperation<void> implements OpenWatch {
   protected giveUpError(): RaftError {
     const busyMs = this.#turns.busyMs(this);
     const wasBusy = busyMs > this.#timeoutMs / 2;
-    // Blame the queue only if a node has responded to other watches in the meantime. Otherwise the
-    // cause is an unavailable cluster.
+    // If no node has responded to other watches either, the cause is an unavailable cluster.
     const isLate = this.#hasWaitedForTurn && this.#turns.answeredMs >= this.startedMs;
     if (!(isLate || wasBusy) || this.refusal !== null) {
       return this.notAppliedError("the watch did not start");

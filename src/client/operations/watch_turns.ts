@@ -1,8 +1,6 @@
 /**
- * Limits how many watches of a client start or reconnect concurrently. At most
- * {@linkcode CLIENT_WATCHES_BEGINNING_MAX} watches do so at a time, so that other requests are not
- * stuck behind a burst of watches in the client or in the node. A watch releases its slot after a
- * node starts to serve it.
+ * Limits how many watches of a client start or reconnect concurrently, so that other requests are
+ * not stuck behind a burst of watches. A watch releases its slot after a node starts to serve it.
  *
  * @module
  */
@@ -12,17 +10,15 @@ import type { Operation } from "./operation.ts";
 import { RequestQueue } from "./request_queue.ts";
 
 export class WatchTurns {
-  /** The time at which a node last started one of these watches. */
   begunMs = -Infinity;
-  /** The time at which a node last started one of these watches or rejected one as overloaded. */
+  /** The time at which a node last started a watch or rejected one as overloaded. */
   answeredMs = -Infinity;
   readonly #beginning = new Set<Operation>();
   readonly #queue: RequestQueue;
   readonly #clock: Clock;
   #isAdmitting = false;
   /**
-   * The most recent period in which the application blocked the event loop while watches were
-   * queued. `endMs` is null until that period ends.
+   * The latest period in which the application blocked the event loop while watches were queued.
    */
   #opening: { readonly sinceMs: number; endMs: number | null } | null = null;
 
@@ -31,10 +27,7 @@ export class WatchTurns {
     this.#queue = new RequestQueue(clock, (late) => late.retry());
   }
 
-  /**
-   * Acquires a slot for the watch. If no slot is free, returns false and queues the watch, which is
-   * retried later.
-   */
+  /** Acquires a slot. If no slot is free, queues the watch and returns false. */
   enter(watch: Operation): boolean {
     if (this.#beginning.size < CLIENT_WATCHES_BEGINNING_MAX) this.#beginning.add(watch);
     if (this.#beginning.has(watch)) return true;
@@ -43,29 +36,20 @@ export class WatchTurns {
     return false;
   }
 
-  /**
-   * Returns how long the application blocked the event loop after it queued a watch. Returns 0 if
-   * that period ended before the given watch was created.
-   */
+  /** Returns the length of `#busy`, or 0 if that period ended before the watch was created. */
   busyMs({ startedMs }: Operation): number {
     if (this.#opening === null) return 0;
     const endMs = this.#opening.endMs ?? this.#clock.nowMs();
     return endMs < startedMs ? 0 : endMs - this.#opening.sinceMs;
   }
 
-  /**
-   * Measures the time until the event loop next runs timers. The client cannot send or receive
-   * during that time.
-   */
+  /** Measures the time until the event loop next runs timers. */
   #timeOpening(): void {
     const opening = this.#opening = { sinceMs: this.#clock.nowMs(), endMs: null as number | null };
     this.#clock.setTimer(() => opening.endMs = this.#clock.nowMs(), 0);
   }
 
-  /**
-   * Releases the slot of a watch that has started or ended, and admits queued watches. A watch that
-   * fails immediately re-enters this method, so `#isAdmitting` prevents recursion.
-   */
+  /** A watch that fails immediately re-enters this method, so `#isAdmitting` prevents recursion. */
   leave(watch: Operation): void {
     if (!this.#beginning.delete(watch)) return void this.#queue.remove(watch);
     if (this.#isAdmitting) return;

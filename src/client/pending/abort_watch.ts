@@ -9,13 +9,12 @@ export interface Abortable {
 }
 
 /**
- * Registers one listener per signal, even if many requests share the signal. Each listener makes a
- * signal slower, and Node.js warns about a leak if a signal has more than ten listeners.
+ * Registers only one listener per signal. Each listener makes a signal slower, and Node.js warns
+ * about a leak if a signal has more than ten.
  */
 export class AbortWatch {
   readonly #requests = new Map<AbortSignal, Set<Abortable>>();
 
-  /** Calls `request.aborted` if the signal is aborted before the request is removed. */
   add(signal: AbortSignal, request: Abortable): void {
     const requests = this.#requests.get(signal);
     if (requests !== undefined) return void requests.add(request);
@@ -23,7 +22,6 @@ export class AbortWatch {
     signal.addEventListener("abort", this.#onAbort);
   }
 
-  /** Unregisters a request. Removes the signal's listener together with its last request. */
   remove(signal: AbortSignal, request: Abortable): void {
     const requests = this.#requests.get(signal);
     if (requests?.delete(request) !== true || requests.size > 0) return;
@@ -33,8 +31,8 @@ export class AbortWatch {
 
   readonly #onAbort = ({ target }: Event): void => {
     const signal = target as AbortSignal;
-    // Iterate the live set, not a copy. Aborting one request can admit a queued request that then
-    // times out, and that request must not be aborted as well.
+    // Iterate the live set. Aborting one request can make another time out, which must then not be
+    // aborted as well.
     for (const request of this.#requests.get(signal) ?? []) request.aborted(signal);
   };
 }

@@ -1,6 +1,5 @@
 /**
- * A slab allocator for copies of small byte arrays, which the application may retain for a long
- * time.
+ * A slab allocator for copies of small byte arrays, which the application may retain.
  *
  * @module
  */
@@ -8,21 +7,16 @@
 import type { Bytes } from "../../base/types.ts";
 import { RESULT_COPIED_BYTES_MAX } from "../../core/wire/messages/client_codec.ts";
 
-/**
- * The size of the buffers that small copies share. A retained small copy keeps at most this much
- * memory alive.
- */
+/** A retained small copy keeps at most this much memory alive. */
 const SLAB_BYTES = 8 * 1024;
 
-/** Copies up to this size are allocated from the slab. */
 const SMALL_BYTES = 1024;
 
 const EMPTY = new Uint8Array(0);
 
 /**
- * Splits a received chunk that contains about `answerCount` responses. If the responses are many
- * and small, the chunk is copied into slab-sized buffers, so that no response needs its own copy.
- * Otherwise the chunk is returned unsplit.
+ * If a received chunk holds many small responses, copies it into slab-sized buffers, so that no
+ * response needs its own copy.
  */
 export function piecesOf(chunk: Uint8Array, answerCount: number): Uint8Array[] {
   if (chunk.length <= SLAB_BYTES || chunk.length > answerCount * SMALL_BYTES) return [chunk];
@@ -44,8 +38,8 @@ export class ByteSlab {
   #handedOver: Uint8Array = EMPTY;
 
   /**
-   * Returns result bytes that are safe to retain. Copies them, unless the codec has already done
-   * so, they fill at least half of their buffer, or their buffer is no larger than a slab.
+   * Returns result bytes that are safe to retain. The codec has already copied the smallest
+   * results.
    */
   detach(view: Uint8Array): Bytes {
     // The cast is safe, because no runtime receives data into a `SharedArrayBuffer`.
@@ -64,10 +58,7 @@ export class ByteSlab {
     this.#handedOver = bytes;
   }
 
-  /**
-   * Returns request bytes that stay unchanged for retries. Copies them unless they were passed to
-   * `handOver`.
-   */
+  /** Returns request bytes that stay unchanged for retries. */
   keep(bytes: Uint8Array): Uint8Array {
     if (bytes !== this.#handedOver) return this.copy(bytes);
     this.#handedOver = EMPTY;

@@ -5,28 +5,20 @@
  */
 import type { Clock, TimerHandle } from "../../base/runtime/runtime.ts";
 
-/**
- * A timer whose deadline can only be moved earlier. It does not keep the process alive
- * (`ProcessHold` does that).
- */
+/** The deadline can only be moved earlier. The timer does not keep the process alive. */
 export class EarliestTimer {
   readonly #clock: Clock;
   readonly #fire: () => void;
   #timer: TimerHandle | null = null;
   #atMs = Infinity;
 
-  /**
-   * The `fire` callback must process the expired deadlines and arm the timer for the next deadline.
-   */
+  /** `fire` must process the expired deadlines and arm the timer for the next one. */
   constructor(clock: Clock, fire: () => void) {
     this.#clock = clock;
     this.#fire = fire;
   }
 
-  /**
-   * Ensures that the timer fires no later than `atMs`. Does nothing if it is already armed for an
-   * earlier time.
-   */
+  /** Ensures that the timer fires no later than `atMs`. */
   arm(atMs: number): void {
     if (atMs >= this.#atMs) return;
     if (this.#timer !== null) this.#clock.clearTimer(this.#timer);

@@ -9,9 +9,7 @@ import type { ReasonCode } from "../../base/reason_codes.ts";
 export type ProbeFailureCode =
   /** The host responded, but no process listens on the port. */
   | "connection_refused"
-  /**
-   * The connection attempt, the handshake or the request timed out. The node may still be running.
-   */
+  /** Connecting or the request timed out. The node may still be running. */
   | "no_response"
   /** The host name could not be resolved. */
   | "name_not_resolved"
@@ -33,19 +31,13 @@ export type ProbeFailureCode =
 export interface ProbeFailure {
   /** The machine-readable reason. */
   readonly code: ProbeFailureCode;
-  /**
-   * The human-readable reason. If `code` is `uninitialized`, it states what the node is waiting
-   * for.
-   */
+  /** The human-readable reason. For `uninitialized`, it states what the node is waiting for. */
   readonly detail: string;
   /** The specific reason for a `denied` failure, if that reason has a code. */
   readonly reasonCode?: ReasonCode;
 }
 
-/**
- * Maps the reason code of a failed connection to a `ProbeFailureCode`. Not used for denied
- * connections.
- */
+/** Not used for denied connections. */
 export function probeFailureCodeOf(reasonCode: ReasonCode | undefined): ProbeFailureCode {
   switch (reasonCode) {
     case "connection_refused":
@@ -62,7 +54,6 @@ export function probeFailureCodeOf(reasonCode: ReasonCode | undefined): ProbeFai
   }
 }
 
-/** Classifies the failure of a connection. */
 export function probeFailureOf({ kind, reason, reasonCode, waitsFor }: {
   readonly kind: string;
   readonly reason: string;

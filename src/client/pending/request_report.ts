@@ -1,6 +1,5 @@
 /**
- * The diagnostic report for a failed request, with the last known state of each endpoint.
- * `RaftClient` attaches a report to its errors as their `cause`.
+ * The diagnostic report that `RaftClient` attaches to its errors as their `cause`.
  *
  * @module
  */
@@ -18,10 +17,7 @@ export interface EndpointObservation {
   readonly voter: boolean | null;
   /** True if the node responded to the most recent request. */
   readonly reached: boolean;
-  /**
-   * True if the node has no cluster configuration yet. It is waiting to join and cannot vote until
-   * then.
-   */
+  /** True if the node is waiting to join a cluster, and so cannot vote yet. */
   readonly waits?: boolean;
   /** The leader that the node reported in its last status, or null. */
   readonly leaderId?: NodeId | null;
@@ -31,10 +27,7 @@ export interface EndpointObservation {
   readonly isLeader?: boolean;
   /** The reason why the last connection failed. Absent if it did not fail. */
   readonly failure?: ProbeFailure;
-  /**
-   * A human-readable summary, such as `connection refused` or `follower, term 42, no leader for
-   * 38s`.
-   */
+  /** A human-readable summary, such as `connection refused`. */
   readonly text: string;
   /**
    * The node id, or 0 if the node has never responded.
@@ -64,20 +57,14 @@ export class RequestReport extends Error {
   override readonly name = "RequestReport";
   /** The last known state of each endpoint, in the order of discovery. */
   readonly observations: readonly EndpointObservation[];
-  /**
-   * The command id, or null for a query. Pass it to a retry so that the command is not applied
-   * twice.
-   */
+  /** The command id, or null for a query. A retry with this id is not applied twice. */
   readonly commandId: Uint8Array | null;
-  /**
-   * The number of times that the request was passed to a connection. 0 means that it was never
-   * sent.
-   */
+  /** How often the request was passed to a connection. 0 means that it was never sent. */
   readonly attempts: number;
   /** The total time spent on the request, in milliseconds. */
   readonly elapsedMs: number;
 
-  /** Creates the report. Its message has a summary line, followed by one line per endpoint. */
+  /** Creates the report. */
   constructor(fields: RequestReportFields) {
     super([countVoters(fields), ...fields.observations.map(formatObservation)].join("\n"));
     this.observations = fields.observations;
@@ -86,10 +73,7 @@ export class RequestReport extends Error {
     this.elapsedMs = fields.elapsedMs;
   }
 
-  /**
-   * The lines of the message: a summary of how many voters responded, followed by one line per
-   * endpoint.
-   */
+  /** The lines of the message: a summary of the responses, then one line per endpoint. */
   get why(): readonly string[] {
     return this.message.split("\n");
   }
@@ -115,9 +99,8 @@ export function requestReportOf(error: unknown): RequestReport | null {
 }
 
 /**
- * Returns the observation of the leader if other nodes report that leader but this client cannot
- * reach it. In that case the cluster may be healthy, and only the client's network path is broken.
- * Otherwise returns null.
+ * Returns a leader that other nodes report but this client cannot reach. In that case the cluster
+ * may be healthy, and only the client's network path is broken.
  */
 export function unreachedLeader(
   observations: readonly EndpointObservation[],
@@ -129,8 +112,8 @@ export function unreachedLeader(
 }
 
 /**
- * Returns the voters that responded, if they form a majority but none of them is the leader. Those
- * voters may be unable to reach each other. Otherwise returns an empty array.
+ * Returns the voters that responded, if they form a majority without a leader. Those voters may be
+ * unable to reach each other.
  */
 export function leaderlessMajority(
   observations: readonly EndpointObservation[],
@@ -148,11 +131,7 @@ export function formatSpan(spanMs: number): string {
   return tenths < 100 && tenths % 10 !== 0 ? `${tenths / 10}s` : `${Math.round(tenths / 10)}s`;
 }
 
-/**
- * Returns the summary line of a report: how many voters responded, and how many are needed. Counts
- * endpoints instead if the voters are unknown. If all responding nodes are still waiting to
- * bootstrap or join a cluster, returns the first node's status note.
- */
+/** Returns the summary line of a report. */
 function countVoters({ observations, elapsedMs }: RequestReportFields): string {
   const there = observations.filter(({ reached }) => reached);
   const note = there.every(({ waits }) => waits === true) ? there[0]?.notes?.[0] : undefined;
@@ -169,8 +148,7 @@ function countVoters({ observations, elapsedMs }: RequestReportFields): string {
     return `${answered} of ${counted(voters.length, "voter")} responded ${within}, but this ` +
       `client cannot reach their leader, node ${leader.id}`;
   }
-  // If all voters are waiting, the cluster is not bootstrapped yet, and the waiting nodes count as
-  // its voters.
+  // If all voters are waiting, the cluster is not bootstrapped yet, and they all count.
   const isFormed = voters.some(({ waits }) => waits !== true);
   const reached = voters.filter((observation) => observation.reached);
   const waiting = isFormed ? reached.filter(({ waits }) => waits === true).length : 0;

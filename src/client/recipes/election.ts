@@ -91,14 +91,14 @@ export async function* observeElection(
     try {
       await using watch = store.watchPrefix(`${name}/`, { ...options, ...patience });
       await watch.ready();
-      // After the first successful connection, wait through outages instead of timing out.
+      // After the first connection, wait through outages instead of timing out.
       patience = { timeoutMs: Infinity };
       for (;;) {
         const [leader = null] = await lockPlaces(store, name, { ...options, ...patience });
         const state = leader && `${leader.key} ${leader.value.join()}`;
         if (state !== told) yield leader;
         told = state;
-        // Ignore changes to the keys of waiting candidates, because they do not affect the leader.
+        // The keys of waiting candidates do not affect the leader.
         for (;;) {
           const { value: change, done } = await watch.next();
           if (done === true) return;

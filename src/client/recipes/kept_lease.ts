@@ -1,10 +1,8 @@
 /**
  * Keeps a lease alive in the background, and signals the application before the lease can expire.
  *
- * A lease expires by the cluster's clock, which stops while there is no leader and never runs
- * faster than real time. The lease therefore lives for at least its full TTL, counted from the
- * moment at which its last successful renewal was *sent*. Until then its keys cannot expire,
- * whatever happens in the cluster.
+ * A lease expires by the cluster's clock, which never runs faster than real time. The lease
+ * therefore lives for at least its full TTL after its last successful renewal was *sent*.
  *
  * @module
  */
@@ -25,7 +23,6 @@ import type { KeyValueClient } from "../key_value/key_value_client.ts";
 import { OPTIONS, tellOfOptions } from "../known_options.ts";
 import type { ProposeOptions } from "../proposer.ts";
 
-/** The default TTL of a lease, in milliseconds. */
 const TTL_MS = 10_000;
 
 /**
@@ -39,16 +36,15 @@ const LOST_SHARE = 2 / 3;
 const FRESH_SHARE = 1 / 2;
 
 /**
- * Leases that were released but could not be revoked because the cluster was unavailable, per
- * store. They are revoked later. The cluster's clock stops during an outage, so their keys would
- * otherwise block this same process for a full TTL.
+ * Released leases that could not be revoked because the cluster was unavailable. The cluster's
+ * clock stops during an outage, so their keys would block this process for a full TTL unless they
+ * are revoked later.
  */
 const unrevoked = new WeakMap<LeaseStore, Set<Index>>();
 
 /**
- * True if retrying cannot renew the lease: the cluster denies this client, or the session or the
- * client has ended. After a restore, the nodes deny the client because they are a new cluster, and
- * that cluster may already have given the lock to another holder.
+ * True if retrying cannot renew the lease. After a restore, the new cluster denies the client, and
+ * may already have given the lock to another holder.
  *
  * @ignore
  */
@@ -82,7 +78,6 @@ export interface KeepLeaseOptions {
 
 type Sending = Pick<ProposeOptions, "signal" | "timeoutMs">;
 
-/** A lease whose last successful grant or renewal was sent at `sentAtMs`. */
 interface Renewed {
   readonly id: Index;
   readonly ttlMs: number;
@@ -105,7 +100,6 @@ export class KeptLease {
   /** Cancels pending requests after the lease is released or lost. */
   readonly #ended = new AbortController();
   #renewedAtMs: number;
-  /** The timers for the next renewal and for declaring the lease lost. */
   #timers: TimerHandle[] = [];
   #failure: RaftError = new NoQuorumError("The lease keep-alive got no response in time");
   readonly #listeners = new Set<(lease: KeptLease) => void>();
@@ -248,18 +242,14 @@ export class KeptLease {
       if (error instanceof LeaseNotFoundError || isPermanentRefusal(error)) {
         return this.#lose(error);
       }
-      // Do not report an unknown outcome as the cause of the loss, because it does not explain the
-      // failure.
+      // An unknown outcome does not explain why the lease was lost.
       if (!(error instanceof UnknownOutcomeError)) this.#failure = error;
       const share = (sentAtMs - this.#renewedAtMs) / this.ttlMs;
       this.#after(share + RETRY_SHARE, () => void this.#renew());
     }
   }
 
-  /**
-   * Calls `callback` at `share` × TTL after the last renewal. The timer does not keep the process
-   * alive.
-   */
+  /** Calls `callback` at `share` × TTL after the last renewal. */
   #after(share: number, callback: () => void): void {
     const atMs = this.#renewedAtMs + this.ttlMs * share;
     const timer = this.#clock.setTimer(callback, Math.max(0, atMs - this.#clock.nowMs()));
@@ -273,7 +263,6 @@ export class KeptLease {
   }
 }
 
-/** Revokes a released lease. If that fails, remembers the lease for `revokeReleased`. */
 async function revoke(store: LeaseStore, id: Index, send: Sending): Promise<void> {
   try {
     await store.revokeLease(id, send);
@@ -299,9 +288,8 @@ export async function revokeReleased(store: LeaseStore, send: Sending): Promise<
 }
 
 /**
- * Grants or renews a lease with `ask`, and renews it again if the response was slow. The TTL is
- * counted from the time of sending, so a lease whose request had to wait for a leader could be lost
- * immediately.
+ * Grants or renews a lease, and renews it again if the response was slow. The TTL counts from the
+ * time of sending, so the lease could otherwise be lost immediately.
  */
 async function freshly(clock: Clock, ask: (late?: Index) => Promise<KvLease>): Promise<Renewed> {
   let sentAtMs = clock.nowMs();

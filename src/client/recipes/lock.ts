@@ -48,7 +48,7 @@ export interface LockOptions {
 
 export interface BreakOptions extends RequestOptions {
   readonly clock: Clock;
-  /** How long to wait for the holder to release the lock voluntarily, in milliseconds. */
+  /** How long to wait for the holder to release the lock voluntarily. */
   readonly patienceMs: number;
 }
 
@@ -67,9 +67,8 @@ export interface LockPlace {
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 
 /**
- * Warns if a lock name looks like a mistake, such as `undefined`, because all callers with the same
- * mistake would share one lock. Numbers and objects with their own `toString` are accepted, and are
- * converted to strings.
+ * Warns if a lock name looks like a mistake, such as `undefined`, because all callers with that
+ * mistake would share one lock.
  *
  * @ignore
  */
@@ -83,18 +82,12 @@ export function checkLockName(name: unknown): void {
   warnOnce(`lock ${text}`, () => message);
 }
 
-/**
- * Returns the queue key of a lease. The string is made well-formed, so that it equals the key that
- * is read back from the store.
- */
+/** The key is made well-formed, so that it equals the key that is read back from the store. */
 function placeKey(name: string, leaseId: Index): string {
   return `${name}/${leaseId.toString(16)}`.toWellFormed();
 }
 
-/**
- * Parses a key under the lock's prefix as a queue entry. Returns null if the key is not a queue
- * entry.
- */
+/** Returns null if the key is not a queue entry. */
 async function placeOf(
   store: LockStore,
   name: string,
@@ -103,18 +96,14 @@ async function placeOf(
 ): Promise<LockPlace | null> {
   const { value, createRevision, leaseId } = entry;
   const key = decoder.decode(entry.key);
-  // The prefix may also contain unrelated keys, and the keys of nested locks such as `a/b` under
-  // `a`.
+  // The prefix may also contain unrelated keys, or nested locks such as `a/b` under `a`.
   const text = key.slice(name.length + 1);
   const isPlace = leaseId !== 0 && (key === placeKey(name, leaseId) ||
     (await etcdIdFor(store, { text, leaseId }, options))?.toString(16) === text);
   return isPlace ? { key, leaseId, token: createRevision, value } : null;
 }
 
-/**
- * Returns the id that an etcd client chose for the lease. Returns null if there is no such id, or
- * if `text` does not look like an id.
- */
+/** Returns the id that an etcd client chose for the lease, if `text` could be such an id. */
 async function etcdIdFor(
   store: LockStore,
   { text, leaseId }: { readonly text: string; readonly leaseId: Index },
@@ -153,7 +142,7 @@ export async function belongsToQueue(
   return isSpelled(leaseId) || isSpelled(await etcdIdFor(store, { text, leaseId }, options));
 }
 
-/** Yields the queue entries of a lock from newest to oldest. Starts at `token` if it is given. */
+/** Yields the queue entries of a lock from newest to oldest, starting at `token`. */
 async function* placesBackwards(
   store: LockStore,
   name: string,
@@ -213,7 +202,7 @@ export class HeldLock implements LockPlace {
   protected readonly store: LockStore;
 
   /**
-   * Wraps a queue entry that has reached the front of the queue.
+   * Wraps the first entry of the queue.
    *
    * @ignore
    */
@@ -258,10 +247,7 @@ export class HeldLock implements LockPlace {
   }
 }
 
-/**
- * Suffix for the holder's key. `breakLock` writes the suffixed key to request that the holder
- * releases the lock.
- */
+/** `breakLock` appends this to the holder's key to request a release. */
 const ASKED = "/break";
 
 /**
@@ -294,22 +280,18 @@ async function untilGone(
   }
 }
 
-/** The state of one call that acquires a lock. */
 interface Wish extends LockOptions {
   readonly name: string;
   readonly isPatient: boolean;
-  /**
-   * The timeout of each request. It becomes infinite after a blocking caller has joined the queue.
-   */
+  /** The request timeout. It becomes infinite after a blocking caller has joined the queue. */
   patience: { readonly timeoutMs?: number };
 }
 
 /**
- * Joins the lock's queue, unless the lease already has an entry, and waits until that entry is
- * first.
+ * Joins the lock's queue and waits until the caller's entry is first.
  *
- * @returns The entry that holds the lock. Null if the lock is held and the caller does not wait.
- *   "late" if the lease must be renewed first, or its entry no longer exists.
+ * @returns Null if the lock is held and the caller does not wait. "late" if the lease must be
+ * renewed first, or its entry no longer exists.
  */
 async function queueUp(
   store: LockStore,
@@ -339,9 +321,8 @@ async function queueUp(
 }
 
 /**
- * Acquires a lock, and leaves the queue again on failure. A waiter keeps its queue position through
- * an outage that is longer than its TTL, because the cluster's clock stops and the lease does not
- * expire.
+ * A waiter keeps its queue position through an outage that is longer than its TTL, because the
+ * cluster's clock stops and the lease does not expire.
  */
 async function take(
   store: LockStore,
@@ -374,8 +355,8 @@ async function take(
 }
 
 /**
- * Takes a lock away from its holder. It first requests a voluntary release, so that the holder can
- * stop its work before the next holder starts. After `patienceMs` it revokes the holder's lease.
+ * Requests a voluntary release, so that the holder can stop its work before the next holder starts.
+ * Revokes the holder's lease after `graceMs`.
  *
  * @returns True if the holder released the lock. If false, the holder may still be working.
  *

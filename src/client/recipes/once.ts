@@ -1,13 +1,10 @@
 /**
- * Runs a scheduled job only once, even if many hosts start it.
- *
- * The lock with the job's name serializes the runs, and the last run is recorded in the store (see
- * once_record.ts).
+ * Runs a scheduled job only once, even if many hosts start it. The lock with the job's name
+ * serializes the runs, and the last run is recorded in the store (see once_record.ts).
  *
  * The *span* of a run is the period of `withinMs` after its start. A caller skips the job if it
- * made its call before that span expired. Usually the span key still exists when the caller first
- * reads it, so comparing revisions is enough. A caller that reached the cluster late must compare
- * clocks instead (see once_lateness.ts).
+ * made its call before that span expired. Usually comparing revisions decides this. A caller that
+ * reached the cluster late must compare clocks instead (see once_lateness.ts).
  *
  * @module
  */
@@ -44,9 +41,8 @@ import {
 
 /** How many times an interrupted job is restarted. */
 export const RESTARTS_MAX = 2;
-/** The maximum value of `withinMs`: five years. */
 export const WITHIN_MS_MAX: number = 5 * 365 * 24 * 60 * 60 * 1000;
-/** How long to retry recording the result of a run, and the pause between retries. */
+/** How long to retry recording the result of a run. */
 const RECORD_MS_MAX = 10 * 60 * 1000;
 const RECORD_PAUSE_MS = 1_000;
 /** A caller counts as late if its first request takes longer than this. */
@@ -120,7 +116,6 @@ class Occasion {
   readonly #options: OnceOptions;
   /** Runs that started at or after this revision belong to this caller's scheduled run. */
   #from: Index = 0;
-  /** The duration of the caller's first request. */
   #delayMs = 0;
 
   constructor(store: LockStore, name: string, options: OnceOptions & { readonly clock: Clock }) {
@@ -144,16 +139,12 @@ class Occasion {
     const send = { signal, ...(timeoutMs === undefined ? {} : { timeoutMs }) };
     const { last, hasSpan, revision } = await readJob(this.#store, name, send);
     this.#delayMs = clock.nowMs() - calledAtMs;
-    // Use the record's start revision instead of the span key's revision, because the latter
-    // changes if the keys are deleted and restored.
+    // Do not use the span key's revision, because it changes if the keys are deleted and restored.
     this.#from = hasSpan && last ? last.startedAt : revision + 1;
     return last;
   }
 
-  /**
-   * Reads the job's state while holding its lock. If the caller was late, also decides whether the
-   * last run belongs to its scheduled run.
-   */
+  /** Reads the job's state. For a late caller, also decides whether the last run counts. */
   async read(lock: HeldLock): Promise<JobState> {
     const options = { timeoutMs: Infinity, signal: lock.lost };
     const state = await readJob(this.#store, this.#caller.name, options);
@@ -167,10 +158,7 @@ class Occasion {
     return state;
   }
 
-  /**
-   * Returns the final outcome if `last` completed this scheduled run. Returns null if the job still
-   * has to run.
-   */
+  /** Returns null if the job still has to run. */
   outcomeOf(last: StoredRun | null): OnceOutcome<never> | null {
     if (!this.#counts(last) || last.state === "running") return null;
     if (last.state === "failed" && last.failures <= (this.#options.retries ?? 0)) return null;
@@ -180,8 +168,7 @@ class Occasion {
   }
 
   /**
-   * Records the start of a run, or marks the job as abandoned after too many restarts. Returns null
-   * if the caller must read the state again.
+   * Records the start of a run, or abandons the job. Returns null if the caller must read again.
    */
   async begin(lock: HeldLock, { last, unchanged }: JobState): Promise<StoredRun | null> {
     const { attempts, failures } = this.#counts(last) ? last : { attempts: 0, failures: 0 };
@@ -216,8 +203,8 @@ class Occasion {
   }
 
   /**
-   * Records the result of a run. This does not need the lock. Returns false if another run has
-   * started, or if the cluster has not accepted the result in time.
+   * Records the result of a run, which does not need the lock. Returns false if another run has
+   * started, or on timeout.
    */
   async end(run: StoredRun, state: "done" | "failed"): Promise<boolean> {
     const { clock } = this.#caller;
@@ -245,8 +232,7 @@ class Occasion {
           }
         }
       }
-      // The nodes are refusing all commands, for example because their disks are full. Retry after
-      // a pause.
+      // The nodes are refusing all commands, for example because their disks are full.
       if (this.#options.signal?.aborted === true) return false;
       await new Promise<void>((resolve) => clock.setTimer(resolve, RECORD_PAUSE_MS));
     }
@@ -258,8 +244,7 @@ class Occasion {
   }
 
   /**
-   * Returns the leader's term, which a renewal of the lock's lease reports. Returns undefined if
-   * the lease no longer exists.
+   * Renews the lock's lease to learn the leader's term. Returns undefined if the lease has ended.
    */
   async #currentTerm({ leaseId, lost }: HeldLock): Promise<Term | undefined> {
     try {
@@ -283,19 +268,13 @@ function expiringPut(
   return { put: key, value, lifetime: { type: "ttl", ttlMs } };
 }
 
-/**
- * The result of holding the lock once. Null if the lock was lost, or the call was aborted, before
- * the job started.
- */
+/** Null if the lock was lost, or the call was aborted, before the job started. */
 type Turn<Result> =
   | OnceOutcome<Result>
   | { readonly state: "threw"; readonly error: unknown }
   | null;
 
-/**
- * Runs the job under the lock, unless the scheduled run is already complete. If the job throws
- * after it was interrupted, the error is rethrown and no failure is recorded.
- */
+/** If the job throws after it was interrupted, the error is rethrown and no failure is recorded. */
 async function takeTurn<Result>(
   occasion: Occasion,
   { lock, job, signal }: {

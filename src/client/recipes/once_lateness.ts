@@ -1,12 +1,10 @@
 /**
- * Decides whether a caller of `runOnce` that reached the cluster late should skip the job because
- * of the last run.
+ * Decides whether a caller of `runOnce` that reached the cluster late should skip the job.
  *
- * The span of that run (`withinMs` after its start) has expired by now, but the call may have been
- * made before that. To find the time of the call, the caller subtracts its waiting time from the
- * cluster's clock. The result is exact unless the clock has stopped, which happens only between
- * leaders. After a leader change the result can be too early, so the wall clocks of the hosts must
- * confirm it.
+ * The span of the last run has expired by now, but the call may have been made before that. To find
+ * the time of the call, the caller subtracts its waiting time from the cluster's clock. That clock
+ * stops between leaders, so after a leader change the wall clocks of the hosts must confirm the
+ * result.
  *
  * @module
  */
@@ -18,7 +16,6 @@ import type { QueryOptions } from "../proposer.ts";
 import type { LockStore } from "./lock.ts";
 import { jobKeys, RETENTION_MS, type RunRecord, startedWallMsOf } from "./once_record.ts";
 
-/** A caller of `runOnce`, and the time of its call. */
 export interface Caller {
   readonly name: string;
   readonly withinMs: number;
@@ -28,21 +25,17 @@ export interface Caller {
   readonly calledWallMs: number;
 }
 
-/** The inputs that {@linkcode calledInTime} needs to read the cluster's clock. */
 export interface ClusterTimeSource {
   /** If the store has no `copy` method, only wall clocks are compared. */
   readonly store: LockStore & Partial<Pick<KeyValueClient, "copy">>;
-  /** The leader's current term, or undefined if it is unknown. */
+  /** The leader's current term. */
   readonly term: Term | undefined;
   /** The duration of the caller's first request. */
   readonly delayMs: number;
   readonly options: QueryOptions;
 }
 
-/**
- * Returns how long after the end of the run's span the call was made, according to wall clocks. The
- * value is negative if the call was earlier, and null if it is unknown.
- */
+/** Returns the wall-clock time from the end of the run's span to the call, or null if unknown. */
 export function wallMsAfterSpan(caller: Caller, run: RunRecord): number | null {
   const startedWallMs = startedWallMsOf(run);
   if (startedWallMs === null) return null;
@@ -57,14 +50,12 @@ export async function calledInTime(
 ): Promise<boolean> {
   const wallMs = wallMsAfterSpan(caller, run);
   const clusterMs = await clusterMsAfterSpan(caller, run, source);
-  // Also require that the span ended while the caller was delayed. This limits the effect of a
-  // wrong wall clock.
+  // To limit the effect of a wrong wall clock, the span must have ended during the caller's delay.
   if (clusterMs === null) return wallMs !== null && wallMs < 0 && wallMs + source.delayMs >= 0;
   const isExact = run.term !== undefined && run.term === source.term;
   return clusterMs < 0 && (isExact || wallMs === null || wallMs < 0);
 }
 
-/** Like {@linkcode wallMsAfterSpan}, but according to the cluster's clock. */
 async function clusterMsAfterSpan(
   { name, clock, calledAtMs }: Caller,
   run: RunRecord,

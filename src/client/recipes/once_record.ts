@@ -22,19 +22,14 @@ import type { Compare } from "../key_value/transaction.ts";
 import type { QueryOptions } from "../proposer.ts";
 import type { LockStore } from "./lock.ts";
 
-/** Appended to the job's name to form the key of its record. */
 export const RECORD_SUFFIX = ".once";
 
-/**
- * How long the result and the markers are retained beyond `withinMs`, for hosts that reach the
- * cluster late.
- */
+/** How long the result and the markers are retained beyond `withinMs`, for late hosts. */
 export const RETENTION_MS: number = 24 * 60 * 60 * 1000;
 
 export interface JobKeys {
   readonly record: string;
   readonly span: string;
-  /** Deleting one of these keys records the corresponding result. */
   readonly markers: { readonly done: string; readonly failed: string };
 }
 
@@ -56,7 +51,6 @@ export interface RunRecord {
   readonly term?: Term;
 }
 
-/** A run record together with the revision of its key. */
 export interface StoredRun extends RunRecord {
   readonly startedAt: Index;
   readonly revision: Index;
@@ -64,16 +58,10 @@ export interface StoredRun extends RunRecord {
 
 /** The keys of a job, read at one revision. */
 export interface JobState {
-  /**
-   * The last run, or null if there is no record. Its state includes a result that was recorded only
-   * by deleting a marker.
-   */
+  /** Its state includes a result that was recorded only by deleting a marker. */
   readonly last: StoredRun | null;
-  /**
-   * True if the span key exists, which means that the last run started less than `withinMs` ago.
-   */
+  /** True if the last run started less than `withinMs` ago. */
   readonly hasSpan: boolean;
-  /** The revision of the store at the time of the read. */
   readonly revision: Index;
   /** Transaction conditions that are true until the record or a marker changes. */
   readonly unchanged: readonly Compare[];
@@ -87,14 +75,13 @@ export function jobKeys(name: string): JobKeys {
   return { record, span: `${record}.span`, markers };
 }
 
-/** Parses a record. Returns null if the key holds something else. */
+/** Returns null if the key holds something other than a record. */
 export function parseRun({ revision, value }: KvItem): StoredRun | null {
   try {
     const run: RunRecord = JSON.parse(new TextDecoder().decode(value));
     const isRun = STATES.includes(run.state) &&
       [run.attempts, run.failures].every(Number.isInteger);
-    // A record that was imported from another cluster may contain a revision that this cluster has
-    // not reached.
+    // A record that was imported from another cluster may contain a future revision.
     const startedAt = Math.min(run.startedAt ?? revision, revision);
     return isRun ? { ...run, startedAt, revision } : null;
   } catch {
@@ -102,11 +89,6 @@ export function parseRun({ revision, value }: KvItem): StoredRun | null {
   }
 }
 
-/**
- * Reads the state of a job.
- *
- * @throws {RefusedError} If `NAME.once` holds something other than a record.
- */
 export async function readJob(
   store: Pick<LockStore, "transaction">,
   name: string,
@@ -142,19 +124,13 @@ export async function resetJob(
   return (await store.transaction({ compare: state.unchanged, then }, options)).succeeded;
 }
 
-/**
- * Returns the start time of a run on its host's wall clock, or null if the record does not contain
- * it.
- */
+/** Returns the start time of a run on its host's wall clock, or null if it is unknown. */
 export function startedWallMsOf(run: RunRecord): number | null {
   const wallMs = run.startedWallMs ?? sinceMsOf(run.by);
   return typeof wallMs === "number" && !Number.isNaN(new Date(wallMs).getTime()) ? wallMs : null;
 }
 
-/**
- * Older versions of `raft once` do not record the start of a run. Their lock value contains the
- * start time of the process, which is used instead.
- */
+/** Older versions of `raft once` record only the start of the process, in the lock value. */
 function sinceMsOf(by: string): number | null {
   try {
     const { since } = JSON.parse(by);
