@@ -1,18 +1,16 @@
 /**
  * The flight recorder of a node. It records the inputs and outputs of the consensus core, so that
- * an incident can be inspected and replayed later (see docs/guides/incident-reports.md).
+ * an incident can be replayed later (see docs/guides/incident-reports.md).
  *
  * The recording consists of *sections*. Each section starts with the core's options or with a
  * checkpoint, so it can be replayed independently. A *turn* is one batch of inputs together with
  * the resulting effects.
  *
  * The recorder sets no timers until it is closed and uses no randomness, so a node behaves the same
- * with and without it. Recording a turn only appends a few arrays of numbers to the `Notebook`
- * buffer. The buffer is packed into pages in batches, because the packing code is faster while it
- * is hot.
+ * with and without it. Records are buffered and then packed into pages in batches, because the
+ * packing code is faster while it is hot.
  *
- * Timestamps come from the monotonic clock, shifted so that they continue from the last timestamp
- * of the node's previous process.
+ * Timestamps come from the monotonic clock, and continue from those of the node's previous process.
  *
  * @module
  */
@@ -34,38 +32,24 @@ import { Pages, type PagesRead } from "./pages.ts";
 export interface BlackBoxOptions {
   readonly clock: Clock;
   readonly bytesMax: number;
-  /**
-   * The recorder's file and its existing contents. If omitted, the recording is kept only in
-   * memory.
-   */
+  /** If omitted, the recording is kept only in memory. */
   readonly saved?: LeftFile;
 }
 
 /** The buffer is packed after it has reached this many items. */
 const JOTTINGS_MAX = 256;
-/**
- * The interval between writes to the file, in milliseconds. A fault triggers a write immediately.
- */
+/** The interval between writes to the file. A fault triggers a write immediately. */
 const SAVE_MS = 250;
-/**
- * The delay between a fault and the fsync of the file. It keeps that fsync from competing with the
- * fsyncs of an election.
- */
+/** The fsync after a fault is delayed, so that it does not compete with those of an election. */
 const SYNC_MS = 1_000;
-/**
- * Stop writing the file after this long with only heartbeats and reads, so that the disk can go
- * idle.
- */
+/** Writing stops after this long with only heartbeats and reads, so that the disk can go idle. */
 export const REST_MS = 60_000;
-/**
- * A section ends after this many milliseconds, or after it has filled this fraction of the
- * recorder.
- */
+/** A section ends after this long, or after it has filled this fraction of the recorder. */
 const STRETCH_MS = 30_000;
 const STRETCH_SHARE = 1 / 64;
 /** A section does not end until it is this many times the size of its checkpoint. */
 const CHECKPOINT_TIMES = 4;
-/** The smallest change of the wall clock that is recorded as a clock jump, in milliseconds. */
+/** The smallest change of the wall clock that is recorded as a jump. */
 const JUMP_MS = 1_000;
 
 /** The node events that count as faults. A section that contains a fault is retained longer. */
@@ -74,10 +58,7 @@ export const TROUBLE: ReadonlySet<string> = new Set([
   ...["alarm", "disk_full", "directory_gone", "witness_called", "witness_full"],
 ]);
 
-/**
- * The event fields that are recorded. Other fields are dropped, because they may contain addresses,
- * paths or names.
- */
+/** Only these event fields are recorded, because others may contain addresses, paths or names. */
 const EVENT_NUMBERS = ["peer", "node", "index", "durationMs"] as const;
 
 export class BlackBox {
@@ -88,11 +69,10 @@ export class BlackBox {
   readonly #stretchBytes: number;
   /** The offset from the monotonic clock to the recorder's timestamps. */
   readonly #offsetMs: number;
-  /** Null before `createCore` and after `close`. Nothing is recorded while it is null. */
+  /** Nothing is recorded while this is null: before `createCore` and after `close`. */
   #owner: BoxOwner | null = null;
   #packer = this.#createPacker();
   #packedAtMs = 0;
-  /** The end time, the current size and the minimum size of the current section. */
   #stretch = { endMs: 0, bytes: 0, bytesMin: 0 };
   #saveAtMs = 0;
   #restAtMs = 0;
@@ -110,7 +90,6 @@ export class BlackBox {
     this.#offsetMs = this.#pages.endMs + 1 - clock.nowMs();
   }
 
-  /** Creates the node's consensus core, and starts to record its inputs and outputs. */
   createCore(options: ConsensusOptions, owner: BoxOwner): Consensus {
     const core = new RecordedCore(options, {
       notebook: this.#notebook,
@@ -125,26 +104,18 @@ export class BlackBox {
     return core;
   }
 
-  /** Records an event from the node's event journal. */
   event(event: string, fields: Readonly<Record<string, unknown>>): void {
     const numbers = EVENT_NUMBERS.filter((name) => typeof fields[name] === "number");
     const kept = Object.fromEntries(numbers.map((name) => [name, fields[name]]));
     this.#noteNow({ type: "event", event, ...kept }, TROUBLE.has(event));
   }
 
-  /**
-   * Returns a batch of sections whose numbers are at least `fromStretch`. A section is never split
-   * between batches.
-   */
   read(fromStretch: number): PagesRead {
     if (this.#owner !== null) this.#pack(this.#nowMs);
     return this.#pages.read(fromStretch);
   }
 
-  /**
-   * Records that the node has stopped, and closes the file. `error` is null for a graceful stop.
-   * Never rejects.
-   */
+  /** `error` is null for a graceful stop. Never rejects. */
   async close(error: Error | null): Promise<void> {
     this.#noteNow({ type: "event", event: "stopped", ...(error !== null && codesOf(error)) }, true);
     this.#owner = null;
@@ -161,10 +132,7 @@ export class BlackBox {
     if (count >= JOTTINGS_MAX || atMs >= this.#saveAtMs) this.#tend(core, atMs);
   }
 
-  /**
-   * Does the periodic work between two turns: packs the buffer, starts a new section if one is due,
-   * and writes the file.
-   */
+  /** Does the periodic work between two turns. */
   #tend(core: Consensus, atMs: number): void {
     if (this.#owner === null) return void this.#notebook.take();
     this.#pack(atMs);
@@ -187,10 +155,7 @@ export class BlackBox {
     if (Math.abs(jumpMs) >= JUMP_MS) this.#noteNow({ type: "clock", jumpMs, wallMs }, true);
   }
 
-  /**
-   * Starts a new section. The first section of a process records the core's `options`, and later
-   * sections record a checkpoint.
-   */
+  /** Starts a new section. Only the first section of a process has `options`. */
   #begin(core: Consensus, options?: ConsensusOptions): void {
     const atMs = this.#nowMs;
     const wallMs = this.#clock.wallMs();
@@ -244,10 +209,7 @@ export class BlackBox {
   }
 }
 
-/**
- * Returns the code of an error and of the system error that caused it. Unlike error messages, codes
- * contain no addresses or paths.
- */
+/** Only codes are recorded, because error messages may contain addresses or paths. */
 function codesOf(error: Error): Pick<BoxEvent, "code" | "systemCode"> {
   const ownCode = error instanceof AssertionError ? "assertion" : "internal";
   const code = error instanceof RaftError ? error.code : ownCode;
@@ -259,7 +221,6 @@ function codesOf(error: Error): Pick<BoxEvent, "code" | "systemCode"> {
   return { code };
 }
 
-/** The callbacks through which `RecordedCore` reports to the flight recorder. */
 interface Recorder {
   readonly notebook: Notebook;
   /** Called at the end of each turn, after the effects have been recorded. */
@@ -268,7 +229,6 @@ interface Recorder {
   noteNow(happening: Happening): void;
 }
 
-/** A consensus core that records all of its inputs and outputs. */
 class RecordedCore extends Consensus {
   readonly #recorder: Recorder;
 

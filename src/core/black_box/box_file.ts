@@ -1,12 +1,10 @@
 /**
  * Persists the flight recorder's pages. Each page slot has a fixed offset in the file.
  *
- * Writes run outside the event loop, one at a time, and the file is synced only after a fault or on
- * close. The written pages survive a killed process. After a power loss, only the pages that the
- * operating system had flushed survive.
- *
- * A full, slow or broken disk never affects the node through this file. Pages that could not be
- * written stay dirty, and are retried with the next write.
+ * Writes run outside the event loop, one at a time. The file is synced only after a fault or on
+ * close, so a power loss can lose recent pages. A full, slow or broken disk never affects the node
+ * through this file: pages that could not be written stay dirty, and are retried with the next
+ * write.
  *
  * @module
  */
@@ -14,10 +12,8 @@ import { BLACK_BOX_BYTES_MAX } from "../../base/limits.ts";
 import type { Clock, File } from "../../base/runtime/runtime.ts";
 import { newestPages, PAGE_BYTES, type Pages } from "./pages.ts";
 
-/** The maximum number of pages in one write. */
 const WRITE_PAGES_MAX = 64;
 
-/** How long a stopping node waits for the file to be synced and closed, in milliseconds. */
 const CLOSE_MS_MAX = 250;
 
 /** The open recorder file, with the pages that the previous process wrote to it. */
@@ -39,23 +35,16 @@ export async function readLeftFile(file: File, bytesMax: number): Promise<LeftFi
 }
 
 export class BoxFile {
-  /**
-   * True while the disk is full. The file then does not grow, so that the Raft log gets any space
-   * that is freed.
-   */
+  /** While the disk is full the file does not grow, so that the Raft log gets any freed space. */
   isDiskFull = false;
   readonly #file: File;
   readonly #pages: Pages;
   /** The length of the file, in pages. */
   #length: number;
   #saving: Promise<void> | null = null;
-  /** True if a save was requested and has not started yet. */
   #isAsked = false;
   #isSyncAsked = false;
-  /**
-   * True after `close` has returned. No further write may start, because the next process may own
-   * the file.
-   */
+  /** No write may start after `close` has returned, because the next process may own the file. */
   #isGivenUp = false;
 
   constructor({ file, left }: LeftFile, pages: Pages) {
@@ -64,20 +53,13 @@ export class BoxFile {
     this.#length = Math.floor(left.length / PAGE_BYTES);
   }
 
-  /**
-   * Starts to write the dirty pages in the background. If `isSynced` is true, also syncs the file
-   * afterwards.
-   */
   save({ isSynced = false }: { readonly isSynced?: boolean } = {}): void {
     this.#isAsked = true;
     this.#isSyncAsked ||= isSynced;
     this.#saving ??= this.#saveWhileAsked();
   }
 
-  /**
-   * Writes the dirty pages, syncs the file and closes it. Waits at most `CLOSE_MS_MAX`, and never
-   * rejects.
-   */
+  /** Saves, syncs and closes the file. Waits at most `CLOSE_MS_MAX`, and never rejects. */
   async close(clock: Clock): Promise<void> {
     this.save({ isSynced: true });
     await new Promise<void>((resolve) => {
@@ -102,7 +84,7 @@ export class BoxFile {
     this.#saving = null;
   }
 
-  /** Writes the given pages, with one write for each run of adjacent pages. */
+  /** Issues one write for each run of adjacent pages. */
   async #saveAll(places: readonly number[]): Promise<void> {
     const { unsaved } = this.#pages;
     for (let end = 0; end < places.length && !this.#isGivenUp;) {

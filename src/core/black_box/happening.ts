@@ -19,7 +19,6 @@ import type {
   TermRun,
 } from "../../base/types.ts";
 
-/** The identity and timing settings of the recorded node. */
 export interface BoxOwner {
   readonly nodeId: NodeId;
   readonly clusterId: ClusterId;
@@ -30,10 +29,7 @@ export interface BoxOwner {
   readonly electionTimeoutMs: number;
 }
 
-/**
- * The first record of a section of the recording. It holds the options or the checkpoint from which
- * a replay creates the core. The `Standing` records follow it.
- */
+/** The first record of a section. A replay creates the core from it. `StateRecord`s follow it. */
 export type Beginning =
   & BoxOwner
   & { readonly type: "begin"; readonly wallMs: number }
@@ -43,10 +39,7 @@ export type Beginning =
     | { readonly checkpoint: Checkpoint; readonly options?: undefined }
   );
 
-/**
- * One part of the core's state. All parts are recorded at the start of a section, and each part
- * again after it has changed.
- */
+/** One part of the core's state, recorded at the start of a section and after each change. */
 export type Standing =
   | {
     readonly type: "role";
@@ -72,10 +65,7 @@ export type Standing =
     readonly configuration: Configuration;
   };
 
-/**
- * An output of the core in one turn (a batch of inputs). The `effects` record is the last output of
- * each turn.
- */
+/** An output of the core. The `effects` record is the last output of each turn. */
 export type Output =
   | Standing
   /**
@@ -85,11 +75,9 @@ export type Output =
   | { readonly type: "send"; readonly send: Send; readonly isRepeated?: true }
   | { readonly type: "read"; readonly readId: number; readonly readIndex: Index }
   | ({ readonly type: "promised" } & RoundPromised)
-  /**
-   * The entries after `lastIndexKept` were removed because they conflicted with the leader's log.
-   */
+  /** The entries after `lastIndexKept` conflicted with the leader's log. */
   | { readonly type: "truncated"; readonly lastIndexKept: Index }
-  /** A snapshot from the leader, which covers the entries up to `index`, replaced the log. */
+  /** A snapshot from the leader replaced the log. */
   | { readonly type: "installed"; readonly index: Index }
   /** A request has finished. `result` is `done`, or the core's reason code for the failure. */
   | {
@@ -115,15 +103,11 @@ export interface BoxEvent {
   readonly node?: NodeId;
   readonly index?: Index;
   readonly durationMs?: number;
-  /**
-   * Set on a `stopped` event if the node failed: the error code, and the code of the underlying
-   * system error.
-   */
+  /** Set on a `stopped` event if the node failed. */
   readonly code?: string;
   readonly systemCode?: string;
 }
 
-/** One record of the flight recorder. */
 export type Happening =
   | Beginning
   | { readonly type: "input"; readonly input: Input }
@@ -132,7 +116,5 @@ export type Happening =
   /** The core threw an exception while it processed the last input, or in `takeEffects`. */
   | { readonly type: "broke"; readonly at: "input" | "effects" }
   | BoxEvent
-  /**
-   * The wall clock jumped by `jumpMs` relative to the monotonic clock. `wallMs` is its new value.
-   */
+  /** The wall clock jumped by `jumpMs` to `wallMs`. */
   | { readonly type: "clock"; readonly jumpMs: number; readonly wallMs: number };

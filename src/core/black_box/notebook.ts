@@ -1,6 +1,6 @@
 /**
- * An in-memory buffer for the records of a consensus core. The flight recorder periodically packs
- * the buffer into pages. A replay uses the buffer to compare the core's output with the recording.
+ * An in-memory buffer for the records of a consensus core. The flight recorder packs it into pages,
+ * and a replay uses it to compare the core's output with the recording.
  *
  * @module
  */
@@ -11,47 +11,36 @@ import type { Configuration } from "../../base/types.ts";
 import type { Happening } from "./happening.ts";
 import { effectsRow, inputRow, promisedRow, readRow, type Row, sendRow } from "./rows.ts";
 
-/**
- * A buffered item: a record encoded as a row or as JSON, or a timestamp (a number) for the records
- * before it.
- */
+/** A record as a row or as JSON, or a timestamp (a number) for the records before it. */
 export type Jotting = Row | string | number;
 
-/** The maximum number of term runs in a `log` record. */
 const TERM_RUNS_MAX = 16;
 
-/**
- * Fields that are not recorded, because they contain or reference application data or its checksum.
- * The core passes them through without reading them.
- */
+/** These fields hold application data, which the core does not read. They are recorded as null. */
 const OPAQUE: ReadonlySet<string> = new Set(["source", "data", "dataChecksum"]);
 
-/** Serializes an input or state of the core as JSON, with null in place of application data. */
 export function jsonOf(value: unknown): string {
   return JSON.stringify(value, (name, field) => OPAQUE.has(name) ? null : field);
 }
 
 export class Notebook {
-  /** The buffered items, oldest first. */
   jottings: Jotting[] = [];
   /** The most recently recorded state of the core, for detecting changes. */
   #lastTerm = 0;
   #baseIndex = 0;
   #configuration: Configuration | null = null;
 
-  /** Appends a record as JSON. Used for records that have no row encoding. */
+  /** Appends a record that has no row encoding. */
   note(happening: Happening): void {
     this.jottings.push(jsonOf(happening));
   }
 
-  /** Records an input before the core processes it. */
   input(input: Input): void {
     const row = inputRow(input);
     if (row === null) this.note({ type: "input", input });
     else this.jottings.push(row);
   }
 
-  /** Records the outputs of one turn of the core. */
   effects(core: Consensus, effects: Effects): void {
     const { jottings } = this;
     const { messagesNow, reads, logChanges, roundPromised } = effects;
@@ -74,14 +63,12 @@ export class Notebook {
     jottings.push(effectsRow(core, effects));
   }
 
-  /** Records the core's current role, log state and configuration. */
   standing(core: Consensus): void {
     this.#noteRole(core);
     this.#noteLog(core);
     this.#noteMembers(core);
   }
 
-  /** Returns the buffered items and empties the buffer. */
   take(): Jotting[] {
     const { jottings } = this;
     this.jottings = [];

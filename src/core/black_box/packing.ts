@@ -26,10 +26,8 @@ const TIME = 0;
 const JSON_TEXT = 31;
 const TICKS_PER_MS = 10;
 
-/** The maximum encoded size of a row or a timestamp, in bytes. */
 const ITEM_BYTES_MAX = 256;
 
-/** A record in its stored form: a row of numbers, or a parsed JSON object. */
 export type Stored = Row | Happening;
 
 /** The records that share one timestamp. */
@@ -39,23 +37,21 @@ export interface StoredTurn {
   readonly stored: readonly Stored[];
 }
 
-/** All packers can share this buffer, because `pack` flushes it synchronously before it returns. */
+/** All packers share this buffer, because `pack` flushes it before it returns. */
 const scratch = new Uint8Array(4096);
 const encoder = new TextEncoder();
 
-/** Encodes one section of the recording. */
 export class Packer {
   readonly #append: (bytes: Uint8Array) => void;
-  /** The previous row for each tag byte, used for delta encoding. */
+  /** The previous row for each tag byte. */
   readonly #lastRows = new Array<Row | undefined>(256);
   #lastTicks = 0;
 
-  /** `append` receives the encoded bytes. It must copy them, because the buffer is reused. */
+  /** `append` must copy the bytes, because the buffer is reused. */
   constructor(append: (bytes: Uint8Array) => void) {
     this.#append = append;
   }
 
-  /** Encodes the next items of the section. */
   pack(jottings: readonly Jotting[]): void {
     let at = 0;
     for (let i = 0; i < jottings.length; i += 1) {
@@ -113,10 +109,7 @@ function putNumber(start: number, value: number): number {
   return at + 1;
 }
 
-/**
- * Decodes the turns of a section. Stops after the last complete turn, because a crash may have
- * truncated the section at any byte.
- */
+/** Stops after the last complete turn, because a crash may have truncated the section anywhere. */
 export function* unpack(bytes: Uint8Array): Generator<StoredTurn> {
   const reader = new Reader(bytes);
   let stored: Stored[] = [];
@@ -135,9 +128,7 @@ export function* unpack(bytes: Uint8Array): Generator<StoredTurn> {
   }
 }
 
-/**
- * The maximum length of a row, because the bitmask of changed fields must fit in a 32-bit integer.
- */
+/** The bitmask of changed fields must fit in a 32-bit integer. */
 const ROW_LENGTH_MAX = 31;
 
 class Reader {
@@ -149,7 +140,6 @@ class Reader {
     this.#bytes = bytes;
   }
 
-  /** False after a read has gone past the end of the data. */
   get isWhole(): boolean {
     return this.#at <= this.#bytes.length;
   }

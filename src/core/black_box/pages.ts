@@ -39,28 +39,22 @@ const VERSION = 1;
 const TROUBLED = 1;
 const FOLLOWED = 2;
 
-/** One batch of pages that was read from the flight recorder. */
 export interface PagesRead {
   readonly bytes: Uint8Array;
   /** The section number to request next, or 0 if this is the last batch. */
   readonly nextStretch: number;
 }
 
-/** The location and metadata of one section. */
 export interface FoundStretch {
   readonly number: number;
-  /** The slots (indexes in the page array) of the section's pages, in section order. */
+  /** The indexes of the section's pages in the page array, in section order. */
   readonly places: number[];
   isTroubled: boolean;
-  /**
-   * True if no records are missing between this section and the next one. The next section may
-   * belong to a restarted process.
-   */
+  /** True if no records are missing between this section and the next, even across a restart. */
   isFollowed: boolean;
   endMs: number;
 }
 
-/** The result of scanning pages for sections. */
 interface Found {
   /** Sorted by section number. */
   readonly stretches: FoundStretch[];
@@ -97,7 +91,7 @@ export function findStretches(bytes: Uint8Array): Found {
   return { stretches, lastNumber, hasNewerPages: pages.length < all.length };
 }
 
-/** Returns the packed records of a section that `findStretches` found in `bytes`. */
+/** Returns the packed records of a section. */
 export function contentOf(bytes: Uint8Array, { places }: FoundStretch): Uint8Array {
   return joinBytes(places.map((place) => {
     const page = pageAt(bytes, place);
@@ -115,16 +109,12 @@ export function newestPages(bytes: Uint8Array, bytesMax: number): Uint8Array {
   return joinBytes(places.map((place) => pageAt(bytes, place)));
 }
 
-/** The in-memory pages of one node's flight recorder. */
 export class Pages {
-  /** The slots of the dirty pages, which still have to be written to the file. */
+  /** The slots of the pages that still have to be written to the file. */
   readonly unsaved = new Set<number>();
   readonly #countMax: number;
   readonly #pages: Uint8Array[] = [];
-  /**
-   * The unused slots, in descending order. The lowest slot is reused first, which keeps the file
-   * short.
-   */
+  /** Unused slots in descending order. Reusing the lowest first keeps the file short. */
   #free: number[] = [];
   /** The sections, oldest first. After `begin`, the last one is the current section. */
   #stretches: FoundStretch[];
@@ -135,7 +125,7 @@ export class Pages {
    */
   #page: Uint8Array | null = null;
 
-  /** `left` contains the pages from the previous process. It must not be larger than `bytesMax`. */
+  /** `previous` holds the pages of the previous process. It must not exceed `bytesMax`. */
   constructor(bytesMax: number, left: Uint8Array) {
     this.#countMax = Math.floor(bytesMax / PAGE_BYTES);
     const { stretches, lastNumber } = findStretches(left);
@@ -149,7 +139,6 @@ export class Pages {
     this.#free.reverse();
   }
 
-  /** The latest timestamp in the recording. */
   get endMs(): number {
     return this.#stretches.at(-1)?.endMs ?? 0;
   }
@@ -164,7 +153,6 @@ export class Pages {
     this.#addPage();
   }
 
-  /** Appends bytes to the current section. */
   append(bytes: Uint8Array, atMs: number): void {
     const stretch = this.#stretches.at(-1)!;
     stretch.endMs = atMs;
@@ -183,23 +171,19 @@ export class Pages {
     }
   }
 
-  /** Marks the current section as containing a fault, so that it is retained longer. */
   markTrouble(): void {
     this.#stretches.at(-1)!.isTroubled = true;
     this.#flag(TROUBLED);
   }
 
-  /** Updates the checksums of the pages in the given slots, and returns a copy of those pages. */
+  /** Updates the checksums of the pages, and returns a copy of them. */
   copy(places: readonly number[]): Uint8Array {
     const pages = places.map((place) => this.#pages[place]!);
     for (const page of pages) putUint32(page, 0, checksumOf(page));
     return joinBytes(pages);
   }
 
-  /**
-   * Returns a batch of sections whose numbers are at least `fromStretch`. A section is never split
-   * between batches.
-   */
+  /** Returns the next batch of sections. A section is never split between batches. */
   read(fromStretch: number): PagesRead {
     const places: number[] = [];
     for (const stretch of this.#stretches) {
@@ -239,10 +223,7 @@ export class Pages {
     if (oldest !== undefined) this.#drop(oldest);
   }
 
-  /**
-   * Splits the finished sections into those that contain or are next to a fault (`kept`), and the
-   * others (`calm`).
-   */
+  /** Splits the finished sections into those at or next to a fault (`kept`), and the others. */
   #sorted(): { readonly calm: FoundStretch[]; readonly kept: FoundStretch[] } {
     const stretches = this.#stretches;
     const troubled = new Set(stretches.filter((one) => one.isTroubled).map((one) => one.number));

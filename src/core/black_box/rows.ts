@@ -1,7 +1,6 @@
 /**
- * Encodes frequent flight recorder records as *rows*, which are arrays of integers. These are the
- * records that every write, read and heartbeat produces. All other records are stored as JSON,
- * which needs no code here and allows new fields.
+ * Encodes the flight recorder records that every write, read and heartbeat produces as *rows*,
+ * which are arrays of integers. All other records are stored as JSON.
  *
  * The first element of a row is its kind. The kind numbers and the field order are part of the file
  * format, so add new fields only at the end. The fields that change most often come first, because
@@ -41,10 +40,7 @@ const REQUEST_FIELDS = "prevLogIndex leaderCommit count readSequence provenToken
 const ACCEPTED_FIELDS = "matchIndex readSequence ageToken term session promiseMs storageFull " +
   "isApplyBehind";
 
-/**
- * The name and the fields of each row kind. Incident files include this table, so that other tools
- * can read them.
- */
+/** Incident files include this table, so that other tools can read them. */
 export const ROW_FIELDS: Readonly<Record<number, string>> = {
   [EFFECTS]: "effects: commitIndex lastIndex durableIndex isAppliable armed canceled",
   [DURABLE]: "durable: sequence",
@@ -65,7 +61,6 @@ export const ROW_FIELDS: Readonly<Record<number, string>> = {
   [READ_RESPONSE + 1]: "readIndexResponse: to readId readIndex term",
 };
 
-/** The bit that represents each timer in a row. */
 const TIMER_BITS: Readonly<Record<Timer, number>> = {
   election: 1,
   leaderContact: 2,
@@ -79,7 +74,7 @@ const TIMER_BITS: Readonly<Record<Timer, number>> = {
 
 const TIMERS = Object.keys(TIMER_BITS) as Timer[];
 
-/** Encodes an input as a row. Returns null if the input must be stored as JSON. */
+/** Returns null if the input must be stored as JSON. */
 export function inputRow(input: Input): Row | null {
   switch (input.type) {
     case "message":
@@ -101,7 +96,7 @@ export function inputRow(input: Input): Row | null {
   }
 }
 
-/** Encodes an outgoing message as a row. Returns null if the message must be stored as JSON. */
+/** Returns null if the message must be stored as JSON. */
 export function sendRow(send: Send): Row | null {
   if (send.type !== "message" && send.type !== "entries") return null;
   const row = messageRow(send.to, send.message);
@@ -111,17 +106,14 @@ export function sendRow(send: Send): Row | null {
   return row;
 }
 
-/** Encodes a read whose read index has been determined. */
 export function readRow(readId: number, readIndex: Index): Row {
   return [READ, readId, readIndex];
 }
 
-/** Encodes a leader lease that a quorum has granted. */
 export function promisedRow({ readSequence, term, promiseMs }: RoundPromised): Row {
   return [PROMISED, readSequence, term, promiseMs];
 }
 
-/** Encodes the core's indexes and timer changes. This row ends the records of a turn. */
 export function effectsRow(core: Consensus, { timers, appliableIndex }: Effects): Row {
   let changed = 0;
   let armed = 0;
@@ -189,7 +181,7 @@ function requestRow(peer: NodeId, request: AppendEntriesRequest): number[] | nul
   ];
 }
 
-/** Decodes a row. The row's kind must be known. */
+/** The row's kind must be known. */
 export function happeningOf(row: Row): Happening {
   const [kind = 0, a = 0, b = 0, c = 0, d = 0, armed = 0, canceled = 0] = row;
   if (kind === READ) return { type: "read", readId: a, readIndex: b };
@@ -269,8 +261,7 @@ function requestOf(row: Row): AppendEntriesRequest {
     session,
     provenToken,
     isNotice: isNotice === 1,
-    // Outgoing requests have no entries here, because the driver attaches them after the core has
-    // emitted the message.
+    // The driver attaches the entries of an outgoing request later.
     entries: count === 0 || kind !== REQUEST ? null : {
       firstIndex,
       lastIndex: prevLogIndex + count,
