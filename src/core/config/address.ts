@@ -1,7 +1,6 @@
 /**
- * Parses and validates addresses from user input: `HOST:PORT`, address lists and `--peers`. The
- * errors explain what is wrong. To split an address that is known to be valid, use
- * src/base/address.ts.
+ * Parses and validates addresses from user input. To split an address that is known to be valid,
+ * use src/base/address.ts.
  *
  * @module
  */
@@ -16,14 +15,11 @@ import { MEMBERS_MAX } from "../../base/limits.ts";
 import type { Address, NodeId } from "../../base/types.ts";
 import { UsageError } from "./usage_error.ts";
 
-/** The accepted address formats, for error messages. */
 export const ADDRESS_FORMS = "HOST:PORT, as in 127.0.0.1:7238, node-1.example:7238 or [::1]:7238";
 
 const PORT_DEFAULT = 7238;
 
-/** Thrown if a string is not a valid address. */
 export class AddressError extends UsageError {
-  /** The reason alone, without the rest of the error message. */
   readonly reason: string;
 
   constructor(text: string, reason: string) {
@@ -32,10 +28,6 @@ export class AddressError extends UsageError {
   }
 }
 
-/**
- * Throws unless `host` is a valid IP address or host name. A host that consists only of digits and
- * dots must be an IPv4 address.
- */
 function checkHost(text: string, host: string, isBracketed: boolean): void {
   if (host === "") throw new AddressError(text, "the host is missing");
   if (isBracketed) {
@@ -54,7 +46,6 @@ function checkHost(text: string, host: string, isBracketed: boolean): void {
   }
 }
 
-/** Parses `HOST:PORT`. Throws a {@linkcode UsageError} if the text is invalid. */
 export function parseAddress(text: string): HostAndPort {
   const trimmed = text.trim();
   const url = /^([a-z][a-z0-9+.-]*):\/\/([^/]*)/i.exec(trimmed);
@@ -78,21 +69,16 @@ export function parseAddress(text: string): HostAndPort {
   return { host, port };
 }
 
-/**
- * True if the host means "all interfaces". A node can listen on such an address, but clients cannot
- * connect to it.
- */
+/** True if the host means "all interfaces". Clients cannot connect to such an address. */
 export function isWildcard(address: Address): boolean {
   const { host } = parseAddress(address);
   return host === "0.0.0.0" || /^[0:]+$/.test(host) || host === "*";
 }
 
-/** True if the address is reachable only from the same host. */
 export function isLoopback(address: Address): boolean {
   return isLoopbackHost(parseAddress(address).host);
 }
 
-/** Validates an address and returns its normalized form. */
 export function normalAddress(text: string): Address {
   return joinAddress(parseAddress(text));
 }
@@ -106,9 +92,6 @@ function nodeAddress(text: string): Address {
   return normalAddress(`${host}:${PORT_DEFAULT}`);
 }
 
-/**
- * Parses a comma-separated list of addresses and removes duplicates. Throws if the list is empty.
- */
 export function parseAddressList(text: string): Address[] {
   const addresses = text.split(",").map((part) => part.trim()).filter((part) => part !== "");
   if (addresses.length === 0) {
@@ -141,7 +124,6 @@ function parseHost(text: string): string {
   return host.toLowerCase();
 }
 
-/** Parses a comma-separated list of hosts and removes duplicates. Throws if the list is empty. */
 export function parseHostList(text: string): string[] {
   const hosts = text.split(",").map((part) => part.trim()).filter((part) => part !== "");
   if (hosts.length === 0) throw hostError(text, "it is empty");
@@ -162,16 +144,11 @@ function peersError(text: string, reason: string): UsageError {
   });
 }
 
-/** Returns null unless the text is a positive integer. */
 function parseNodeId(text: string): NodeId | null {
   const id = /^[0-9]{1,16}$/.test(text.trim()) ? Number(text) : 0;
   return id > 0 && Number.isSafeInteger(id) ? id : null;
 }
 
-/**
- * Parses `1=HOST:PORT,2=HOST:PORT,…` and sorts the peers by id. Throws if an id or an address
- * occurs twice.
- */
 export function parsePeers(text: string): Peer[] {
   const parts = text.split(",").map((part) => part.trim()).filter((part) => part !== "");
   if (parts.length === 0) throw peersError(text, "it is empty");

@@ -1,6 +1,5 @@
 /**
- * The schema of the configuration file, which is one JSON object that can contain any configurable
- * setting.
+ * The schema of the JSON configuration file.
  *
  * @module
  */
@@ -15,16 +14,12 @@ import {
 } from "./settings.ts";
 import { startSettings } from "./start_settings.ts";
 
-/** Returns all settings that can be set by an environment variable or in the configuration file. */
 export function configurableFields(): SettingField[] {
   const groups = [globalSettings, startSettings];
   return groups.flatMap(fieldsOf).filter(({ isConfigurable }) => isConfigurable);
 }
 
-/**
- * Returns one single-setting group for each known key in `fileKeys`, so that each value can be
- * validated separately.
- */
+/** Returns one group per known key, so that each value can be validated separately. */
 export function configurableGroups(fileKeys: readonly string[]): Settings[] {
   const shapes: SettingShape = { ...globalSettings.shape, ...startSettings.shape };
   return configurableFields()

@@ -11,7 +11,7 @@ export interface KeepTerm {
   readonly unitMs: number;
 }
 
-/** A retention policy: one or more periods, ordered from the shortest unit to the longest. */
+/** The periods are ordered from the shortest unit to the longest. */
 export type KeepRule = readonly KeepTerm[];
 
 const DAY_MS = 86_400_000;
@@ -32,7 +32,6 @@ const FIX = [
   "the units are s, m (minutes), h, d, w, mo (30 days) and y",
 ];
 
-/** Parses a retention policy. Throws a {@linkcode UsageError} if the text is invalid. */
 export function parseKeepRule(text: string): KeepRule {
   const refusal = (why: string): UsageError =>
     new UsageError(`Cannot use "${text}" as a retention policy: ${why}`, { fix: FIX });

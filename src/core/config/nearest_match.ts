@@ -3,10 +3,7 @@
  *
  * @module
  */
-/**
- * Returns the edit distance between two strings. An edit inserts, deletes or replaces a character,
- * or swaps two adjacent characters.
- */
+/** An edit inserts, deletes or replaces a character, or swaps two adjacent characters. */
 function editDistance(from: string, to: string): number {
   let beforePrevious: number[] = [];
   let previous = Array.from({ length: to.length + 1 }, (_, column) => column);
@@ -30,14 +27,11 @@ function editDistance(from: string, to: string): number {
   return previous[to.length]!;
 }
 
-/**
- * Returns the candidate that is closest to `word`, or undefined if no candidate is close enough.
- */
+/** Returns undefined if no candidate is close enough. */
 export function nearestMatch(word: string, candidates: Iterable<string>): string | undefined {
   const typed = word.toLowerCase();
   let best: string | undefined;
-  // Allow one edit per three characters, and at least two edits for words longer than three
-  // characters.
+  // Allow one edit per three characters, and at least two for words of four or more characters.
   let bestDistance = Math.max(Math.floor(typed.length / 3), typed.length > 3 ? 2 : 1) + 1;
   for (const candidate of candidates) {
     const other = candidate.toLowerCase();

@@ -1,7 +1,5 @@
 /**
- * Builders and validation for settings, which come from flags, positional arguments, environment
- * variables and the configuration file. This is the only file that uses zod. Commands declare their
- * options with the functions below.
+ * Builders and validation for settings. This is the only file that uses zod.
  *
  * The order of precedence is: flag, environment variable, configuration file, default.
  *
@@ -29,23 +27,17 @@ import {
 } from "./units.ts";
 import { UsageError } from "./usage_error.ts";
 
-/** The help text of a setting, and the ways in which it can be set. */
 export interface SettingMetadata {
-  /** A short description for the help text. */
   readonly summary: string;
-  /** The placeholder for the value in the help text, such as `DUR`. Boolean flags have none. */
+  /** The name of the value in the help text, such as `DUR`. */
   readonly placeholder?: string;
   /** The flag name without leading dashes. Default: the property name in kebab case. */
   readonly flag?: string;
-  /** The one-letter flag. */
   readonly short?: string;
   /** True if a `RAFT_…` environment variable or the configuration file can also set the value. */
   readonly isConfigurable?: boolean;
-  /**
-   * True if the value is used exactly as given, without trimming whitespace or splitting at commas.
-   */
+  /** True if the value is neither trimmed nor split at commas. */
   readonly isVerbatim?: boolean;
-  /** True if the setting is accepted but not shown in help. */
   readonly isHidden?: boolean;
   /** The values that shell completion offers. */
   readonly choices?: readonly string[];
@@ -57,27 +49,21 @@ export interface SettingMetadata {
   readonly isProgram?: boolean;
   /** The default value, written as a user would type it. */
   readonly defaultText?: string;
-  /** Describes the default in the help text if the default is not a constant. */
+  /** Describes a default that is not a constant, for the help text. */
   readonly defaultNote?: string;
 }
 
-/** The caller's metadata plus the fields that the builder functions add. */
 interface StoredMetadata extends SettingMetadata {
   readonly isSwitch: boolean;
   readonly isRequired: boolean;
 }
 
-/** A setting whose parsed value has type `T`. */
 export interface Setting<T> {
   readonly metadata: StoredMetadata;
-  /**
-   * Creates the zod schema lazily, so that only the settings that have a value need one. Building
-   * all schemas would take longer than a typical command's request.
-   */
+  /** This is lazy, because building all schemas would take longer than a typical request. */
   readonly schema: () => z.ZodMiniType<T, unknown>;
 }
 
-/** Settings by property name. */
 export type SettingShape = Readonly<Record<string, Setting<unknown>>>;
 
 /** A group of settings, such as the options or the positional arguments of a command. */
@@ -85,20 +71,16 @@ export interface Settings<S extends SettingShape = SettingShape> {
   readonly shape: S;
 }
 
-/** The parsed values of a group of settings. */
 export type SettingValues<S extends SettingShape> = {
   readonly [K in keyof S]: S[K] extends Setting<infer T> ? T : never;
 };
 
-/** A setting with its derived names, as used by the parser, help and shell completion. */
+/** A setting with its derived names. */
 export interface SettingField extends StoredMetadata {
-  /** The property name in the parsed values. */
   readonly key: string;
-  /** The flag name without leading dashes. */
   readonly flag: string;
-  /** The name of the `RAFT_…` environment variable, or null if the setting has none. */
+  /** The name of the `RAFT_…` environment variable. */
   readonly environment: string | null;
-  /** The key in the configuration file. */
   readonly fileKey: string;
 }
 
@@ -108,7 +90,7 @@ function setting<T>(schema: MakeSchema<T>, metadata: SettingMetadata): Setting<T
   return { schema, metadata: { ...metadata, isSwitch: false, isRequired: true } };
 }
 
-/** Wraps a text parser in a zod schema. A `UsageError` from the parser becomes a zod issue. */
+/** A `UsageError` from `parse` becomes a zod issue. */
 function parsed<T>(parse: (text: string) => T, description: string): MakeSchema<T> {
   return () => {
     const input = z.union([z.string(), z.number()]).check(z.meta({ examples: [description] }));
@@ -130,7 +112,6 @@ function parsed<T>(parse: (text: string) => T, description: string): MakeSchema<
   };
 }
 
-/** Validates a name, such as a file name. It must be non-empty and valid UTF-8. */
 function parseName(value: string): string {
   if (value === "") {
     throw new UsageError("The value must not be empty", {
@@ -145,10 +126,7 @@ function parseName(value: string): string {
   });
 }
 
-/**
- * Accepts an argument with arbitrary bytes, unless the platform has lost some of them. See
- * escaped_text.ts for how bytes that are not UTF-8 are represented.
- */
+/** Accepts arbitrary bytes (see escaped_text.ts), unless the platform has lost some of them. */
 function parseData(value: string): string {
   if (!hasLostBytes(value)) return value;
   throw new UsageError(`Cannot use "${value.toWellFormed()}": it is not UTF-8`, {
@@ -160,12 +138,12 @@ function parseData(value: string): string {
   });
 }
 
-/** A setting for a non-empty string, such as a name or a path. */
+/** A non-empty string, such as a name or a path. */
 export function text(metadata: SettingMetadata): Setting<string> {
   return setting(parsed(parseName, "text"), { isVerbatim: true, ...metadata });
 }
 
-/** A setting for a key, a value or a prefix. It accepts any bytes, and may be empty. */
+/** A key, a value or a prefix. It accepts any bytes, and may be empty. */
 export function data(metadata: SettingMetadata): Setting<string> {
   return setting(parsed(parseData, "text"), metadata);
 }
@@ -182,7 +160,6 @@ export function repeated(metadata: SettingMetadata): Setting<readonly string[] |
   return optional(setting(schema, { ...metadata, isList: true, isVerbatim: true }));
 }
 
-/** Validates an argument for a child process. It must be valid UTF-8, and may be empty. */
 function parseProgramWord(value: string): string {
   if (value.isWellFormed()) return value;
   throw new UsageError(`Cannot pass "${value.toWellFormed()}" to the command: it is not UTF-8`, {
@@ -190,14 +167,13 @@ function parseProgramWord(value: string): string {
   });
 }
 
-/** A last positional argument for a command to run and its arguments, given after `--`. */
+/** The command to run and its arguments, given after `--`. */
 export function program(metadata: SettingMetadata): Setting<readonly string[] | undefined> {
   const schema: MakeSchema<readonly string[]> = () => z.array(parsed(parseProgramWord, "text")());
   const described = { placeholder: "CMD", isProgram: true, isRest: true, isList: true };
   return optional(setting(schema, { ...described, ...metadata }));
 }
 
-/** A boolean flag, which is true if it is given. */
 export function toggle(metadata: SettingMetadata): Setting<boolean> {
   const schema: MakeSchema<boolean> = () => {
     const words = z.enum(["true", "false", "1", "0", ""]);
@@ -213,7 +189,6 @@ export interface IntegerMetadata extends SettingMetadata {
   readonly max?: number;
 }
 
-/** An integer setting between `min` (default: 0) and `max`. */
 export function integer(metadata: IntegerMetadata): Setting<number> {
   const { min = 0, max = INTEGER_MAX, ...rest } = metadata;
   const parse = (value: string): number => {
@@ -227,26 +202,26 @@ export function integer(metadata: IntegerMetadata): Setting<number> {
   return setting(parsed(parse, `${Math.max(min, 1)}`), rest);
 }
 
-/** A duration setting, parsed to milliseconds. */
+/** The value is in milliseconds. */
 export function duration(metadata: IntegerMetadata): Setting<number> {
   const parse = (value: string): number => parseDuration(value, metadata);
   return setting(parsed(parse, DURATION_FORMS), { placeholder: "DUR", ...metadata });
 }
 
-/** A size setting, parsed to bytes. */
+/** The value is in bytes. */
 export function size(metadata: SettingMetadata & QuantityRange): Setting<number> {
   const parse = (value: string): number => parseSize(value, metadata);
   return setting(parsed(parse, SIZE_FORMS), { placeholder: "SIZE", ...metadata });
 }
 
-/** A size setting that also accepts 0, even if 0 is below `min`. */
+/** Accepts 0 even if it is below `min`. */
 export function sizeOrZero(metadata: SettingMetadata & QuantityRange): Setting<number> {
   const parse = (value: string): number =>
     parseSize(value, parseFloat(value) === 0 ? {} : metadata);
   return setting(parsed(parse, SIZE_FORMS), { placeholder: "SIZE", ...metadata });
 }
 
-/** A size limit that also accepts `none` for no limit. `none` is parsed as 0. */
+/** Also accepts `none` for no limit, which is parsed as 0. */
 export function sizeOrNone(metadata: SettingMetadata): Setting<number> {
   const parse = (value: string): number => {
     if (value === "none") return 0;
@@ -263,7 +238,7 @@ export function sizeOrNone(metadata: SettingMetadata): Setting<number> {
   });
 }
 
-/** A setting for a number of bytes, given as a plain number or as a size with a unit. */
+/** Like `size`, but the unit is optional. */
 export function byteCount(metadata: IntegerMetadata): Setting<number> {
   const { min = 0, max = INTEGER_MAX, ...rest } = metadata;
   const parse = (value: string): number => {
@@ -274,7 +249,6 @@ export function byteCount(metadata: IntegerMetadata): Setting<number> {
   return setting(parsed(parse, SIZE_FORMS), { placeholder: "BYTES", ...rest });
 }
 
-/** A setting whose value must be one of `choices`. */
 export function choice<const T extends string>(
   choices: readonly T[],
   metadata: SettingMetadata,
@@ -291,48 +265,37 @@ export function choice<const T extends string>(
   return setting(schema, { placeholder: choices.join("|"), ...metadata, choices });
 }
 
-/** A setting for one `HOST:PORT` address. */
 export function address(metadata: SettingMetadata): Setting<Address> {
   return setting(parsed(normalAddress, ADDRESS_FORMS), { placeholder: "HOST:PORT", ...metadata });
 }
 
-/** A setting for a comma-separated list of `HOST:PORT` addresses. */
 export function addressList(metadata: SettingMetadata): Setting<Address[]> {
   const described = { placeholder: "HOST:PORT,…", isList: true, ...metadata };
   return setting(parsed(parseAddressList, ADDRESS_FORMS), described);
 }
 
-/**
- * A setting for a comma-separated list of host names and IP addresses, as used in a certificate.
- */
 export function hostList(metadata: SettingMetadata): Setting<string[]> {
   const described = { placeholder: "HOST,…", isList: true, ...metadata };
   return setting(parsed(parseHostList, "node-1.example,10.0.0.1"), described);
 }
 
-/** A setting for a comma-separated list of `ID=HOST:PORT` entries. */
 export function peerList(metadata: SettingMetadata): Setting<Peer[]> {
   const described = { isList: true, ...metadata };
   return setting(parsed(parsePeers, "1=10.0.0.1:7238,2=10.0.0.2:7238"), described);
 }
 
-/** A setting for a backup retention policy, such as `24h,7d,4w`. */
 export function keepRule(metadata: SettingMetadata): Setting<KeepRule> {
   const described = { placeholder: "SPAN,…", isList: true, ...metadata };
   return setting(parsed(parseKeepRule, "24h,7d,4w"), described);
 }
 
-/** The parsed value of `--consistency`. */
 export interface ReadConsistency {
   readonly level: "linearizable" | "lease" | "stale";
-  /**
-   * For a stale read, the maximum time since the node's last contact with the leader. 0 means no
-   * limit.
-   */
+  /** The maximum time since the node's last contact with the leader. 0 means no limit. */
   readonly maxAgeMs: number;
 }
 
-/** Parses the `MAX_AGE` of `stale:MAX_AGE`. Rejects 0, because internally 0 means no limit. */
+/** Rejects 0, because internally 0 means no limit. */
 function parseMaxAge(value: string, age: string): number {
   const maxAgeMs = parseDuration(age);
   if (maxAgeMs >= 1) return maxAgeMs;
@@ -360,14 +323,12 @@ function parseConsistency(value: string): ReadConsistency {
   });
 }
 
-/** A setting for a consistency level: `linearizable`, `lease` or `stale[:MAX_AGE]`. */
 export function consistency(metadata: SettingMetadata): Setting<ReadConsistency> {
   const choices = ["linearizable", "lease", "stale"];
   const described = { placeholder: "linearizable|lease|stale[:MAX_AGE]", choices, ...metadata };
   return setting(parsed(parseConsistency, "stale:500ms"), described);
 }
 
-/** Makes a setting optional. Its value is undefined if it is not set. */
 export function optional<T>({ schema, metadata }: Setting<T>): Setting<T | undefined> {
   return { schema, metadata: { ...metadata, isRequired: false } };
 }
@@ -376,10 +337,9 @@ export function settings<S extends SettingShape>(shape: S): Settings<S> {
   return { shape };
 }
 
-/** Cache for {@linkcode fieldsOf}, which the CLI calls many times for the same group. */
+/** The CLI calls `fieldsOf` many times for the same group. */
 const knownFields = new WeakMap<Settings, readonly SettingField[]>();
 
-/** Returns the settings of a group with their derived names, in declaration order. */
 export function fieldsOf(group: Settings): readonly SettingField[] {
   const known = knownFields.get(group);
   if (known !== undefined) return known;
@@ -398,12 +358,10 @@ export function fieldsOf(group: Settings): readonly SettingField[] {
   return fields;
 }
 
-/** Returns the settings that appear in help and shell completion. */
 export function shownFields(group: Settings): SettingField[] {
   return fieldsOf(group).filter(({ isHidden }) => !isHidden);
 }
 
-/** Returns the placeholder of an argument for help and messages, such as `KEY`. */
 export function placeholderOf({ placeholder, key }: SettingField): string {
   return placeholder ?? key.toUpperCase();
 }
@@ -411,10 +369,8 @@ export function placeholderOf({ placeholder, key }: SettingField): string {
 /** The unvalidated values from the user, by property name. */
 export type RawValues = Readonly<Record<string, unknown>>;
 
-/** Returns the name of a setting for error messages. */
 export type NameOf = (field: SettingField) => string;
 
-/** A zod validation issue. Issues from this file's parsers carry advice in `params`. */
 interface Issue {
   /** `custom` if one of this file's parsers rejected the value. */
   readonly code: string;
@@ -423,11 +379,8 @@ interface Issue {
 }
 
 /**
- * Validates and parses the raw values of a group of settings. Throws a {@linkcode UsageError} for
- * the first missing or invalid value.
- *
- * @param raw The raw values. They are strings, except for boolean flags.
- * @param nameOf Returns the name of a setting for error messages, such as `--timeout`.
+ * Parses the raw values of a group, and throws a {@linkcode UsageError} for the first missing or
+ * invalid value. `nameOf` names a setting in that error, for example as `--timeout`.
  */
 export function checkSettings<S extends SettingShape>(
   { group, raw, nameOf }: { group: Settings<S>; raw: RawValues; nameOf: NameOf },
@@ -458,16 +411,12 @@ function missing(field: SettingField, name: string): UsageError {
   });
 }
 
-/** Returns the JSON Schema for one setting in the configuration file. */
 export function jsonSchemaOf({ schema, metadata }: Setting<unknown>): Record<string, unknown> {
   const { $schema: _, ...json } = z.toJSONSchema(schema(), { io: "input" });
   return { description: metadata.summary, ...json };
 }
 
-/**
- * Allows every setting in `shape` to be set by an environment variable or in the configuration
- * file.
- */
+/** Allows environment variables and the configuration file to set every setting in `shape`. */
 export function configurable<S extends SettingShape>(shape: S): S {
   const entries = Object.entries(shape).map((
     [key, { schema, metadata }],

@@ -1,7 +1,6 @@
 /**
  * The flags of `raft start`. Help, shell completion, the `RAFT_…` environment variables and the
  * configuration file schema are derived from these declarations.
- * cli/commands/start/start_command.ts implements the command.
  *
  * @module
  */
@@ -53,13 +52,9 @@ import {
 import { storeSettings } from "./store_settings.ts";
 import { formatDuration, formatSize } from "./units.ts";
 
-/** The default cluster name. */
 export const CLUSTER_DEFAULT = "raft";
 
-/**
- * Declares a per-client limit. A client is identified by the name in its certificate, or by its
- * address.
- */
+/** A client is identified by the name in its certificate, or by its address. */
 function clientBound(summary: string): Setting<number | undefined> {
   const defaultNote = "75% of the overall limit";
   return optional(
@@ -67,10 +62,7 @@ function clientBound(summary: string): Setting<number | undefined> {
   );
 }
 
-/**
- * Settings that are passed to the node unchanged. Each has an option of the same name in
- * options/node_options.ts. To add a setting, declare it in both places.
- */
+/** These are passed to the node unchanged. Declare each one in options/node_options.ts too. */
 export const nodeSettings = configurable({
   heartbeatMs: duration({
     flag: "heartbeat",
@@ -167,10 +159,6 @@ export const nodeSettings = configurable({
   leasesPerClient: clientBound("Maximum number of leases per client, enforced by the leader"),
 });
 
-/**
- * The settings of `raft start` that can come from a flag, an environment variable or the
- * configuration file.
- */
 const configurableSettings = configurable({
   id: optional(integer({
     placeholder: "N",

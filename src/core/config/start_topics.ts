@@ -1,6 +1,5 @@
 /**
- * Groups the flags of `raft start` by topic for the help text, the man page and the reference
- * documentation.
+ * Groups the flags of `raft start` by topic for the help text and the documentation.
  *
  * @module
  */
@@ -10,7 +9,7 @@ import type { startSettings } from "./start_settings.ts";
 /** Includes the global flags, because some of them also configure a node. */
 type SettingKey = keyof typeof startSettings.shape | keyof typeof globalSettings.shape;
 
-/** The keys of the settings by topic, in display order. */
+/** The topics are in display order. */
 export const startTopics: Readonly<Record<string, readonly SettingKey[]>> = {
   "Configuration file": ["config"],
   "Node and addresses": ["id", "cluster", "data", "listen", "advertise"],

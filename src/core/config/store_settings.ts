@@ -1,13 +1,11 @@
 /**
- * The settings for connecting to an S3-compatible object store, used by `raft start` and `raft
- * backup`. The credentials are deliberately not settings, because settings are printed and are
- * repeated in suggested commands.
+ * The settings for an S3-compatible object store. The credentials are deliberately not settings,
+ * because settings are printed and are repeated in suggested commands.
  *
  * @module
  */
 import { configurable, optional, text } from "./settings.ts";
 
-/** The environment variables that hold the S3 credentials. */
 export const CREDENTIAL_VARIABLES: readonly string[] = [
   "RAFT_S3_ACCESS_KEY_ID",
   "RAFT_S3_SECRET_ACCESS_KEY",

@@ -15,7 +15,6 @@ const DURATION_UNITS_MS: ReadonlyMap<string, number> = new Map([
   ["d", 86_400_000],
 ]);
 
-/** Alternative spellings of the duration units. */
 const DURATION_WORDS: readonly (readonly [word: RegExp, unit: string])[] = [
   [/^(?:msecs?|millis(?:econds?)?)$/, "ms"],
   [/^sec(?:ond)?s?$/, "s"],
@@ -35,21 +34,17 @@ const SIZE_UNITS_BYTES: ReadonlyMap<string, number> = new Map([
   ["GB", 1e9],
 ]);
 
-/** Examples of valid durations, for error messages. */
 export const DURATION_FORMS = "500ms, 5s, 2m, 1h or 1d";
 
-/** Examples of valid sizes, for error messages. */
 export const SIZE_FORMS = "512B, 64KiB, 16MiB or 1GiB (also kB, MB, GB)";
 
 /** The allowed values of a duration or size. Default: 0 to `INTEGER_MAX`. */
 export interface QuantityRange {
   readonly min?: number;
   readonly max?: number;
-  /** The value must be a multiple of this number. Default: 1. */
   readonly step?: number;
 }
 
-/** Describes one kind of quantity (duration or size) for the parser and its error messages. */
 interface Quantity {
   readonly what: string;
   readonly forms: string;
@@ -75,10 +70,7 @@ const SIZE: Quantity = {
   guesses: (number) => number < 1024 ? ["B", "MiB"] : ["B"],
 };
 
-/**
- * Converts a duration such as `1h30m` or `5 minutes` to the form `<number>ms`. Each part must have
- * a smaller unit than the previous part. Returns invalid text unchanged.
- */
+/** Converts `1h30m` or `5 minutes` to `<number>ms`. Returns invalid text unchanged. */
 function plainDuration(text: string): string {
   if (!/^(?:\d+(?:\.\d+)?\s*[a-z]+\s*)+$/.test(text)) return text;
   let [totalMs, lastUnitMs] = [0, Infinity];
@@ -92,10 +84,6 @@ function plainDuration(text: string): string {
   return Number.isFinite(totalMs) ? `${BigInt(Math.round(totalMs))}ms` : text;
 }
 
-/**
- * Parses `text` into milliseconds or bytes. Throws a {@linkcode UsageError} if the text is invalid
- * or the value is out of range.
- */
 function parseQuantity(text: string, quantity: Quantity, range: QuantityRange): number {
   const { what, forms, units } = quantity;
   const plain = quantity === DURATION ? plainDuration(text.trim()) : text.trim();
@@ -105,7 +93,6 @@ function parseQuantity(text: string, quantity: Quantity, range: QuantityRange): 
       fix: [`expected ${forms}`],
     });
   }
-  // Zero needs no unit, because it is the same in every unit.
   if (unit === "" && Number(number) > 0) {
     throw new UsageError(`Cannot use "${text}" as ${what}: the unit is missing`, {
       fix: [adviseUnit(number, quantity, range)],
@@ -129,15 +116,11 @@ function stepText({ format }: Quantity, { step = 1 }: QuantityRange): string {
   return `a multiple of ${format(step)}`;
 }
 
-/** Formats the allowed range for an error message. Omits the upper bound if it is the default. */
 function rangeText({ format }: Quantity, { min = 0, max = INTEGER_MAX }: QuantityRange): string {
   return max === INTEGER_MAX ? `at least ${format(min)}` : `${format(min)} to ${format(max)}`;
 }
 
-/**
- * Returns advice that suggests units for a number without a unit. The parser does not assume a
- * unit, because a wrong guess would be off by a factor of 1000 or more.
- */
+/** The parser only suggests a unit, because a wrong guess would be off by a factor of 1000. */
 function adviseUnit(number: string, quantity: Quantity, range: QuantityRange): string {
   const { forms, units, format, guesses } = quantity;
   const amountIn = (unit: string): number => Math.round(Number(number) * units.get(unit)!);
@@ -154,18 +137,12 @@ function adviseUnit(number: string, quantity: Quantity, range: QuantityRange): s
   return `write ${texts[0]}${same}; accepted forms: ${forms}`;
 }
 
-/**
- * Parses a duration such as `500ms`, `1.5m`, `1h30m` or `5min` into milliseconds. Throws a
- * {@linkcode UsageError} if the text is invalid or the value is out of range.
- */
+/** Parses a duration such as `500ms`, `1.5m`, `1h30m` or `5min` into milliseconds. */
 export function parseDuration(text: string, range: QuantityRange = {}): number {
   return parseQuantity(text, DURATION, range);
 }
 
-/**
- * Parses a size such as `64KiB` or `16MiB` into bytes. Throws a {@linkcode UsageError} if the text
- * is invalid or the value is out of range.
- */
+/** Parses a size such as `64KiB` into bytes. */
 export function parseSize(text: string, range: QuantityRange = {}): number {
   return parseQuantity(text, SIZE, range);
 }
