@@ -44,8 +44,7 @@ export function receiveAppendEntriesRequest(
   );
   const appended = request.entries !== null && appendNew(state, request.entries);
   const lastNewIndex = request.entries?.lastIndex ?? request.prevLogIndex;
-  // Only the entries up to `lastNewIndex` are known to match the leader's log. Later entries in the
-  // local log may come from another leader.
+  // Local entries after `lastNewIndex` may come from another leader.
   state.follower.verifiedIndex = Math.max(state.follower.verifiedIndex, lastNewIndex);
   // 5. If leaderCommit > commitIndex, set commitIndex = min(leaderCommit, index of last new entry).
   advanceCommitIndex(state, Math.min(request.leaderCommit, lastNewIndex));
@@ -53,7 +52,6 @@ export function receiveAppendEntriesRequest(
   else if (!request.isNotice) acknowledge(state);
 }
 
-/** Sends the leader an acknowledgement with the last index that matches its log and is durable. */
 export function acknowledge(state: ConsensusState): void {
   assert(state.role === "follower" && state.leaderId !== null, "there is nobody to answer");
   const response: AppendEntriesAccepted = {
@@ -72,7 +70,7 @@ export function acknowledge(state: ConsensusState): void {
     state.health.isApplyBehind ? { ...response, isApplyBehind: true } : response,
   );
   // If some matching entries are not durable yet, acknowledge again after the next log sync. This
-  // includes entries that were received from a previous leader.
+  // includes entries from a previous leader.
   state.follower.acknowledgementDue = state.follower.verifiedIndex > state.log.durableIndex;
 }
 
@@ -90,10 +88,7 @@ export function acknowledgedIndex(state: ConsensusState): Index {
   return isWaiting ? Math.min(index, state.follower.restoringIndex) : index;
 }
 
-/**
- * Accepts `from` as the leader of `request.term` and resets the election timer. Call this only for
- * messages that only a leader sends.
- */
+/** Accepts `from` as the leader of `request.term`. Call this only for messages of a leader. */
 export function followLeader(
   state: ConsensusState,
   from: NodeId,
@@ -121,7 +116,7 @@ export function followLeader(
   }
 }
 
-/** Appends the entries that the log does not have yet. Returns true if any entry was appended. */
+/** Returns true if any entry was appended. */
 function appendNew(state: ConsensusState, entries: EntriesSlice): boolean {
   const lastRun = entries.termRuns[entries.termRuns.length - 1];
   assert(entries.termRuns[0]?.firstIndex === entries.firstIndex, "the runs start elsewhere");
@@ -175,9 +170,7 @@ function truncate(state: ConsensusState, lastIndexKept: Index): void {
   state.outbox.record.logChanges.push({ type: "truncateSuffix", lastIndexKept });
 }
 
-/**
- * Returns the first index in `entries` that is missing from the log or has a different term there.
- */
+/** Returns the first index of `entries` that the log lacks or has with a different term. */
 function firstDifference(state: ConsensusState, entries: EntriesSlice): Index {
   const log = state.log;
   // Skip entries that the snapshot covers. They are committed, so they cannot differ.

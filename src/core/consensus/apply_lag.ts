@@ -19,21 +19,16 @@ import { acknowledge } from "./append_entries.ts";
 import { beginTransfer, bestTransferTarget } from "./leadership_transfer.ts";
 import type { ConsensusState } from "./state.ts";
 
-/** Records that the local state machine has started to lag, or has caught up. */
 export function stepApplyLag(state: ConsensusState, isBehind: boolean): void {
   state.health.isApplyBehind = isBehind;
   if (isBehind) return;
   state.leader.isBehindSinceElection = false;
-  // Notify the leader immediately. A promotion or leadership transfer may be waiting for this node
-  // to catch up.
+  // A promotion or leadership transfer may be waiting for this node to catch up.
   const isFollowing = state.role === "follower" && state.leaderId !== null;
   if (isFollowing && state.follower.verifiedIndex > 0) acknowledge(state);
 }
 
-/**
- * Returns the ids of the members whose state machine lags. A leader checks itself and its reachable
- * followers. Other nodes check only themselves.
- */
+/** A leader also checks its reachable followers. Other nodes check only themselves. */
 export function membersApplyBehind(state: ConsensusState): NodeId[] {
   const ids = [...state.leader.progress].filter(([, { isApplyBehind, isUp }]) =>
     isApplyBehind && isUp

@@ -6,27 +6,19 @@
 import type { Format, Index, InstanceId, NodeId } from "../../base/types.ts";
 import type { UpgradeWait } from "./change_refusal.ts";
 
-/** The status of the members and the options of the request, for validating a membership change. */
 export interface ChangeFacts {
-  /** True if the leader considers the member reachable. */
   readonly isUp: (id: NodeId) => boolean;
   /** For a member whose address changes: true if it already responds at the new address. */
   readonly isReached: (id: NodeId) => boolean;
-  /** True if the members discover their addresses through a name (`--find`). Default: false. */
+  /** True if the members use discovery (`--find`). */
   readonly isFound?: boolean;
-  /**
-   * True if the leader has only just contacted the member, so its reachability is still unknown.
-   */
+  /** True if the leader has only just contacted the member, so its reachability is unknown. */
   readonly isAwaited: (id: NodeId) => boolean;
   /** True if the learner is reachable and has all committed entries, except possibly the newest. */
   readonly isCaughtUp: (id: NodeId) => boolean;
-  /**
-   * For a rejoin: the instance ids of the old data directories that the new directory may replace.
-   */
+  /** For a rejoin: the old data directories that the new directory may replace. */
   readonly replaces: readonly InstanceId[];
-  /**
-   * For a repeated join request: the index of the configuration that added the node. Otherwise 0.
-   */
+  /** For a repeated join: the index of the configuration that added the node. Otherwise 0. */
   readonly joinIndex: Index;
   /** Skips the checks that prevent a loss of quorum. */
   readonly force: boolean;
@@ -35,12 +27,10 @@ export interface ChangeFacts {
    * and `rejoin` keeps that mark. `promote` on a spare only clears the mark.
    */
   readonly isDrain: boolean;
-  /**
-   * The newest data format that the joining node can read, or null if this is not a join request.
-   */
+  /** The newest data format that the joining node can read, or null if this is not a join. */
   readonly joinerFormatMax: Format | null;
-  /** True if the rejoining node is a witness. Default: false. */
+  /** True if the rejoining node is a witness. */
   readonly isWitness?: boolean;
-  /** The members that block the upgrade to the next data format. Default: none. */
+  /** The members that block the upgrade to the next data format. */
   readonly formatWaits?: readonly UpgradeWait[];
 }

@@ -6,10 +6,7 @@
  */
 import type { Address, Format, InstanceId, Member, NodeId } from "../../base/types.ts";
 
-/**
- * A member that blocks the upgrade to the next data format or state machine version, and the
- * reason.
- */
+/** A member that blocks the upgrade to the next data format or state machine version. */
 export type UpgradeWait =
   & { readonly id: NodeId }
   & (
@@ -17,7 +14,6 @@ export type UpgradeWait =
     | { readonly cause: "lacks_version"; readonly version: number }
   );
 
-/** Refusal codes that carry no additional data. */
 type PlainCode =
   | "not_leader"
   | "change_in_progress"
@@ -28,7 +24,6 @@ type PlainCode =
   | "ids_exhausted"
   | "last_voter";
 
-/** Refusal codes that carry the id of one member. */
 type MemberCode =
   | "changed_twice"
   | "member_is_server"
@@ -41,10 +36,8 @@ type MemberCode =
   | "address_unknown"
   | "not_caught_up";
 
-/** The number of reachable voters, of all voters, and of voters needed for a quorum. */
 type QuorumCount = { up: number; voters: number; needed: number };
 
-/** Identifies the check that rejected a membership change, with the data for the error message. */
 export type RefusalCause = Readonly<
   | { code: PlainCode }
   | { code: MemberCode; id: NodeId }
@@ -79,7 +72,6 @@ export type RefusalCause = Readonly<
   | { code: "quorum_lost"; down: NodeId[]; moved: NodeId[] } & QuorumCount
 >;
 
-/** Why a membership change was not started. */
 export interface ChangeRefusal {
   /** Selects the error that the client receives. These values are stored in incident files. */
   readonly reason: "not_leader" | "in_progress" | "not_found" | "invalid" | "refused";

@@ -36,9 +36,7 @@ interface StoredProgress {
   readonly own: SavedProgress;
 }
 
-/**
- * The saved state of a core. It shares arrays with the core, so serialize it before the next step.
- */
+/** A checkpoint shares arrays with the core, so serialize it before the next step. */
 export interface Checkpoint {
   readonly fields: Omit<Stored<ConsensusState, typeof STATE_NAMES>, "waitingChange"> & {
     readonly waitingChange: { target: Configuration; asker: { source: unknown } | null } | null;
@@ -59,9 +57,7 @@ export interface Checkpoint {
   };
 }
 
-/**
- * Takes a checkpoint. The keys of the result are stored in incident files, so they must not change.
- */
+/** The keys of the result are stored in incident files, so they must not change. */
 export function saveState(state: ConsensusState): Checkpoint {
   const { waiting } = state.change;
   const waitingChange = waiting && { target: waiting.target, asker: waiting.requester };
@@ -80,14 +76,13 @@ export function saveState(state: ConsensusState): Checkpoint {
   };
 }
 
-/** Extracts the constructor options from a checkpoint. {@linkcode loadState} restores the rest. */
 export function optionsOf({ fields, own, log, membership }: Checkpoint): ConsensusOptions {
   const { nodeId, currentTerm, votedFor, commitIndex } = fields;
   const { configurations } = membership;
   return { nodeId, currentTerm, votedFor, commitIndex, configurations, ...own, ...log };
 }
 
-/** Restores a checkpoint into a newly constructed state. */
+/** `state` must be newly constructed from `optionsOf(checkpoint)`. */
 export function loadState(state: ConsensusState, checkpoint: Checkpoint): void {
   loadFields(state, STATE_NAMES, checkpoint.fields);
   const waiting = checkpoint.fields.waitingChange ?? null;

@@ -40,7 +40,6 @@ export function maybeCommit(state: ConsensusState): void {
   advanceMembership(state);
 }
 
-/** Marks all entries up to `index` as committed. The commit index never decreases. */
 export function advanceCommitIndex(state: ConsensusState, index: Index): void {
   assert(
     index <= state.log.lastIndex,

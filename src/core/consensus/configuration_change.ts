@@ -32,16 +32,11 @@ import { checkTarget } from "./target_checks.ts";
 /** The first data format in which a configuration lists the drained members. */
 const DRAINED_FORMAT: Format = 2;
 
-/**
- * Either the final (non-joint) configuration of a change, or the reason why the change is refused.
- */
 type ChangePlan =
   | { readonly target: Configuration; readonly refusal: null }
   | { readonly target: null; readonly refusal: ChangeRefusal };
 
-/**
- * Applies the requested changes to `current` and validates the result. `current` must not be joint.
- */
+/** `current` must not be joint. The returned target is not joint either. */
 export function planChange(
   current: Configuration,
   asked: readonly MemberChange[],
@@ -89,10 +84,7 @@ export function planChange(
   return refusal === null ? { target, refusal } : { target: null, refusal };
 }
 
-/**
- * Validates `ANY_ID` and `addSpare`, which both need `SPARE_FORMAT`. `ANY_ID` is allowed only in a
- * request that adds a single node with a known instance id.
- */
+/** `ANY_ID` is allowed only in a request that adds a single node with a known instance id. */
 function checkAnyId(
   { format }: Configuration,
   changes: readonly MemberChange[],
@@ -108,10 +100,7 @@ function checkAnyId(
   return refuse("in_progress", { code: "needs_format", feature, format: SPARE_FORMAT, waits });
 }
 
-/**
- * Refuses an `ANY_ID` request if no id is left, or if it comes from a copy of a member's data
- * directory. Two directories must never vote under the same id.
- */
+/** Refuses a copy of a member's data directory: two directories must never vote under one id. */
 function checkAssignedId(
   current: Configuration,
   [change]: readonly MemberChange[],
@@ -127,23 +116,17 @@ function checkAssignedId(
   return refuse("refused", { code: "copied_directory", id, address: holder.address });
 }
 
-/**
- * Replaces `ANY_ID` in `change` with the id that its data directory already has, or with a new id.
- */
 function withId(current: Configuration, change: MemberChange): MemberChange {
   if (change.id !== ANY_ID) return change;
   const known = allMembers(current).find(({ instanceId }) => instanceId === change.instanceId);
   return { ...change, id: known?.id ?? lastIdOf(current) + 1 };
 }
 
-/**
- * Returns the highest node id that the configuration records as used, including removed members.
- */
+/** Returns the highest node id used so far, including removed members. */
 function lastIdOf(configuration: Configuration): NodeId {
   return Math.max(configuration.lastId ?? 0, ...allMembers(configuration).map(({ id }) => id));
 }
 
-/** True if both configurations have the same members, member roles and data format. */
 export function isSame(a: Configuration, b: Configuration): boolean {
   const lists = (one: Configuration) => [one.voters, one.votersOld, one.learners];
   return lists(a).every((list, i) => isSameMembers(list, lists(b)[i]!)) &&
@@ -167,17 +150,13 @@ export function withoutJoint({ witness, ...joint }: Configuration): Configuratio
   return witness !== undefined && memberOf(alone, witness) !== null ? { ...alone, witness } : alone;
 }
 
-/**
- * Returns a configuration in which the voters `ids` are demoted to learners. They are promoted
- * again after they have caught up.
- */
+/** Demotes the voters `ids` to learners, which are promoted again after they have caught up. */
 export function withoutVotes(current: Configuration, ids: readonly NodeId[]): Configuration {
   const drafts = draftsOf(current);
   for (const id of ids) drafts.set(id, { ...drafts.get(id)!, voter: false, promote: true });
   return configurationOf(drafts, current, false);
 }
 
-/** Returns a configuration in which the learners `ids` are promoted to voters. */
 export function withPromoted(
   current: Configuration,
   ids: readonly NodeId[],
@@ -207,11 +186,8 @@ function draftsOf(configuration: Configuration): Drafts {
 }
 
 /**
- * Builds a configuration from the member drafts.
- *
  * The witness votes only if the number of voting servers is even (witness.ts, rule 9). A non-voting
- * witness also needs `isWitnessReady`, which means that it has stored a configuration that includes
- * it.
+ * witness also needs `isWitnessReady`: it has stored a configuration that includes it.
  */
 function configurationOf(
   drafts: Drafts,
@@ -246,10 +222,6 @@ function configurationOf(
   };
 }
 
-/**
- * Validates changes that involve a witness. A cluster has at most one witness, and a member cannot
- * switch between server and witness.
- */
 function checkWitness(
   current: Configuration,
   changes: readonly MemberChange[],

@@ -58,9 +58,7 @@ import { hasQuorum, quorumIndex } from "./quorum.ts";
 import type { ConsensusState } from "./state.ts";
 import type { LeaderRead } from "./state_groups.ts";
 
-/**
- * Starts the next confirmation round. The next message to each follower carries the round number.
- */
+/** The next message to each follower carries the number of the new round. */
 export function startRound(state: ConsensusState): void {
   state.reads.readSequence += 1;
   if (state.lease.promiseMs === 0) return;
@@ -74,7 +72,6 @@ export function startRound(state: ConsensusState): void {
   reportPromises(state);
 }
 
-/** Called when a follower acknowledges a newer confirmation round than before. */
 export function roundAcknowledged(state: ConsensusState): void {
   reportPromises(state);
   maybeFinishAgeProof(state);
@@ -88,10 +85,7 @@ function isConfirmed(state: ConsensusState, round: number): boolean {
   });
 }
 
-/**
- * Starts a linearizable read for this node. A leader confirms the read itself. A follower requests
- * the read index from the leader.
- */
+/** A leader confirms the read itself. A follower requests the read index from the leader. */
 export function stepReadIndex(state: ConsensusState, readId: number): void {
   if (state.isWitness) return answer(state, { from: 0, readId }, null);
   if (state.role === "leader") {
@@ -126,18 +120,15 @@ export function receiveReadIndexResponse(
   state: ConsensusState,
   response: ReadIndexResponse,
 ): void {
-  // Accept a failure response from any term, because the leader's term may have changed since the
-  // request. A successful response must be from the current term.
+  // Accept a failure from any term, because the leader's term may have changed since the request.
   if (response.readIndex !== null && response.term !== state.currentTerm) return;
   if (!state.reads.asked.delete(response.readId)) return;
   answer(state, { from: 0, readId: response.readId }, response.readIndex);
 }
 
 /**
- * Starts a confirmation round for the waiting reads, unless a read round is already in progress.
- *
- * Reads also wait until the leader has committed an entry in its term. Before that, its commit
- * index may be out of date (Raft paper §8).
+ * Reads wait until the leader has committed an entry in its term. Before that, its commit index may
+ * be out of date (Raft paper §8).
  */
 export function maybeStartReadRound(state: ConsensusState): void {
   const reads = state.reads;
@@ -153,7 +144,6 @@ export function maybeStartReadRound(state: ConsensusState): void {
   maybeFinishReadRound(state);
 }
 
-/** Completes the reads of the current round if a quorum has confirmed the round. */
 function maybeFinishReadRound(state: ConsensusState): void {
   const { round } = state.reads;
   if (round === null) return;
@@ -163,10 +153,7 @@ function maybeFinishReadRound(state: ConsensusState): void {
   maybeStartReadRound(state);
 }
 
-/**
- * Fails all pending reads. Called when a leader change or a lost connection means that they can no
- * longer be confirmed.
- */
+/** Called if a leader change or a lost connection means that reads can no longer be confirmed. */
 export function failReads(state: ConsensusState): void {
   for (const read of state.reads.drain()) answer(state, read, null);
   for (const readId of state.reads.asked) answer(state, { from: 0, readId }, null);
@@ -182,10 +169,7 @@ function addLeaderRead(state: ConsensusState, read: LeaderRead): void {
   maybeStartReadRound(state);
 }
 
-/**
- * Delivers the read index to the local driver, or to the follower that requested it. A null
- * `readIndex` means that the read failed.
- */
+/** Responds to the local driver or to a follower. A null `readIndex` means that the read failed. */
 function answer(
   state: ConsensusState,
   { from, readId }: LeaderRead,
@@ -197,13 +181,7 @@ function answer(
   else outbox.record.reads.push({ readId, readIndex, reason: "lost" });
 }
 
-/**
- * True if the leader may serve reads from its lease. The driver must still check that the lease has
- * not expired.
- *
- * The leader must have committed an entry in its term, and must not be transferring leadership or
- * have sent TimeoutNow. A quorum must have made its promises under the latest configuration.
- */
+/** The driver must still check that the lease has not expired. */
 export function mayUseLease(state: ConsensusState): boolean {
   return state.committedInTerm && state.transfer === null && !state.lease.isRevoked &&
     !state.isWitness &&
@@ -221,8 +199,7 @@ function reportPromises(state: ConsensusState): void {
   });
   if (readSequence <= state.lease.promisedRound) return;
   state.lease.promisedRound = readSequence;
-  // Use the shortest promise of all followers that acknowledged the round. This is a safe lower
-  // bound for any quorum among them.
+  // The shortest promise for the round is a safe lower bound for any quorum.
   let promiseMs = state.lease.promiseMs;
   for (const progress of state.leader.progress.values()) {
     if (progress.promiseMs > 0 && progress.readSequence >= readSequence) {
@@ -234,7 +211,7 @@ function reportPromises(state: ConsensusState): void {
 
 /** Uses the round that has just started to prove the age tokens received so far. */
 export function startAgeProof(state: ConsensusState): void {
-  // A proof is already in progress. Responses to the new round will complete that proof too.
+  // Responses to the new round also complete a proof that is already in progress.
   if (state.ageProof.round !== 0) return;
   state.ageProof.round = state.reads.readSequence;
   state.ageProof.pendingToken = state.ageProof.latestToken;
@@ -242,7 +219,6 @@ export function startAgeProof(state: ConsensusState): void {
   maybeFinishAgeProof(state);
 }
 
-/** Marks the pending age tokens as proven if a quorum has confirmed their round. */
 function maybeFinishAgeProof(state: ConsensusState): void {
   const { round } = state.ageProof;
   if (round === 0) return;
@@ -254,9 +230,6 @@ function maybeFinishAgeProof(state: ConsensusState): void {
   }
 }
 
-/**
- * Clears the age proof state when this node becomes leader. Proofs of earlier terms do not count.
- */
 export function resetAgeProof(state: ConsensusState): void {
   state.ageProof.round = 0;
   state.ageProof.provenToken = 0;

@@ -1,13 +1,13 @@
 /**
  * The consensus core: the Raft algorithm as a deterministic function of its inputs. It performs no
- * I/O, reads no clock and uses no randomness, so it never blocks and has no I/O errors.
+ * I/O, reads no clock and uses no randomness.
  *
  * The driver calls {@linkcode Consensus.step} for each input. It then calls `takeEffects` once, and
  * performs the effects in the order specified in effects.ts.
  *
- * The core stores no entry payloads. A proposal only reserves indexes, and a send effect only
- * specifies a range of entries, which the driver reads. A storage interface inside the core would
- * make the core asynchronous, because files are read asynchronously.
+ * The core stores no entry payloads, because reading them would make it asynchronous. A proposal
+ * only reserves indexes, and a send effect only specifies a range of entries, which the driver
+ * reads.
  *
  * @module
  */
@@ -84,14 +84,12 @@ import { versionWaits } from "./version_upgrade.ts";
 import { handOverToServer } from "./witness.ts";
 import { activateWitnessIfNeeded } from "./witness_replication.ts";
 
-/** The leader's status of one follower. */
 interface FollowerStatus {
   readonly id: NodeId;
   readonly matchIndex: Index;
   readonly recentlyActive: boolean;
 }
 
-/** A summary of the core's state, for status reports and tests. */
 export interface ConsensusStatus {
   readonly nodeId: NodeId;
   readonly role: Role;
@@ -105,24 +103,18 @@ export interface ConsensusStatus {
   readonly configuration: Configuration;
   /** Empty unless this node is the leader. */
   readonly followers: readonly FollowerStatus[];
-  /** The target of the leader's current leadership transfer, or null. */
   readonly transferTarget: NodeId | null;
-  /** The members that block the next data format upgrade. Empty unless this node is the leader. */
+  /** On the leader: the members that block the next data format upgrade. */
   readonly formatWaits: readonly UpgradeWait[];
   /** The members whose disk is full. A node that is not the leader can only list itself. */
   readonly withoutRoom: readonly NodeId[];
-  /**
-   * The state of the witness. `isCalled` is true if the witness is active (storing entries).
-   * Present only on the leader of a cluster that has a witness.
-   */
+  /** Present only on the leader. `isCalled` is true if the witness is active. */
   readonly witness?: { readonly isCalled: boolean; readonly isFull: boolean };
 }
 
-/** The cluster membership according to this node's log. */
 export interface MembershipView {
   /** The configuration in effect: the latest one in the log, even if it is not committed. */
   readonly latest: IndexedConfiguration;
-  /** The latest configuration that is known to be committed, or null. */
   readonly committed: IndexedConfiguration | null;
   /** True if the log has ever contained a configuration that includes this node. */
   readonly hasJoined: boolean;
@@ -130,13 +122,11 @@ export interface MembershipView {
   readonly isRemoved: boolean;
 }
 
-/** The Raft algorithm for one node, without I/O. */
 export class Consensus {
   readonly #state: ConsensusState;
-  /** The highest data format that the node started with or has reported in `Effects.format`. */
+  /** The highest data format that the driver knows of (`Effects.format`). */
   #formatReported: Format;
 
-  /** Starts as a follower from the persisted state, with the election timer armed. */
   constructor(options: ConsensusOptions) {
     this.#state = new ConsensusState(options);
     this.#formatReported = this.#state.membership.formatSeen;
@@ -147,10 +137,7 @@ export class Consensus {
     checkBasic(this.#state);
   }
 
-  /**
-   * Creates a core that continues from `checkpoint`. The core takes ownership of the checkpoint's
-   * data, so do not reuse the checkpoint.
-   */
+  /** The new core takes ownership of the checkpoint's data, so do not reuse the checkpoint. */
   static resume(checkpoint: Checkpoint): Consensus {
     const core = new Consensus(optionsOf(checkpoint));
     core.takeEffects();
@@ -159,7 +146,6 @@ export class Consensus {
     return core;
   }
 
-  /** The id of this node. */
   get nodeId(): NodeId {
     return this.#state.nodeId;
   }
@@ -176,7 +162,6 @@ export class Consensus {
     return this.#state.currentTerm;
   }
 
-  /** The current leader, or null if it is unknown. */
   get leaderId(): NodeId | null {
     return this.#state.leaderId;
   }
@@ -185,53 +170,41 @@ export class Consensus {
     return this.#state.commitIndex;
   }
 
-  /**
-   * True if this node may serve lease reads. The caller must check that the lease has not expired.
-   */
+  /** The caller must still check that the lease has not expired. */
   get mayUseLease(): boolean {
     return mayUseLease(this.#state);
   }
 
-  /**
-   * The leader's latest proven `ageToken` (see confirmation.ts). Every entry that was committed
-   * before the token was created is at or below the commit index. 0 if no token is proven or this
-   * node is not the leader.
-   */
+  /** The leader's latest proven `ageToken` (see confirmation.ts), or 0. */
   get provenToken(): number {
     return this.isLeader ? this.#state.ageProof.provenToken : 0;
   }
 
-  /** The index of the last entry, which may not be durable yet. */
   get lastIndex(): Index {
     return this.#state.log.lastIndex;
   }
 
-  /** The term of the last log entry. */
   get lastTerm(): Term {
     return this.#state.log.lastTerm;
   }
 
-  /** All entries up to this index are durable on this node. */
   get durableIndex(): Index {
     return this.#state.log.durableIndex;
   }
 
-  /** The index just before the first entry of the log. */
   get baseIndex(): Index {
     return this.#state.log.baseIndex;
   }
 
-  /** Returns the last `countMax` runs of entries with the same term, oldest first. */
   lastTermRuns(countMax: number): readonly TermRun[] {
     return this.#state.log.lastRuns(countMax);
   }
 
   /**
-   * The highest index up to which the log can be compacted without removing entries that a
-   * reachable follower still needs.
+   * Compacting up to this index removes no entries that a reachable follower still needs. The
+   * driver ignores this limit if the log grows to a multiple of its normal size.
    *
-   * The driver ignores this limit if the log grows to a multiple of its normal size. A slow
-   * follower then receives a snapshot. A witness never compacts its log (witness.ts, rule 2).
+   * A witness never compacts its log (witness.ts, rule 2).
    */
   get compactableIndex(): Index {
     const { appliableIndex, leader, log } = this.#state;
@@ -240,8 +213,7 @@ export class Consensus {
     for (const progress of leader.progress.values()) {
       if (!progress.isUp || progress.mode === "probe" || progress.removalIndex !== null) continue;
       if (!progress.isServer) continue;
-      // Compact nothing while a follower installs a snapshot, because it needs the entries after
-      // that snapshot next.
+      // A follower that installs a snapshot needs the entries after that snapshot next.
       index = Math.min(index, progress.mode === "snapshot" ? 0 : progress.matchIndex);
     }
     return Math.max(index, log.baseIndex);
@@ -268,25 +240,20 @@ export class Consensus {
     };
   }
 
-  /** The old voters of an unfinished voter change. Empty if no such change is in progress. */
   get outgoingVoters(): NodeId[] {
     return this.#state.membership.outgoingVoters;
   }
 
-  /** All nodes to which this node may send messages. */
   get peers(): Member[] {
     return knownPeers(this.#state);
   }
 
-  /**
-   * Sets the index of the configuration that added this node. Called when a joining node receives a
-   * new response to its join request.
-   */
+  /** Called if a joining node receives a new response to its join request. */
   setJoinIndex(index: Index): void {
     this.#state.setJoinIndex(index);
   }
 
-  /** Processes one input. The effects accumulate until `takeEffects` is called. */
+  /** The effects accumulate until `takeEffects` is called. */
   step(input: Input): void {
     const state = this.#state;
     const before = observe(state);
@@ -295,7 +262,6 @@ export class Consensus {
     checkDelta(before, state);
   }
 
-  /** Returns the effects that have accumulated since the previous call. */
   takeEffects(): Effects {
     const { membership, outbox } = this.#state;
     this.#state.noteJoining();
@@ -310,38 +276,26 @@ export class Consensus {
     return effects;
   }
 
-  /**
-   * Returns the complete state. Call this right after `takeEffects`, and serialize the result
-   * before the next step, which modifies it.
-   */
+  /** Call this right after `takeEffects`, and serialize the result before the next step. */
   checkpoint(): Checkpoint {
     return saveState(this.#state);
   }
 
-  /**
-   * Records that the transport sent an extra heartbeat ahead of queued entries. This affects only
-   * the trace and the flight recorder.
-   */
+  /** Traces an extra heartbeat that the transport sent ahead of queued entries. */
   repeated(to: NodeId, message: AppendEntriesRequest): void {
     this.#state.tracing?.sent(to, message);
   }
 
-  /**
-   * Returns the members that block the upgrade to state machine version `version`. Default: the
-   * next version.
-   */
+  /** Returns the members that block the upgrade to that state machine version. */
   versionWaits(version: MachineVersion = machineVersionOf(this.configuration) + 1): UpgradeWait[] {
     return versionWaits(this.#state, version);
   }
 
-  /**
-   * On the leader: true if the member has responded within the last one or two election timeouts.
-   */
+  /** On the leader: true if the member has responded within one or two election timeouts. */
   isUp(id: NodeId): boolean {
     return isUp(this.#state, id);
   }
 
-  /** On the leader: true if the learner has caught up enough to be promoted. */
   isCaughtUp(id: NodeId): boolean {
     return isCaughtUp(this.#state, id);
   }

@@ -21,18 +21,15 @@ import type { ConsensusState } from "./state.ts";
 import { handOverIfFull } from "./unfit_to_lead.ts";
 import { checkWitnessIdle } from "./witness_replication.ts";
 
-/** Handles an election timeout: no leader has contacted this node, or an election had no winner. */
 export function stepElectionTimer(state: ConsensusState): void {
   if (state.role === "leader") return;
   if (state.lease.promised || state.health.storageStalled) {
-    // Do not campaign. A self-vote would break the lease promise, and a node with stalled storage
-    // cannot work as leader.
+    // A self-vote would break the lease promise, and a node with stalled storage cannot lead.
     state.follower.leaderContact = false;
     state.outbox.arm("election");
     return;
   }
   if (!state.mayCampaign) {
-    // This node may not campaign, for example because it is a learner. Keep waiting for a leader.
     state.follower.leaderContact = false;
     state.outbox.arm("election");
     return;
@@ -42,15 +39,13 @@ export function stepElectionTimer(state: ConsensusState): void {
 }
 
 /**
- * Starts an early pre-vote after the leader has been unreachable for one election timeout.
- *
- * The voters take turns in id order, and the driver sends this input when it is this node's turn.
- * Each node gets one turn. The randomized election timer keeps running as a fallback.
+ * Starts an early pre-vote after the leader has been unreachable for one election timeout. Each
+ * voter gets one turn, in id order. The randomized election timer keeps running as a fallback.
  */
 export function stepLeaderSilent(state: ConsensusState): void {
   if (state.follower.turn !== "awaited" || state.role !== "follower") return;
   if (state.leaderId === null || state.follower.leaderContact || state.lease.promised) return;
-  // Skip the turn if this node cannot serve as leader. It would only have to transfer leadership.
+  // Skip the turn if this node would only have to transfer leadership again.
   if (
     !state.hasStateMachine || state.health.storageFull || state.health.storageStalled ||
     !state.mayCampaign
@@ -60,18 +55,15 @@ export function stepLeaderSilent(state: ConsensusState): void {
 }
 
 /**
- * Gives up this node's turn for an early pre-vote, because it has granted a pre-vote to `to`.
- *
- * With a slow network or slow disks, an election takes longer than one turn, so the next node in
- * turn would split the vote every time. If two nodes have started their pre-votes concurrently, the
- * node with the lower id continues.
+ * Gives up this node's early pre-vote, because it has granted a pre-vote to `to`. Otherwise, if an
+ * election takes longer than one turn, the next node would split the vote every time. Of two
+ * concurrent pre-votes, the one with the lower node id continues.
  */
 export function yieldTurn(state: ConsensusState, to: NodeId): void {
   if (state.follower.turn === "taken" && state.role === "preCandidate") {
     if (to > state.nodeId) return;
     withdraw(state);
-    // Reset the timer. Grants for the canceled pre-vote are still in flight, and would count for a
-    // new pre-vote that started immediately.
+    // Grants for the canceled pre-vote are still in flight, and would count for an immediate retry.
     state.outbox.arm("election");
   }
   state.follower.turn = "none";
@@ -83,7 +75,7 @@ function startPreVote(state: ConsensusState): void {
   countVotes(state);
 }
 
-/** Abandons the campaign and waits for the next timeout. The term and the vote stay unchanged. */
+/** Abandons the campaign. The term and the vote stay unchanged. */
 function withdraw(state: ConsensusState): void {
   state.role = "follower";
   state.candidate.votes = new Map();
@@ -91,12 +83,9 @@ function withdraw(state: ConsensusState): void {
 }
 
 /**
- * Handles a report that a peer's process has exited. If the peer is the leader, there is no need to
- * wait for the election timeout. This node starts granting pre-votes, and campaigns when its
- * `succession` timer expires.
- *
- * A false report is harmless: at worst it causes a pre-vote that the other nodes reject. A lease
- * promise to the leader still applies.
+ * If the leader's process has exited, this node grants pre-votes and campaigns without waiting for
+ * the election timeout. A false report at worst causes a pre-vote that the other nodes reject. A
+ * lease promise still applies.
  */
 export function stepPeerGone(state: ConsensusState, peer: NodeId): void {
   if (
@@ -110,11 +99,8 @@ export function stepPeerGone(state: ConsensusState, peer: NodeId): void {
 }
 
 /**
- * Handles a new connection to a peer, which can speed up the first election after startup.
- *
- * If this node has not seen a leader yet and is connected to a quorum, it arms the `succession`
- * timer to start a pre-vote before the election timeout. If a leader exists, its followers reject
- * the pre-vote and nothing changes. A lease promise of this node still applies.
+ * Speeds up the first election: a node that has not seen a leader starts an early pre-vote after it
+ * has connected to a quorum. If a leader exists, its followers reject that pre-vote.
  */
 export function stepPeerReached(state: ConsensusState, peer: NodeId): void {
   state.leader.progress.get(peer)?.connected();
@@ -130,19 +116,17 @@ export function stepPeerReached(state: ConsensusState, peer: NodeId): void {
 }
 
 /**
- * Starts an early pre-vote, to replace a leader whose process has exited or to elect the first
- * leader after startup.
+ * Starts an early pre-vote, after the leader's process has exited or after startup.
  *
- * The attempt can fail because of a split vote or because peers are not ready. The node therefore
- * retries with backoff until there is a leader, or until it has voted for another candidate, which
- * retries in the same way. A candidate that has received no rejection keeps waiting, because its
- * votes may just be slow.
+ * The node retries with backoff until there is a leader, or until it has voted for another
+ * candidate, which retries in the same way. A candidate that has received no rejection keeps
+ * waiting, because its votes may just be slow.
  */
 export function stepSuccessionTimer(state: ConsensusState): void {
   const { role, leaderId, votedFor, nodeId } = state;
   const { failedLeaderId } = state.follower;
   if (role === "leader" || (leaderId !== null && leaderId !== failedLeaderId)) return;
-  // A witness does not campaign early. It would only have to transfer leadership to a server.
+  // A witness would only have to transfer leadership to a server.
   if (!state.hasStateMachine) return;
   const votedForOther = !state.follower.awaitsFirstLeader &&
     ![0, nodeId, failedLeaderId].includes(votedFor);
@@ -155,21 +139,17 @@ export function stepSuccessionTimer(state: ConsensusState): void {
 }
 
 /**
- * Starts an election immediately at the leader's request (dissertation §3.10).
- *
- * The node skips the pre-vote, which the other nodes would reject because they still have a leader.
- * The request also releases this node from its lease promise to that leader.
+ * Starts an election at the leader's request (dissertation §3.10), which also releases the lease
+ * promise. There is no pre-vote, because nodes that still have a leader would reject it.
  */
 export function receiveTimeoutNow(state: ConsensusState, from: NodeId, message: TimeoutNow): void {
-  // Ignore a TimeoutNow from another term. Either it is stale, or this node does not know the
-  // leader of that term yet.
+  // The message is stale, or this node does not know the leader of that term yet.
   if (message.term !== state.currentTerm) return;
   if (state.role === "leader" || (state.leaderId !== null && state.leaderId !== from)) return;
   if (!state.mayCampaign || state.health.storageStalled) return;
   campaign(state, { leadershipTransfer: true });
 }
 
-/** Starts an election in the next term. */
 function campaign(
   state: ConsensusState,
   options: { readonly leadershipTransfer: boolean },
@@ -179,7 +159,7 @@ function campaign(
   countVotes(state);
 }
 
-/** Ends the lease promise not to vote. The promise may date from before a restart. */
+/** The promise may date from before a restart. */
 export function stepPromiseTimer(state: ConsensusState): void {
   state.lease.promised = false;
 }
@@ -191,8 +171,8 @@ export function stepLeaderContactTimer(state: ConsensusState): void {
 }
 
 /**
- * Runs on the leader once per election timeout. Steps down if no quorum has responded in that time
- * (check-quorum, dissertation §6.2). Otherwise runs the leader's periodic tasks.
+ * Steps down if no quorum has responded for an election timeout (check-quorum, dissertation §6.2).
+ * Otherwise runs the leader's periodic tasks.
  */
 export function stepQuorumTimer(state: ConsensusState): void {
   if (state.role !== "leader") return;
@@ -215,7 +195,6 @@ export function stepQuorumTimer(state: ConsensusState): void {
   state.outbox.arm("quorum");
 }
 
-/** Counts the votes received so far, and changes role if the election or pre-vote is decided. */
 export function countVotes(state: ConsensusState): void {
   assert(
     state.role === "candidate" || state.role === "preCandidate",
@@ -232,8 +211,7 @@ export function countVotes(state: ConsensusState): void {
 }
 
 /**
- * Sends a vote request to every other voter. For a real election, the requests are in the same
- * `Effects` record as the hard state, so the self-vote is durable before they are sent.
+ * The requests share an `Effects` record with the hard state, so the self-vote is durable first.
  */
 function requestVotes(
   state: ConsensusState,

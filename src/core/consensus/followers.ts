@@ -11,10 +11,8 @@ import type { ConsensusState } from "./state.ts";
 import { newWitnessProgress } from "./witness_progress.ts";
 
 /**
- * Updates the leader's `Progress` map to match the configuration. Removed members stay in the map
- * for now, so that they receive the entry that removes them.
- *
- * @param nextIndex The index at which the leader starts probing new followers.
+ * Updates the `Progress` map to match the configuration, and probes new followers at `nextIndex`.
+ * Removed members stay for now, so that they receive the entry that removes them.
  */
 export function followConfiguration(state: ConsensusState, nextIndex: Index): void {
   const { held, latest } = state.membership;
@@ -37,10 +35,7 @@ export function followConfiguration(state: ConsensusState, nextIndex: Index): vo
   }
 }
 
-/**
- * Stops replicating to members whose removal is committed, if they have been notified or are
- * unreachable. Runs at each quorum check.
- */
+/** Drops the removed members that have been notified or are unreachable. */
 export function dropRemovedMembers(state: ConsensusState): void {
   for (const [id, progress] of state.leader.progress) {
     const { removalIndex } = progress;
@@ -50,25 +45,18 @@ export function dropRemovedMembers(state: ConsensusState): void {
   }
 }
 
-/**
- * Stops replicating to a disconnected member if its removal is committed. If the node is still
- * running, it will query its membership itself.
- */
+/** Drops a removed member that has disconnected. If it still runs, it queries its membership. */
 export function dropIfRemoved(state: ConsensusState, id: NodeId): void {
   const removalIndex = state.leader.progress.get(id)?.removalIndex ?? null;
   if (removalIndex !== null && state.commitIndex >= removalIndex) drop(state, id);
 }
 
-/** On the leader: returns the index up to which the member has durably stored the leader's log. */
+/** Returns the index up to which the member has durably stored the leader's log. */
 export function storedIndex(state: ConsensusState, id: NodeId): Index {
-  // The leader counts its own entries only after they are durable.
   if (id === state.nodeId) return state.log.durableIndex;
   return state.leader.progress.get(id)?.matchIndex ?? 0;
 }
 
-/**
- * Returns all nodes to which this node may send messages, including members that are being removed.
- */
 export function knownPeers(state: ConsensusState): Member[] {
   const peers = new Map<NodeId, Member>(state.leader.removedMembers);
   for (const { configuration } of state.membership.held) {

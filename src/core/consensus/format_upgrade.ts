@@ -21,7 +21,6 @@ import type { Capabilities } from "./input.ts";
 import { allMembers } from "./quorum.ts";
 import type { ConsensusState } from "./state.ts";
 
-/** Returns the newer data format to which the cluster can upgrade now, or null if there is none. */
 export function nextFormat(state: ConsensusState): Format | null {
   const { configuration } = state.membership.latest;
   let format = readyFormat(state.capabilities);
@@ -31,8 +30,7 @@ export function nextFormat(state: ConsensusState): Format | null {
     if (capabilities === null) return null;
     format = Math.min(format, readyFormat(capabilities));
   }
-  // A removed member still receives entries until it learns of its removal, so it must be able to
-  // read them.
+  // A removed member receives entries until it learns of its removal, so it must support them.
   for (const [id, { removalIndex }] of state.leader.progress) {
     if (removalIndex === null) continue;
     format = Math.min(format, state.peerCapabilities.get(id)?.formatMax ?? format);
@@ -40,10 +38,6 @@ export function nextFormat(state: ConsensusState): Format | null {
   return format > configuration.format ? format : null;
 }
 
-/**
- * Returns the members that block the upgrade to the next format. Empty unless this node is the
- * leader.
- */
 export function formatWaits(state: ConsensusState): UpgradeWait[] {
   const { configuration } = state.membership.latest;
   const next = configuration.format + 1;
@@ -57,10 +51,7 @@ export function formatWaits(state: ConsensusState): UpgradeWait[] {
   });
 }
 
-/**
- * Returns the capabilities from the member's handshake. Returns null if the member is not
- * connected, or if the connected peer has a different data directory.
- */
+/** Returns null if the member is not connected, or the peer has a different data directory. */
 export function capabilitiesOf(
   state: ConsensusState,
   { id, instanceId }: Member,
@@ -70,10 +61,7 @@ export function capabilitiesOf(
   return capabilities?.instanceId === instanceId ? capabilities : null;
 }
 
-/**
- * True if any member's disk is full. This blocks the upgrade, because each member must first write
- * the new format to its data directory.
- */
+/** A full disk blocks the upgrade, because each member must first store the new format. */
 function hasFullMember(state: ConsensusState): boolean {
   return state.health.storageFull ||
     [...state.leader.progress.values()].some(({ storageFull }) => storageFull);

@@ -21,10 +21,6 @@ import { accept } from "./replication.ts";
 import { becomeFollower } from "./role.ts";
 import type { ConsensusState } from "./state.ts";
 
-/**
- * Handles a snapshot chunk from the leader. An empty chunk is a query for the number of bytes
- * stored.
- */
 export function receiveInstallSnapshotRequest(
   state: ConsensusState,
   from: NodeId,
@@ -45,13 +41,12 @@ export function receiveInstallSnapshotRequest(
   }
   verify(state, request.lastIncludedIndex);
   const isDurable = state.log.durableIndex >= request.lastIncludedIndex;
-  // If the entries are not durable yet, refuse the snapshot for now. The next log sync acknowledges
-  // them.
+  // If the entries are not durable yet, the next log sync acknowledges them.
   answer(state, { to: from, request, status: isDurable ? "installed" : "refused" });
   if (!isDurable) state.follower.acknowledgementDue = true;
 }
 
-/** Handles a completely received snapshot. It may have been sent by a previous leader. */
+/** The snapshot may have been sent by a previous leader. */
 export function stepSnapshotReceived(
   state: ConsensusState,
   input: { readonly snapshot: SnapshotSummary; readonly source: unknown },
@@ -61,7 +56,7 @@ export function stepSnapshotReceived(
     snapshot.lastIncludedTerm <= state.currentTerm,
     () => `a snapshot of term ${snapshot.lastIncludedTerm} in term ${state.currentTerm}`,
   );
-  // A leader never installs a snapshot. Its log already has all entries committed before its term.
+  // A leader's log already has all entries that were committed before its term.
   if (state.role === "leader") return;
   if (holds(state, snapshot)) {
     verify(state, snapshot.lastIncludedIndex);
@@ -77,10 +72,7 @@ export function stepSnapshotReceived(
   answer(state, { to: state.leaderId, request, status: "installed" });
 }
 
-/**
- * Called after the state machine has restored a snapshot. A learner may then acknowledge the
- * entries after that snapshot.
- */
+/** A learner may now acknowledge the entries after the snapshot. */
 export function stepSnapshotRestored(state: ConsensusState, index: Index): void {
   if (state.follower.restoringIndex !== index) return;
   const before = acknowledgedIndex(state);
@@ -89,9 +81,6 @@ export function stepSnapshotRestored(state: ConsensusState, index: Index): void 
   if (isOwed && state.role === "follower" && state.leaderId !== null) acknowledge(state);
 }
 
-/**
- * Handles a follower's InstallSnapshot response. The driver tracks the byte offset of the transfer.
- */
 export function receiveInstallSnapshotResponse(
   state: ConsensusState,
   from: NodeId,
@@ -104,7 +93,6 @@ export function receiveInstallSnapshotResponse(
   if (response.status === "installed") accept(state, progress, response.lastIncludedIndex);
 }
 
-/** Called when a snapshot transfer to a follower has ended, successfully or not. */
 export function stepSnapshotEnded(
   state: ConsensusState,
   input: { readonly peer: NodeId; readonly term: Term; readonly session: number },
@@ -114,7 +102,6 @@ export function stepSnapshotEnded(
   if (progress?.session === input.session && progress.snapshotSending) progress.snapshotEnded();
 }
 
-/** Called after the driver has compacted the log up to `index`. */
 export function stepCompacted(state: ConsensusState, index: Index): void {
   assert(!state.isWitness, () => `a witness compacts its log up to ${index}`);
   // A received snapshot may have replaced the log in the meantime.
@@ -130,9 +117,8 @@ export function stepCompacted(state: ConsensusState, index: Index): void {
 }
 
 /**
- * True if the log already contains the entries that the snapshot covers. "If existing log entry has
- * same index and term as snapshot's last included entry, retain log entries following it and reply"
- * (Figure 13).
+ * "If existing log entry has same index and term as snapshot's last included entry, retain log
+ * entries following it and reply" (Figure 13).
  */
 function holds(
   state: ConsensusState,
@@ -144,19 +130,13 @@ function holds(
     state.log.matches(lastIncludedIndex, lastIncludedTerm);
 }
 
-/**
- * Marks the log up to `lastIncludedIndex` as committed and as matching the leader's log. This holds
- * for any leader, because a snapshot covers only committed entries.
- */
+/** A snapshot covers only committed entries, so they match the log of any leader. */
 function verify(state: ConsensusState, lastIncludedIndex: Index): void {
   state.follower.verifiedIndex = Math.max(state.follower.verifiedIndex, lastIncludedIndex);
   advanceCommitIndex(state, lastIncludedIndex);
 }
 
-/**
- * "Discard the entire log" (Figure 13). The log restarts after the snapshot, with the snapshot's
- * configuration.
- */
+/** "Discard the entire log" (Figure 13). */
 function replaceLog(state: ConsensusState, snapshot: SnapshotSummary, source: unknown): void {
   const { lastIncludedIndex, lastIncludedTerm, configurationIndex, configuration } = snapshot;
   assert(

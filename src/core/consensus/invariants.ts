@@ -9,7 +9,6 @@ import type { Index, NodeId, Term } from "../../base/types.ts";
 import type { Role } from "./effects.ts";
 import type { ConsensusState } from "./state.ts";
 
-/** The state before a step, for {@linkcode checkDelta}. */
 interface Observed {
   readonly currentTerm: Term;
   readonly votedFor: NodeId;
@@ -20,7 +19,6 @@ interface Observed {
   readonly lastTerm: Term;
 }
 
-/** Copies the fields that {@linkcode checkDelta} compares after the step. */
 export function observe(state: ConsensusState): Observed {
   return {
     currentTerm: state.currentTerm,
@@ -36,25 +34,18 @@ export function observe(state: ConsensusState): Observed {
 /** Asserts the invariants that hold for every state. */
 export function checkBasic(state: ConsensusState): void {
   const { log, commitIndex } = state;
-  // The terms in the log do not exceed the current term.
   assert(log.lastTerm <= state.currentTerm, "last term {} > {}", log.lastTerm, state.currentTerm);
-  // All committed entries are in the log or snapshot, and the snapshot covers only committed
-  // entries.
   assert(commitIndex <= log.lastIndex, "commit {} > last {}", commitIndex, log.lastIndex);
   assert(commitIndex >= log.baseIndex, "commit {} < base {}", commitIndex, log.baseIndex);
-  // The entries that the snapshot covers count as applied and durable.
   assert(log.baseIndex <= state.appliableIndex, "base {} is not appliable", log.baseIndex);
   assert(log.baseIndex <= log.durableIndex, "base {} is not durable", log.baseIndex);
-  // "A server always uses the latest configuration in its log" (§6). The configuration may also
-  // come from the snapshot.
+  // "A server always uses the latest configuration in its log" (§6).
   const { latest } = state.membership;
   assert(latest.index <= log.lastIndex, "configuration {} > last {}", latest.index, log.lastIndex);
-  // A node applies only entries that are committed and locally durable.
   assert(state.appliableIndex <= commitIndex, "appliable {} > commit", state.appliableIndex);
   assert(log.durableIndex <= log.lastIndex, "durable {} > last", log.durableIndex);
   if (state.role === "leader") checkLeader(state);
   else {
-    // Only a leader tracks follower progress.
     assert(state.leader.progress.size === 0, "a {} has progress", state.role);
     assert(state.leaderId !== state.nodeId, "a {} takes itself for the leader", state.role);
   }
@@ -69,7 +60,6 @@ export function checkDelta(before: Observed, state: ConsensusState): void {
   assert(state.currentTerm >= before.currentTerm, "term fell to {}", state.currentTerm);
   // "commitIndex: index of highest log entry known to be committed (increases monotonically)".
   assert(state.commitIndex >= before.commitIndex, "commit index fell to {}", state.commitIndex);
-  // The snapshot index never decreases.
   assert(state.log.baseIndex >= before.baseIndex, "the base fell to {}", state.log.baseIndex);
   if (state.isWitness && state.log.baseIndex > before.baseIndex) checkNewBase(before, state);
   if (state.currentTerm !== before.currentTerm) return;
@@ -97,14 +87,10 @@ export function checkDelta(before: Observed, state: ConsensusState): void {
   );
 }
 
-/**
- * Asserts that a witness discarded its log only for a base entry that it did not have (witness.ts,
- * rule 2).
- */
+/** A witness discards its log only for a base entry that it lacks (witness.ts, rule 2). */
 function checkNewBase(before: Observed, { log }: ConsensusState): void {
   const { baseIndex, baseTerm, lastIndex } = log;
-  // A log that has an entry of a term also has all earlier entries of that term (Log Matching,
-  // §5.3).
+  // A log that has an entry also has all earlier entries of that term (Log Matching, §5.3).
   const wasHeld = baseIndex <= before.commitIndex ||
     (baseIndex <= before.lastIndex && baseTerm === before.lastTerm);
   assert(
@@ -130,8 +116,7 @@ function checkLeader(state: ConsensusState): void {
       progress.nextIndex,
       progress.matchIndex,
     );
-    // Unless it is paused, a follower is in snapshot mode if and only if it needs compacted
-    // entries.
+    // Unless it is paused, a follower is in snapshot mode exactly if it needs compacted entries.
     assert(
       progress.mode === "paused" ||
         (progress.mode === "snapshot") === (progress.nextIndex <= state.log.baseIndex),

@@ -1,13 +1,10 @@
 /**
  * Leadership transfer (dissertation §3.10). The leader stops accepting proposals, brings the target
- * up to date, and sends it TimeoutNow. The target then starts an election immediately. Voters
- * accept this election even though they have a leader, so no node has to wait for a timeout.
+ * up to date, and sends it TimeoutNow. The target then starts an election immediately, which voters
+ * accept even though they have a leader.
  *
- * `stepTransferLeadership` handles all requested transfers: from operators, from etcd clients, and
- * from a node that is shutting down. A shutdown continues even if the transfer is refused.
- *
- * A leader also starts a transfer by itself if its disk is full. If its disk fails, it sends
- * TimeoutNow immediately (unfit_to_lead.ts).
+ * Operators, etcd clients and a shutdown can request a transfer. A leader also starts one if its
+ * disk is full, and sends TimeoutNow immediately if its disk fails (unfit_to_lead.ts).
  *
  * @module
  */
@@ -19,7 +16,6 @@ import type { ConsensusState } from "./state.ts";
 import type { Transfer } from "./state_groups.ts";
 import { votingServers } from "./witness_quorum.ts";
 
-/** Handles a request to transfer leadership. If `target` is null, selects the best voter. */
 export function stepTransferLeadership(
   state: ConsensusState,
   input: Input & { readonly type: "transferLeadership" },
@@ -36,14 +32,14 @@ export function stepTransferLeadership(
   const { witness } = state.membership.latest.configuration;
   if (target === witness) return refuse(state, source, "is_witness");
   if (!isVoterToBe(state, target)) return refuse(state, source, "not_a_voter");
-  // Fail early. A transfer to an unreachable target would only block writes until it times out.
+  // A transfer to an unreachable target would only block writes until it times out.
   if (state.leader.progress.get(target)?.isDown ?? false) {
     return refuse(state, source, "target_down");
   }
   beginTransfer(state, target, source);
 }
 
-/** Starts a transfer to `target`. The leader rejects proposals until the transfer ends. */
+/** The leader rejects proposals until the transfer ends. */
 export function beginTransfer(state: ConsensusState, target: NodeId, source: unknown): void {
   failTransfer(state, "replaced");
   state.transfer = { target, source, timeoutNowSent: false };
@@ -52,8 +48,7 @@ export function beginTransfer(state: ConsensusState, target: NodeId, source: unk
 
 /**
  * Sends TimeoutNow after the target has the whole log. Also waits until the leader can apply the
- * whole log, so that its clients get their responses before it steps down. Called on the leader for
- * each `Effects` record.
+ * whole log, so that its clients get their responses before it steps down.
  */
 export function advanceTransfer(state: ConsensusState, transfer: Transfer): void {
   assert(state.role === "leader", () => `a ${state.role} does not hand over`);
@@ -67,25 +62,20 @@ export function advanceTransfer(state: ConsensusState, transfer: Transfer): void
   sendTimeoutNow(state, transfer.target);
 }
 
-/**
- * True if the transfer must wait because the target's state machine lags. A leader that cannot
- * serve writes itself does not wait.
- */
+/** A leader that cannot serve writes itself does not wait for a lagging target. */
 function waitsForApply(state: ConsensusState, target: NodeId): boolean {
   const isTargetBehind = state.leader.progress.get(target)?.isApplyBehind ?? false;
   return isTargetBehind && !state.health.isApplyBehind && !state.health.storageFull;
 }
 
 /**
- * Sends TimeoutNow, which makes `target` start an election.
- *
- * This revokes the leader's lease for the rest of the term, because voters ignore their lease
- * promises in that election. The lease stays revoked even if the transfer fails, because TimeoutNow
+ * TimeoutNow revokes the leader's lease, because voters ignore their lease promises in that
+ * election. The lease stays revoked for the term even if the transfer fails, because the message
  * can be delayed indefinitely.
  *
- * A lease in a later term is safe. A TimeoutNow of term T can only start an election for term T +
- * 1. After any leader of term T + 1 or later is elected, a quorum has already voted in T + 1 or
- * moved past it, so that election cannot succeed.
+ * A lease in a later term is safe. A TimeoutNow of term T can only start an election for the next
+ * term. After any later leader is elected, a quorum has already voted in that term or moved past
+ * it.
  */
 export function sendTimeoutNow(state: ConsensusState, target: NodeId): void {
   assert(state.role === "leader", () => `a ${state.role} asks nobody to stand`);
@@ -93,10 +83,6 @@ export function sendTimeoutNow(state: ConsensusState, target: NodeId): void {
   state.outbox.send(target, { type: "timeoutNow", term: state.currentTerm });
 }
 
-/**
- * Fails the transfer after its timeout. If this node is still the leader, it accepts proposals
- * again.
- */
 export function stepTransferTimer(state: ConsensusState): void {
   const { role, transfer } = state;
   if (role !== "leader") return failTransfer(state, "leader_unknown");
@@ -104,9 +90,7 @@ export function stepTransferTimer(state: ConsensusState): void {
   failTransfer(state, isBehind ? "target_behind" : "timed_out");
 }
 
-/**
- * Reports the current transfer, if any, as successful. The new leader may differ from the target.
- */
+/** The new leader may differ from the target. */
 export function completeTransfer(state: ConsensusState, leaderId: NodeId): void {
   const { transfer } = state;
   if (transfer === null) return;
@@ -119,7 +103,6 @@ export function completeTransfer(state: ConsensusState, leaderId: NodeId): void 
   });
 }
 
-/** Reports the current transfer, if any, as failed. */
 export function failTransfer(state: ConsensusState, failure: TransferFailure): void {
   const { transfer } = state;
   if (transfer === null) return;
@@ -128,8 +111,7 @@ export function failTransfer(state: ConsensusState, failure: TransferFailure): v
 }
 
 /**
- * Returns the best transfer target, or null if there is no other voting server. The criteria, in
- * order of priority, are: reachable, has free disk space, has no apply lag, has the longest log.
+ * Selects a voting server by these priorities: reachable, free space, no apply lag, longest log.
  */
 export function bestTransferTarget(state: ConsensusState): NodeId | null {
   let best: { readonly id: NodeId; readonly fitness: number; readonly match: number } | null = null;
@@ -154,7 +136,7 @@ function refuse(state: ConsensusState, source: unknown, failure: TransferFailure
   state.outbox.record.transfers.push({ source, failure });
 }
 
-/** True if `id` is a voter and is not being removed or demoted by the current membership change. */
+/** True if `id` is a voter that the current membership change does not remove or demote. */
 function isVoterToBe(state: ConsensusState, id: NodeId): boolean {
   return state.membership.latest.configuration.voters.some((member) => member.id === id);
 }

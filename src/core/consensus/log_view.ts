@@ -1,7 +1,6 @@
 /**
  * The core's in-memory view of the log: the term of each entry, and which entries are durable.
- * Terms are stored as one run (a range of indexes) per term, so the core can look up any term
- * without reading storage.
+ * Terms are stored as one run (a range of indexes) per term.
  *
  * @module
  */
@@ -9,19 +8,14 @@ import { assert } from "../../base/assert.ts";
 import type { Index, Term, TermRun } from "../../base/types.ts";
 
 interface LogViewOptions {
-  /**
-   * The index just before the first entry: the last index of the snapshot, or 0 without a snapshot.
-   */
+  /** The last index of the snapshot, or 0 without a snapshot. */
   readonly baseIndex: Index;
   readonly baseTerm: Term;
   readonly lastIndex: Index;
-  /**
-   * In ascending order. The first run starts at `baseIndex + 1`. Empty if the log has no entries.
-   */
+  /** In ascending order. The first run starts at `baseIndex + 1`. */
   readonly termRuns: readonly TermRun[];
 }
 
-/** The state of a {@linkcode LogView} in a checkpoint (checkpoint.ts). */
 export interface SavedLog extends LogViewOptions {
   readonly durability: SavedDurability;
 }
@@ -59,24 +53,20 @@ export class LogView {
     }
   }
 
-  /**
-   * The index just before the first entry of the log. All entries up to this index are committed.
-   */
+  /** The index just before the first entry. All entries up to it are committed. */
   get baseIndex(): Index {
     return this.#baseIndex;
   }
 
-  /** The term of the entry at `baseIndex`, or 0 if there is no such entry. */
   get baseTerm(): Term {
     return this.#baseTerm;
   }
 
-  /** The index of the last entry, or `baseIndex` if the log is empty. */
+  /** Equals `baseIndex` if the log is empty. */
   get lastIndex(): Index {
     return this.#lastIndex;
   }
 
-  /** All entries up to this index are durable on this node. */
   get durableIndex(): Index {
     return this.#durability.durableIndex;
   }
@@ -85,9 +75,6 @@ export class LogView {
     return this.#runs.length === 0 ? this.baseTerm : this.#runs[this.#runs.length - 1]!.term;
   }
 
-  /**
-   * Returns the term of the entry at `index`, which must be between `baseIndex` and `lastIndex`.
-   */
   term(index: Index): Term {
     assert(index >= this.baseIndex, "index {} is before the base {}", index, this.baseIndex);
     assert(index <= this.#lastIndex, "index {} is after the last {}", index, this.#lastIndex);
@@ -95,7 +82,7 @@ export class LogView {
     return this.#runs[this.#runAt(index)]!.term;
   }
 
-  /** True if the log has an entry with this index and term. Index 0 with term 0 always matches. */
+  /** Index 0 with term 0 always matches. */
   matches(index: Index, term: Term): boolean {
     if (index > this.#lastIndex) return false;
     // Compacted entries are committed, so they match the log of any leader.
@@ -103,10 +90,7 @@ export class LogView {
     return this.term(index) === term;
   }
 
-  /**
-   * Returns the highest index that is at most `index` and whose term is at most `term`. After a
-   * rejected AppendEntries, the logs of leader and follower cannot match above this index.
-   */
+  /** After a rejected AppendEntries, the two logs cannot match above the returned index. */
   lastIndexOfTermAtMost(index: Index, term: Term): Index {
     let candidate = Math.min(index, this.#lastIndex);
     while (candidate > this.baseIndex) {
@@ -117,10 +101,7 @@ export class LogView {
     return candidate;
   }
 
-  /**
-   * Returns the term runs from `firstIndex` to the end of the log. The first run is trimmed to
-   * start at `firstIndex`.
-   */
+  /** The first run is trimmed to start at `firstIndex`. */
   runsFrom(firstIndex: Index): TermRun[] {
     if (firstIndex > this.#lastIndex) return [];
     const start = this.#runAt(firstIndex);
@@ -129,14 +110,11 @@ export class LogView {
     return runs;
   }
 
-  /** Returns the last `countMax` term runs. */
   lastRuns(countMax: number): TermRun[] {
     return this.#runs.slice(-countMax);
   }
 
-  /**
-   * Appends `count` entries of `term`. `sequence` identifies the `Effects` record that writes them.
-   */
+  /** `sequence` identifies the `Effects` record that writes the entries. */
   append(term: Term, count: number, sequence: number): void {
     assert(count > 0, "cannot append {} entries", count);
     assert(term >= this.lastTerm, "term {} is below the last term {}", term, this.lastTerm);
@@ -147,12 +125,10 @@ export class LogView {
     this.#durability.appended(sequence, this.#lastIndex);
   }
 
-  /** Marks the appends of all `Effects` records up to `sequence` as durable. */
   synced(sequence: number): void {
     this.#durability.completed(sequence);
   }
 
-  /** Removes the entries after `lastIndexKept`. */
   truncateSuffix(lastIndexKept: Index): void {
     assert(lastIndexKept >= this.baseIndex, () => `cannot cut the base: ${lastIndexKept}`);
     assert(lastIndexKept < this.#lastIndex, () => `nothing to cut after ${lastIndexKept}`);
@@ -192,12 +168,11 @@ export class LogView {
     };
   }
 
-  /** Restores the durability state from a checkpoint. The constructor restores the other fields. */
+  /** The constructor restores the other fields. */
   load({ durability }: SavedLog): void {
     this.#durability.load(durability);
   }
 
-  /** Returns the position in `#runs` of the run that contains `index`. */
   #runAt(index: Index): number {
     const runs = this.#runs;
     let high = runs.length - 1;
@@ -214,34 +189,29 @@ export class LogView {
 }
 
 interface UnsyncedAppend {
-  /** The sequence number of the `Effects` record that contained the append. */
   readonly sequence: number;
-  /** The last index of the append. Decreases if the log is truncated. */
+  /** Decreases if the log is truncated. */
   lastIndex: Index;
 }
 
 /**
- * Tracks the last durable index of the log, based on asynchronous sync completions.
- *
- * A completion identifies an `Effects` record and not an index. While the sync was running, the
- * entry at an index may have been truncated and replaced (the ABA problem).
+ * Tracks the last durable index. A sync completion identifies an `Effects` record and not an index,
+ * because the entry at an index may be replaced while the sync runs (the ABA problem).
  */
 export class Durability {
   #durableIndex: Index;
   /** Sorted by `sequence` and by `lastIndex`. */
   #unsynced: UnsyncedAppend[] = [];
 
-  /** Pass the last index of the log, because all entries are durable when the log is opened. */
+  /** All entries are durable when the log is opened. */
   constructor(durableIndex: Index) {
     this.#durableIndex = durableIndex;
   }
 
-  /** All entries up to this index are durable on this node. */
   get durableIndex(): Index {
     return this.#durableIndex;
   }
 
-  /** Records that the `Effects` record `sequence` appends entries up to `lastIndex`. */
   appended(sequence: number, lastIndex: Index): void {
     const last = this.#unsynced[this.#unsynced.length - 1];
     assert(last === undefined || last.sequence <= sequence, "sequence {} falls", sequence);
@@ -250,7 +220,6 @@ export class Durability {
     else this.#unsynced.push({ sequence, lastIndex });
   }
 
-  /** Records that the entries after `lastIndexKept` were truncated. */
   truncated(lastIndexKept: Index): void {
     this.#durableIndex = Math.min(this.#durableIndex, lastIndexKept);
     for (const append of this.#unsynced) {
@@ -261,11 +230,10 @@ export class Durability {
   /** Records that a durable snapshot replaced the whole log. */
   installed(lastIncludedIndex: Index): void {
     this.#durableIndex = lastIncludedIndex;
-    // Drop the pending appends, so that late completions for the discarded entries have no effect.
+    // Late completions for the discarded entries must have no effect.
     this.#unsynced = [];
   }
 
-  /** Marks the appends of all `Effects` records up to `sequence` as durable. */
   completed(sequence: number): void {
     let done = 0;
     for (const append of this.#unsynced) {

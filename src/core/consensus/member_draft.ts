@@ -13,18 +13,13 @@ interface Draft {
   readonly voter: boolean;
   /** True for a learner that is promoted automatically after it has caught up. */
   readonly promote: boolean;
-  /** True for a member that was drained for maintenance (`raft drain`). */
   readonly drained: boolean;
   readonly isWitness?: true;
-  /** True for a spare: a standby learner that is promoted if the cluster needs another voter. */
   readonly isSpare?: true;
 }
 
 export type Drafts = Map<NodeId, Draft>;
 
-/**
- * Applies one change to `drafts`. Returns null on success, or the reason for refusing the change.
- */
 export function applyChange(
   drafts: Drafts,
   change: MemberChange,
@@ -57,7 +52,7 @@ export function applyChange(
       if (facts.isDrain && known.voter && isPairWithWitness(drafts)) {
         return checkDrainOfPair(drafts, id, facts);
       }
-      // Do not mark a permanent learner as drained, because it has no vote for undrain to restore.
+      // A permanent learner is not marked, because it has no vote for undrain to restore.
       const drained = facts.isDrain && (known.voter || known.promote || known.drained);
       drafts.set(id, { member, voter: false, promote: false, drained });
       return null;
@@ -75,7 +70,7 @@ export function applyChange(
   }
 }
 
-/** Drains or undrains a spare. A spare has no vote, so draining only prevents its promotion. */
+/** A spare has no vote, so draining only prevents its promotion. */
 function drainSpare(drafts: Drafts, spare: Draft, drained: boolean): null {
   drafts.set(spare.member.id, { ...spare, drained });
   return null;
@@ -87,9 +82,8 @@ function isPairWithWitness(drafts: Drafts): boolean {
 }
 
 /**
- * Validates the drain of a server in a cluster of two servers and a witness. The drained server
- * keeps its vote. The other two voters must be reachable, so that they form a quorum after it
- * stops.
+ * With two servers and a witness, the drained server keeps its vote. The other two voters must be
+ * reachable, so that they form a quorum after it stops.
  */
 function checkDrainOfPair(drafts: Drafts, id: NodeId, facts: ChangeFacts): ChangeRefusal | null {
   const down = [...drafts].find(([other, { voter }]) =>
@@ -134,7 +128,6 @@ function add(drafts: Drafts, change: MemberChange, facts: ChangeFacts): ChangeRe
   return null;
 }
 
-/** Returns the refusal for a node id that belongs to a different data directory. */
 function inUse(
   drafts: Drafts,
   { change: { id, address }, facts, replaces }: {
@@ -150,22 +143,19 @@ function inUse(
 }
 
 /**
- * True if the member slot is not bound to a data directory yet, so a new node may claim it. A
- * voter's slot can never be claimed, because some node may already have voted under that id.
+ * True if the slot has no data directory yet, so a new node may claim it. A voter's slot is never
+ * free, because some node may already have voted under that id.
  */
 function isFree({ member, voter }: Draft): boolean {
   return member.instanceId === "" && !voter;
 }
 
 /**
- * Binds a member to a new data directory that replaces a lost one.
+ * Binds a member to a new data directory. That directory lacks the votes and acknowledged entries
+ * of the lost one, so the member is a learner until it has caught up.
  *
- * The new directory lacks the votes and acknowledged entries of the old one, so the member becomes
- * a learner. If it was a voter or was waiting for promotion, it is promoted after it has caught up.
- * A drained member is also promoted, unless the request keeps it drained.
- *
- * The node receives the response, and starts listening, only after the whole change is committed.
- * By then, no candidate that relies on the vote of the lost directory can win an election.
+ * The node starts listening only after the whole change is committed. By then, no candidate that
+ * relies on the vote of the lost directory can win an election.
  */
 function rejoin(
   drafts: Drafts,
@@ -179,8 +169,7 @@ function rejoin(
   const { member, voter, promote, drained } = known;
   if (instanceId === "") return refuse("invalid", { code: "rejoin_unidentified", id });
   if (member.instanceId === instanceId || isFree(known)) {
-    // Either this is a retry, or the member was removed and its id was added again as an empty
-    // slot.
+    // This is a retry, or the member was removed and its id was added again as an empty slot.
     drafts.set(id, { ...known, member: { id, address, instanceId } });
     return null;
   }
@@ -220,8 +209,7 @@ function suspend(
   if (instanceId !== "" && known.member.instanceId !== instanceId) {
     return refuse("refused", { code: "suspend_other_instance", id });
   }
-  // Wait until the member counts as unreachable. Otherwise the leader would promote it again
-  // immediately, based on its last response.
+  // Otherwise the leader would promote the member again, based on its last response.
   if (facts.isUp(id) || facts.isCaughtUp(id)) {
     return refuse("in_progress", { code: "suspend_still_up", id });
   }

@@ -21,17 +21,14 @@ import { allMembers, memberOf } from "./quorum.ts";
 
 const TWO_POW_32 = 4294967296;
 
-/** A configuration and the index of its log entry. */
 export interface IndexedConfiguration {
   readonly index: Index;
   readonly configuration: Configuration;
 }
 
-/** The state of a {@linkcode Membership} in a checkpoint (checkpoint.ts). */
 export interface SavedMembership {
   readonly version: number;
   readonly configurations: readonly IndexedConfiguration[];
-  /** For each element of `configurations`, the index at which each member joined. */
   readonly joinedAt: readonly (readonly [NodeId, Index])[][];
   readonly commitIndex: Index;
   readonly formatSeen: Format;
@@ -39,17 +36,10 @@ export interface SavedMembership {
 
 /** The latest committed configuration and all later configurations in the log. */
 export class Membership {
-  /**
-   * Increases whenever the latest configuration, the committed configuration or the leader's set of
-   * removed members changes.
-   */
+  /** Increases if the latest or committed configuration, or the set of removed members, changes. */
   version = 0;
-  /** Sorted by index, and never empty. The last configuration is in effect. */
   #configurations: IndexedConfiguration[] = [];
-  /**
-   * For each configuration, maps each member to the index of the oldest known configuration since
-   * which it has continuously been a member with the same data directory.
-   */
+  /** For each configuration, the `joinIndexOf` each member. */
   readonly #joinedAt = new WeakMap<IndexedConfiguration, ReadonlyMap<NodeId, Index>>();
   #commitIndex: Index;
   #formatSeen: Format = FORMAT_MIN;
@@ -67,33 +57,22 @@ export class Membership {
     return this.#configurations[this.#configurations.length - 1]!;
   }
 
-  /** The latest configuration that is known to be committed, or null if there is none. */
   get latestCommitted(): IndexedConfiguration | null {
     const first = this.#configurations[0]!;
     return first.index <= this.#commitIndex ? first : null;
   }
 
-  /**
-   * The highest data format of any configuration that was ever in effect on this node. Data in this
-   * format may exist on disk.
-   */
+  /** The highest data format that was ever in effect on this node, and may therefore be on disk. */
   get formatSeen(): Format {
     return this.#formatSeen;
   }
 
-  /**
-   * True if a membership change is in progress: the latest configuration is uncommitted or joint
-   * (§6).
-   */
   get isChanging(): boolean {
     const { index, configuration } = this.latest;
     return index > this.#commitIndex || configuration.votersOld.length > 0;
   }
 
-  /**
-   * The old voters during a voter change, until its final entry is known to be committed. Empty at
-   * other times.
-   */
+  /** The old voters during a voter change, until its final entry is known to be committed. */
   get outgoingVoters(): NodeId[] {
     const { voters, votersOld } = this.latest.configuration;
     // The previous configuration is kept only until the latest one is committed.
@@ -105,10 +84,7 @@ export class Membership {
     return isSame ? [] : before;
   }
 
-  /**
-   * The configurations from the latest committed one to the latest one. If none is known to be
-   * committed, the list starts with the oldest known configuration.
-   */
+  /** Starts with the latest committed configuration, or with the oldest if none is committed. */
   get held(): readonly IndexedConfiguration[] {
     return this.#configurations;
   }
@@ -120,21 +96,15 @@ export class Membership {
   }
 
   /**
-   * Returns the replication session of a current or recently removed member. The session is the low
-   * 32 bits of the index of the configuration that added the member or bound it to its data
-   * directory.
-   *
-   * A node id that is removed and added again gets a new session. The leader can then ignore
-   * responses from the old session, whose acknowledged entries may have been lost.
+   * Returns the replication session of a current or recently removed member. A member that is added
+   * again gets a new session, so that the leader can ignore old responses, whose acknowledged
+   * entries may have been lost.
    */
   sessionOf(id: NodeId): number {
     return this.joinIndexOf(id) % TWO_POW_32;
   }
 
-  /**
-   * Returns the index of the oldest known configuration since which `id` has been a member with its
-   * current data directory.
-   */
+  /** Returns the oldest known index since which `id` has been a member with its data directory. */
   joinIndexOf(id: NodeId): Index {
     const known = this.#configurations.findLast((entry) => this.#joinedAt.get(entry)!.has(id));
     assert(known !== undefined, () => `node ${id} is no member since ${this.latest.index}`);
@@ -152,7 +122,6 @@ export class Membership {
     this.version += 1;
   }
 
-  /** Reverts to the latest configuration at or before `lastIndexKept`. */
   truncateSuffix(lastIndexKept: Index): void {
     const kept = this.#configurations.filter((entry) => entry.index <= lastIndexKept);
     assert(kept.length > 0, () => `no configuration is left at or before ${lastIndexKept}`);
@@ -160,7 +129,7 @@ export class Membership {
     this.#configurations = kept;
   }
 
-  /** Advances the commit index, and discards the configurations before the latest committed one. */
+  /** Discards the configurations before the latest committed one. */
   committed(commitIndex: Index): void {
     const before = this.latestCommitted;
     this.#commitIndex = Math.max(this.#commitIndex, commitIndex);

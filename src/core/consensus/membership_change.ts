@@ -55,8 +55,7 @@ export function stepChangeMembership(
     return;
   }
   const { latest } = state.membership;
-  // If the request also removes or demotes a member, the new vote is needed now. Do not delay the
-  // promotion because of apply lag.
+  // If the request also removes or demotes a member, apply lag must not delay the new vote.
   const isReplacement = input.changes.some(({ action }) =>
     action === "remove" || action === "demote"
   );
@@ -84,10 +83,7 @@ export function stepChangeMembership(
   }
 }
 
-/**
- * Starts a membership change. If the servers must first reach the commit index (see the module
- * comment), the change waits or is refused.
- */
+/** Starts a change, unless it must wait for the servers to reach the commit index. */
 function attempt(state: ConsensusState, change: WaitingChange): void {
   const { target, requester } = change;
   state.change.waiting = change;
@@ -101,10 +97,7 @@ function attempt(state: ConsensusState, change: WaitingChange): void {
   state.outbox.arm("heartbeat");
 }
 
-/**
- * Starts the waiting membership change if enough servers have all committed entries. Returns true
- * if the change was started.
- */
+/** Starts the waiting change and returns true, if enough servers have all committed entries. */
 export function beginWaitingChange(state: ConsensusState): boolean {
   const { target, requester } = state.change.waiting!;
   const isBacked = !target.voters.some(({ id }) => id === target.witness) ||
@@ -119,8 +112,8 @@ export function beginWaitingChange(state: ConsensusState): boolean {
 }
 
 /**
- * Runs at each heartbeat while a membership change blocks commits. Refuses the change if its wait
- * has timed out or too few servers are reachable, so that writes can continue.
+ * Runs at each heartbeat while a change blocks commits. Refuses the change if it has timed out or
+ * too few servers are reachable.
  */
 export function checkWaitingChange(state: ConsensusState): void {
   const { target } = state.change.waiting!;
@@ -144,11 +137,11 @@ function serversBehind(state: ConsensusState, target: Configuration): ChangeRefu
   return refuse("in_progress", { code: "servers_behind", ids: behind });
 }
 
-/** Continues the current membership change after the leader's commit index has advanced. */
+/** Continues the current change after the commit index has advanced. */
 export function advanceMembership(state: ConsensusState): void {
   assert(state.role === "leader", "a {} changes no members", state.role);
   const { latest } = state.membership;
-  // A witness does not continue a change. The server that becomes leader next does that.
+  // A witness leaves the change to the server that becomes leader next.
   if (latest.index > state.commitIndex || state.isWitness) return;
   const { configuration } = latest;
   if (configuration.votersOld.length > 0) {
@@ -170,11 +163,10 @@ export function advanceMembership(state: ConsensusState): void {
   maybeUpgrade(state);
 }
 
-/** Promotes the learners that are waiting for promotion and have caught up. */
 export function maybePromote(state: ConsensusState): void {
   const { configuration } = state.membership.latest;
   const { promotions, witness, voters } = configuration;
-  // If the number of voters is even, the witness should get a vote to make the number odd.
+  // The witness gets a vote to make the number of voters odd.
   const isWitnessDue = witness !== undefined && voters.length % 2 === 0;
   if ((promotions.length === 0 && !isWitnessDue) || refusalOfAnyChange(state) !== null) return;
   const ready = promotions.filter((id) => isCaughtUp(state, id));
@@ -183,10 +175,7 @@ export function maybePromote(state: ConsensusState): void {
   attempt(state, { target: withPromoted(configuration, ready, isWitnessReady), requester: null });
 }
 
-/**
- * Demotes the voting servers for which `isLagging` is true. They are promoted again after they have
- * caught up.
- */
+/** The demoted servers are promoted again after they have caught up. */
 export function demoteLaggingServers(
   state: ConsensusState,
   isLagging: (id: NodeId) => boolean,
@@ -197,12 +186,10 @@ export function demoteLaggingServers(
   attempt(state, { target: withoutVotes(configuration, lagging), requester: null });
 }
 
-/** Upgrades the data format or the state machine version if all members are ready. */
 export function maybeUpgrade(state: ConsensusState): void {
   if (refusalOfAnyChange(state) === null) appendUpgrade(state);
 }
 
-/** Returns the reason why no membership change can start now, or null if a change can start. */
 function refusalOfAnyChange(state: ConsensusState): ChangeRefusal | null {
   if (state.role !== "leader" || state.isWitness) return NOT_LEADER;
   if (state.membership.isChanging || state.change.waiting !== null) {
@@ -215,7 +202,6 @@ function refusalOfAnyChange(state: ConsensusState): ChangeRefusal | null {
   return refuse("in_progress", { code: "nothing_committed_in_term" });
 }
 
-/** Appends the first entry of a change, and returns its index. */
 function begin(state: ConsensusState, target: Configuration): Index {
   assert(!state.membership.isChanging, "two changes of the members at once");
   assert(state.committedInTerm, () => `nothing is committed in term ${state.currentTerm}`);
@@ -223,7 +209,6 @@ function begin(state: ConsensusState, target: Configuration): Index {
   return append(state, hasSameVoters(current, target) ? target : jointOf(current, target));
 }
 
-/** Appends and traces a configuration that changes the members or their roles. */
 function append(state: ConsensusState, configuration: Configuration): Index {
   const before = state.membership.latest.configuration;
   const index = appendConfiguration(state, configuration);
@@ -234,10 +219,8 @@ function append(state: ConsensusState, configuration: Configuration): Index {
 }
 
 /**
- * Steps down because this leader is no longer a voter. "The leader steps down (returns to follower
- * state) once it has committed the C_new log entry" (§6).
- *
- * If a reachable voter has the whole log, the leader first sends it TimeoutNow.
+ * "The leader steps down (returns to follower state) once it has committed the C_new log entry"
+ * (§6).
  */
 function handOver(state: ConsensusState): void {
   const { configuration } = state.membership.latest;
@@ -250,32 +233,26 @@ function handOver(state: ConsensusState): void {
   becomeFollower(state, state.currentTerm, null);
 }
 
-/** True if the leader considers the member reachable. */
 export function isUp(state: ConsensusState, id: NodeId): boolean {
   return id === state.nodeId || (state.leader.progress.get(id)?.isUp ?? false);
 }
 
-/** True if the learner can be promoted now. */
 export function isCaughtUp(state: ConsensusState, id: NodeId): boolean {
   return hasLog(state, id) && !delaysPromotion(state, state.leader.progress.get(id)!);
 }
 
 /**
- * True if the learner's log is recent enough for a promotion.
- *
- * The learner must have all entries that existed at the last quorum check (one catch-up round,
- * dissertation §4.2.1). It must also have the latest configuration, so that it knows that it is a
- * member. Otherwise it would repeat its join request after a crash, and the cluster might need its
- * vote to respond.
+ * A learner needs all entries that existed at the last quorum check (one catch-up round,
+ * dissertation §4.2.1). It also needs the latest configuration. Otherwise it would repeat its join
+ * request after a crash, and the cluster might need its vote to respond.
  *
  * A witness needs only the configuration that added it, because an idle witness receives no
- * entries. Requiring more would make it miss the change that makes the number of servers even, and
- * it would stay without a vote until the next change.
+ * entries. Requiring more could leave it without a vote until the next change.
  */
 function hasLog(state: ConsensusState, id: NodeId): boolean {
   const progress = state.leader.progress.get(id);
   if (progress === undefined || progress.removalIndex !== null || !progress.isUp) return false;
-  // The slot is not bound to a data directory yet, so the responses may come from the wrong node.
+  // The slot has no data directory yet, so the responses may come from the wrong node.
   if (memberOf(state.membership.latest.configuration, id)?.instanceId === "") return false;
   if (progress.witness !== null) return progress.matchIndex >= state.membership.joinIndexOf(id);
   return progress.matchIndex >= state.membership.latest.index && keepsUp(state, id);
@@ -285,13 +262,11 @@ function keepsUp(state: ConsensusState, id: NodeId): boolean {
   return isUp(state, id) && storedIndex(state, id) >= state.leader.catchUpIndex;
 }
 
-/** True if the promotion must wait because the learner's state machine lags. See apply_lag.ts. */
 function delaysPromotion(state: ConsensusState, learner: Progress): boolean {
   if (!learner.isApplyBehind || learner.applyBehindChecks >= PROMOTION_WAIT_ELECTION_TIMEOUTS) {
     return false;
   }
-  // Do not wait if the leader lags too. All state machines may be stuck, so the learner may never
-  // catch up.
+  // If the leader lags too, all state machines may be stuck and the learner may never catch up.
   if (state.health.isApplyBehind) return false;
   const { voters, witness } = state.membership.latest.configuration;
   const hasOneCopy = witness !== undefined && voters.length === 1;

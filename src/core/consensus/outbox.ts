@@ -1,6 +1,5 @@
 /**
- * The outbox collects the output of the core's steps until the driver takes it as one `Effects`
- * record.
+ * Collects the output of the core's steps until the driver takes it as one `Effects` record.
  *
  * @module
  */
@@ -10,16 +9,12 @@ import type { Timer } from "./input.ts";
 import type { Message } from "./messages.ts";
 import type { Tracing } from "./tracing.ts";
 
-/** A mutable version of `T`, with mutable arrays. */
 type Draft<T> = {
   -readonly [Key in keyof T]: T[Key] extends readonly (infer Item)[] ? Item[] : T[Key];
 };
 
 export class Outbox {
-  /**
-   * The effects collected so far. Callers modify it directly, unless this class has a method for
-   * the effect.
-   */
+  /** Callers modify this directly, unless the class has a method for the effect. */
   record: Draft<Effects> = emptyRecord(1);
   readonly #tracing: Tracing | null;
 
@@ -32,7 +27,6 @@ export class Outbox {
     this.record.messagesNow.push({ type: "message", to, message });
   }
 
-  /** Instructs the driver to send its newest snapshot. */
   sendSnapshot(send: SendSnapshot): void {
     this.#tracing?.sendingSnapshot(send.to);
     this.record.messagesNow.push({ type: "snapshot", ...send });
@@ -47,22 +41,17 @@ export class Outbox {
     this.#changeTimer({ timer, armed: false });
   }
 
-  /** True if the current record arms or cancels `timer`. */
   changesTimer(timer: Timer): boolean {
     return this.record.timers.some((change) => change.timer === timer);
   }
 
-  /** Returns the current record and starts a new one. */
   take(): Effects {
     const { record } = this;
     this.record = emptyRecord(record.sequence + 1);
     return record;
   }
 
-  /**
-   * Keeps only the last change of each timer. A linear search is enough, because most records
-   * change at most two timers.
-   */
+  /** Keeps only the last change of each timer. */
   #changeTimer(change: TimerChange): void {
     const { timers } = this.record;
     let at = 0;

@@ -21,7 +21,6 @@ import type { ConsensusState } from "./state.ts";
 
 type Proposal = Input & { readonly type: "propose" };
 
-/** Appends a proposed batch, or refuses the whole batch. Only a leader accepts proposals. */
 export function stepPropose(state: ConsensusState, proposal: Proposal): void {
   const { kind, count, bytes, source } = proposal;
   assert(count > 0, "cannot propose {} entries", count);
@@ -42,7 +41,6 @@ export function stepPropose(state: ConsensusState, proposal: Proposal): void {
   state.leader.uncommittedBytes += bytes;
 }
 
-/** Returns the reason for refusing the proposal, or null if it can be accepted. */
 function refusalOf(state: ConsensusState, { kind, bytes }: Proposal): Refusal["reason"] | null {
   if (state.role !== "leader" || !state.hasStateMachine) return "not_leader";
   if (state.transfer !== null) return "transferring";
@@ -54,9 +52,6 @@ function refusalOf(state: ConsensusState, { kind, bytes }: Proposal): Refusal["r
   return isTooMuch ? "overloaded" : null;
 }
 
-/**
- * True if the leader's disk is full, or if full disks leave no quorum that can store new entries.
- */
 function isOutOfSpace(state: ConsensusState): boolean {
   if (state.health.storageFull) return true;
   const { configuration } = state.membership.latest;
@@ -72,9 +67,7 @@ function isFull(state: ConsensusState, id: NodeId): boolean {
   return state.leader.progress.get(id)?.isOutOfSpace ?? false;
 }
 
-/**
- * Appends `count` entries of one kind in the current term, and returns the index of the last entry.
- */
+/** Returns the index of the last appended entry. */
 export function appendOwn(
   state: ConsensusState,
   entries: { readonly kind: EntryKind; readonly count: number; readonly source: unknown },
@@ -89,10 +82,7 @@ export function appendOwn(
   return lastIndex;
 }
 
-/**
- * Appends a configuration and returns its index. The configuration takes effect immediately (§6).
- * It does not count towards the limit on uncommitted bytes.
- */
+/** A configuration takes effect immediately (§6). It does not count as uncommitted bytes. */
 export function appendConfiguration(state: ConsensusState, configuration: Configuration): Index {
   assert(configuration.voters.length > 0, "a configuration without voters");
   const { latest } = state.membership;

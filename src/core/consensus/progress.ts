@@ -21,7 +21,7 @@ import type { WitnessProgress } from "./witness_progress.ts";
  */
 type ProgressMode = "probe" | "replicate" | "snapshot" | "paused";
 
-/** The private fields of a {@linkcode Progress} in a checkpoint (checkpoint.ts). */
+/** These keys are stored in checkpoints (checkpoint.ts). */
 export interface SavedProgress {
   readonly sendingIsVoid: boolean;
   readonly isAsked: boolean;
@@ -33,22 +33,19 @@ export interface SavedProgress {
   readonly inflights: readonly InflightMessage[];
 }
 
-/** The leader's view of one follower. */
 export class Progress {
   /** The follower's log is durable and matches the leader's up to this index. Never decreases. */
   matchIndex: Index = 0;
-  /** The index of the next entry to send. Invariant: nextIndex > matchIndex. */
+  /** Invariant: nextIndex > matchIndex. */
   nextIndex: Index;
   mode: ProgressMode = "probe";
   /** True from a `SendEntries` effect until the driver reports `sent`. */
   sending = false;
   /** True if `nextIndex` was reset while a send was in progress, so that send must be ignored. */
   #isSendObsolete = false;
-  /**
-   * In `probe` mode: true if a probe was sent. The next probe waits for a response or a heartbeat.
-   */
+  /** If true, the next probe waits for a response or a heartbeat. */
   probeInFlight = false;
-  /** In `probe` mode: true if probes must carry no entries until the follower has responded. */
+  /** If true, probes carry no entries until the follower has responded. */
   #probesWithoutEntries = false;
   /** The `prevLogIndex` of the empty probes, and the number of probes without a response. */
   #emptyProbes = { index: 0, count: 0 };
@@ -63,23 +60,15 @@ export class Progress {
   #hasResponded = false;
   /** True from a connection loss until the follower's next response. */
   #isDisconnected = false;
-  /**
-   * The number of quorum checks for which the leader still waits for the follower's first response.
-   */
+  /** The number of quorum checks for which the leader still awaits a first response. */
   #awaitedChecks = 1;
-  /**
-   * The index of the configuration that removed the follower, or null if it is still a member. The
-   * leader keeps replicating until the follower learns of its removal.
-   */
+  /** The index of the configuration that removed the follower, or null if it is a member. */
   removalIndex: Index | null = null;
   /** True if the leader has sent the removed follower a commit index that includes its removal. */
   removalNotified = false;
   /** The highest confirmation round that the follower has acknowledged (dissertation §6.4). */
   readSequence = 0;
-  /**
-   * The duration of the follower's lease promise for that round, in milliseconds. 0 means no
-   * promise.
-   */
+  /** The duration of the follower's lease promise for that round. 0 means no promise. */
   promiseMs = 0;
   /**
    * The follower's age tokens (confirmation.ts): the latest one received, the one that the current
@@ -88,27 +77,19 @@ export class Progress {
   ageToken = 0;
   pendingToken = 0;
   provenToken = 0;
-  /** True if the follower's latest response reported a full disk. */
   storageFull = false;
-  /** True if the follower's latest acknowledgement reported that its state machine lags. */
   isApplyBehind = false;
-  /**
-   * The number of consecutive quorum checks at which the follower was reachable and had apply lag.
-   */
+  /** The number of consecutive quorum checks at which the reachable follower had apply lag. */
   applyBehindChecks = 0;
-  /** The highest commit index that was sent to the follower. */
   commitIndexSent: Index = 0;
   readonly inflights = new Inflights();
-  /**
-   * The replication session, which distinguishes this follower from earlier members with the same
-   * id. Responses must echo it.
-   */
+  /** Distinguishes this follower from earlier members with the same id. */
   readonly session: number;
   /** True from a `SendSnapshot` effect until the driver reports `snapshotEnded`. */
   snapshotSending = false;
   /** In `snapshot` mode: true if the last transfer failed. The next heartbeat starts a retry. */
   snapshotPaused = false;
-  /** Additional state if the follower is a witness, otherwise null. */
+  /** Null unless the follower is a witness. */
   readonly witness: WitnessProgress | null;
 
   /** A new leader passes its last index + 1 as `nextIndex` (Figure 2). */
@@ -118,84 +99,67 @@ export class Progress {
     this.session = session;
   }
 
-  /** True if the follower has a state machine, which means that it is not a witness. */
   get isServer(): boolean {
     return this.witness === null;
   }
 
-  /** True if the follower is an idle witness, which needs no entries. */
   get isIdle(): boolean {
     return this.witness?.isActive === false;
   }
 
-  /** True if the leader replicates log entries to the follower in the current mode. */
   get takesEntries(): boolean {
     return this.mode === "probe" || this.mode === "replicate";
   }
 
-  /** True if the leader may send entries to the follower now. */
   get ready(): boolean {
     if (this.sending || !this.takesEntries) return false;
     if (this.mode === "probe") return !this.#probesWithoutEntries && !this.probeInFlight;
     return !this.inflights.full;
   }
 
-  /** True if the leader should now send a probe without entries. */
   get isEmptyProbeDue(): boolean {
     return this.mode === "probe" && this.#probesWithoutEntries && !this.probeInFlight;
   }
 
-  /**
-   * True if the follower has responded within the last one or two election timeouts, and the
-   * connection was not lost since.
-   */
+  /** True if the connected follower has responded within the last one or two election timeouts. */
   get isUp(): boolean {
     return this.#hasResponded && (this.recentlyActive || this.#activeBefore);
   }
 
   /**
-   * True if the leader is still waiting for the first response after an election or a new
-   * connection. After one or two election timeouts, the follower counts as unreachable instead.
+   * True for one or two election timeouts after an election or a new connection, until the first
+   * response.
    */
   get isAwaited(): boolean {
     return !this.#hasResponded && this.#awaitedChecks > 0;
   }
 
-  /**
-   * True if the follower is known to be unreachable. While a new leader waits for the first
-   * response, `isUp` and `isDown` are both false.
-   */
+  /** While a new leader waits for the first response, `isUp` and `isDown` are both false. */
   get isDown(): boolean {
     return this.#isDisconnected || !(this.recentlyActive || this.#activeBefore);
   }
 
-  /**
-   * True if the follower is caught up to `lastIndex` or idle, so an acknowledgement would only
-   * prove liveness. False if the follower is being removed or its disk is full.
-   */
+  /** True if the follower is caught up or idle, so an acknowledgement would only prove liveness. */
   isFullyAcknowledged(lastIndex: Index): boolean {
     const lacksNothing = this.mode === "replicate" ? this.matchIndex === lastIndex : this.isIdle;
     return lacksNothing && this.isUp && this.removalIndex === null && !this.storageFull;
   }
 
-  /** True if the follower is a server that cannot store more entries. */
   get isOutOfSpace(): boolean {
     return this.storageFull && this.isServer;
   }
 
-  /** Records that a response arrived from the follower. */
   responded(): void {
     this.recentlyActive = true;
     this.#hasResponded = true;
     this.#isDisconnected = false;
   }
 
-  /** Records a new connection. The follower has two quorum checks to send its first response. */
+  /** The follower has two quorum checks to send its first response. */
   connected(): void {
     this.#awaitedChecks = 2;
   }
 
-  /** Records a lost connection. The follower counts as unreachable until its next response. */
   disconnected(): void {
     this.#hasResponded = false;
     this.#isDisconnected = true;
@@ -206,7 +170,6 @@ export class Progress {
     this.provenToken = 0;
   }
 
-  /** Starts a new activity period. Called at each quorum check. */
   quorumChecked(): void {
     this.applyBehindChecks = this.isApplyBehind && this.isUp ? this.applyBehindChecks + 1 : 0;
     this.#activeBefore = this.recentlyActive;
@@ -214,15 +177,11 @@ export class Progress {
     this.#awaitedChecks = Math.max(0, this.#awaitedChecks - 1);
   }
 
-  /** True if the leader should start a snapshot transfer now. */
   get snapshotReady(): boolean {
     return this.mode === "snapshot" && !this.snapshotSending && !this.snapshotPaused;
   }
 
-  /**
-   * Records that the follower acknowledged all entries up to `matchIndex`. `baseIndex` is the last
-   * compacted index of the leader's log.
-   */
+  /** `baseIndex` is the last compacted index of the leader's log. */
   accept(matchIndex: Index, baseIndex: Index): void {
     this.matchIndex = Math.max(this.matchIndex, matchIndex);
     this.nextIndex = Math.max(this.nextIndex, this.matchIndex + 1);
@@ -233,7 +192,6 @@ export class Progress {
     else this.mode = "replicate";
   }
 
-  /** Switches to `probe` mode to search for the last matching entry, starting at `nextIndex`. */
   probeFrom(nextIndex: Index): void {
     assert(
       nextIndex > this.matchIndex,
@@ -243,26 +201,22 @@ export class Progress {
   }
 
   /**
-   * Switches to `probe` mode and checks, without sending entries, whether the follower's log
-   * matches up to `index`. A rejection contains a hint, so the leader then sends only the missing
-   * entries.
+   * Checks, without sending entries, whether the follower's log matches up to `index`. A rejection
+   * contains a hint, so the leader then sends only the missing entries.
    */
   probeEmpty(index: Index): void {
     this.probeFrom(index + 1);
     this.#probesWithoutEntries = true;
   }
 
-  /** Records that a message without entries was sent. After `probeEmpty`, it counts as a probe. */
+  /** After `probeEmpty`, a message without entries counts as a probe. */
   sentEmpty(): void {
     if (this.mode !== "probe" || !this.#probesWithoutEntries) return;
     this.probeInFlight = true;
     this.#emptyProbes = { index: this.nextIndex - 1, count: this.#emptyProbes.count + 1 };
   }
 
-  /**
-   * Switches to `replicate` mode. The follower has all entries before `nextIndex`, but they may not
-   * be durable yet.
-   */
+  /** The follower has all entries before `nextIndex`, but they may not be durable yet. */
   replicateFrom(nextIndex: Index): void {
     const { index, count } = this.#emptyProbes;
     this.#resetMode("replicate", nextIndex);
@@ -270,10 +224,8 @@ export class Progress {
   }
 
   /**
-   * Returns true if a rejection at `index` is a duplicate, and counts it as received.
-   *
-   * Each heartbeat repeats an empty probe, so several identical rejections can arrive. The leader
-   * resends entries only for the first rejection.
+   * Each heartbeat repeats an empty probe, so several identical rejections can arrive. This method
+   * counts them, so that the leader resends entries only for the first.
    */
   isRepeatedRejection(index: Index): boolean {
     if (this.#emptyProbes.index !== index || this.#emptyProbes.count <= 0) return false;
@@ -287,10 +239,7 @@ export class Progress {
     if (this.mode !== "paused") this.#resetMode("paused", this.matchIndex + 1);
   }
 
-  /**
-   * Switches to `snapshot` mode because the follower needs compacted entries. A witness cannot
-   * install a snapshot, so it is paused instead.
-   */
+  /** A witness cannot install a snapshot, so it is paused instead. */
   needSnapshot(): void {
     if (!this.isServer) return this.pause();
     if (this.mode === "snapshot") return;
@@ -298,26 +247,21 @@ export class Progress {
     this.snapshotPaused = false;
   }
 
-  /** Records that a snapshot transfer ended, successfully or not. */
   snapshotEnded(): void {
     assert(this.snapshotSending, "no snapshot is being sent");
     this.snapshotSending = false;
     this.snapshotPaused = true;
   }
 
-  /**
-   * Records that the driver sent the entries up to `lastIndex`. If `bytes` is 0, nothing was sent.
-   */
+  /** If `bytes` is 0, nothing was sent. */
   sent(lastIndex: Index, bytes: number): void {
     assert(this.sending, "nothing is being sent");
     this.sending = false;
     if (this.#isSendObsolete) {
-      // `nextIndex` was reset during this send. Do not count the message as a probe, and do not
-      // advance `nextIndex` past entries that were never sent.
+      // The message must not count as a probe, or advance `nextIndex` past unsent entries.
       this.#isSendObsolete = false;
     } else if (bytes === 0) {
-      // Nothing could be sent. Retry at the next heartbeat, because an immediate retry would loop
-      // forever.
+      // Retry at the next heartbeat, because an immediate retry would loop forever.
       this.probeFrom(this.nextIndex);
       this.probeInFlight = true;
     } else if (this.mode === "probe") {
@@ -369,8 +313,8 @@ interface InflightMessage {
 }
 
 /**
- * The AppendEntries messages with entries that a follower has not acknowledged yet. The window
- * limits both the number of messages and their bytes, so that a slow follower is not flooded.
+ * The unacknowledged messages with entries. Their number and size are limited, so that a slow
+ * follower is not flooded.
  */
 export class Inflights {
   /** Sorted by `lastIndex`. The messages before `#head` are already acknowledged. */
@@ -386,7 +330,6 @@ export class Inflights {
     return this.#messages.slice(this.#head);
   }
 
-  /** True if the window has reached its message limit or byte limit. */
   get full(): boolean {
     return this.count >= INFLIGHT_MESSAGES_MAX || this.#bytes >= INFLIGHT_BYTES_MAX;
   }
@@ -399,7 +342,6 @@ export class Inflights {
     this.#bytes += bytes;
   }
 
-  /** Frees every message whose entries are all at or below `matchIndex`. */
   freeTo(matchIndex: Index): void {
     while (this.count > 0 && this.#messages[this.#head]!.lastIndex <= matchIndex) {
       this.#bytes -= this.#messages[this.#head]!.bytes;
@@ -413,7 +355,6 @@ export class Inflights {
     assert(this.#bytes >= 0, "bytes in flight are {}", this.#bytes);
   }
 
-  /** Empties the window. Also used if the messages in flight may have been lost. */
   reset(): void {
     this.#messages = [];
     this.#head = 0;

@@ -12,13 +12,11 @@ import type { Configuration, Index, Member, NodeId } from "../../base/types.ts";
 
 type VoteResult = "won" | "lost" | "pending";
 
-/** Returns the smallest majority for the given number of voters. */
 export function majority(voters: number): number {
   assert(voters > 0, "a majority of no voters does not exist");
   return Math.floor(voters / 2) + 1;
 }
 
-/** True if a quorum passes `test`. A joint configuration needs a majority of both voter sets. */
 export function hasQuorum(
   configuration: Configuration,
   test: (id: NodeId) => boolean,
@@ -29,7 +27,6 @@ export function hasQuorum(
   );
 }
 
-/** Returns the result of an election, given the responses so far. */
 export function voteResult(
   configuration: Configuration,
   votes: ReadonlyMap<NodeId, boolean>,
@@ -39,9 +36,7 @@ export function voteResult(
   return hasQuorum(configuration, (id) => votes.get(id) !== false) ? "pending" : "lost";
 }
 
-/**
- * Returns the highest index that a quorum has reached. `indexOf` returns the index of each voter.
- */
+/** Returns the highest index that a quorum has reached. */
 export function quorumIndex(
   configuration: Configuration,
   indexOf: (id: NodeId) => Index,
@@ -61,19 +56,17 @@ export function quorumIndex(
   return index;
 }
 
-/** True if `id` is a voter. In a joint configuration, this includes the old voters. */
+/** In a joint configuration, the old voters count too. */
 export function isVoter(configuration: Configuration, id: NodeId): boolean {
   return halves(configuration).some((voters) =>
     voters.some((member) => member.id === id && !isLost(configuration, member))
   );
 }
 
-/**
- * Returns the member with `id`, or null. In a joint configuration, prefers the new member record.
- */
+/** In a joint configuration, prefers the new member record. */
 export function memberOf(configuration: Configuration, id: NodeId): Member | null {
   const { voters, learners, votersOld } = configuration;
-  // Search the old voters last. This runs for every message, so avoid building a combined list.
+  // This runs for every message, so avoid building a combined list.
   for (const list of [voters, learners, votersOld]) {
     for (const member of list) {
       if (member.id === id) return member;
@@ -93,7 +86,6 @@ export function allMembers(configuration: Configuration): Member[] {
   return [...members.values()].sort((a, b) => a.id - b.id);
 }
 
-/** True if both lists have the same ids, addresses and data directories, in the same order. */
 export function isSameMembers(one: readonly Member[], other: readonly Member[]): boolean {
   return one.length === other.length && one.every((member, place) => {
     const { id, address, instanceId } = other[place]!;
@@ -101,7 +93,7 @@ export function isSameMembers(one: readonly Member[], other: readonly Member[]):
   });
 }
 
-/** True if both configurations have the same voter ids, so a change needs no joint consensus. */
+/** A change with the same voter ids needs no joint consensus. */
 export function hasSameVoters(a: Configuration, b: Configuration): boolean {
   const ids = new Set(a.voters.map(({ id }) => id));
   return a.voters.length === b.voters.length && b.voters.every(({ id }) => ids.has(id));
@@ -122,7 +114,7 @@ function isLost({ votersOld, voters, learners }: Configuration, voter: Member): 
   if (votersOld.length === 0) return false;
   const isOther = ({ id, instanceId }: Member) =>
     id === voter.id && instanceId !== voter.instanceId;
-  // A member, or an empty member slot, is bound to a new data directory only while it is a learner.
+  // A member is bound to a new data directory only while it is a learner.
   return voter.instanceId !== "" && votersOld.includes(voter) &&
     (learners.some(isOther) || voters.some(isOther));
 }

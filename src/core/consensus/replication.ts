@@ -24,10 +24,7 @@ import {
 
 const NOBODY: ReadonlySet<NodeId> = new Set();
 
-/**
- * Sends each follower its missing entries, as far as flow control allows. A follower that gets no
- * entries gets a heartbeat if one is due. Called for each `Effects` record.
- */
+/** Sends each follower its missing entries or a heartbeat. Called for each `Effects` record. */
 export function replicate(state: ConsensusState): void {
   if (state.role !== "leader") return;
   if (state.transfer !== null) advanceTransfer(state, state.transfer);
@@ -50,9 +47,6 @@ export function replicate(state: ConsensusState): void {
   state.leader.commitNoticeDue = false;
 }
 
-/**
- * True if the follower needs a message without entries: a heartbeat, a probe or a new commit index.
- */
 function isHeartbeatDue(state: ConsensusState, progress: Progress): boolean {
   return state.leader.heartbeatDue || progress.isEmptyProbeDue ||
     (state.leader.commitNoticeDue && progress.commitIndexSent < state.commitIndex &&
@@ -60,12 +54,10 @@ function isHeartbeatDue(state: ConsensusState, progress: Progress): boolean {
 }
 
 /**
- * Returns the followers that must respond to the next message even if they are caught up. Null
- * means all followers.
+ * Returns the followers that must respond even if they are caught up. Null means all.
  *
- * A message that only carries a new commit index needs no response. For heartbeats, the followers
- * take turns responding, but only if the reachable responders and the leader form a quorum.
- * Otherwise the heartbeat could not confirm leadership.
+ * A commit notice needs no response. For heartbeats, the followers take turns responding, but only
+ * if the responders and the leader form a quorum, so that the heartbeat confirms leadership.
  */
 function requiredResponders(state: ConsensusState): ReadonlySet<NodeId> | null {
   if (!state.leader.heartbeatDue) return NOBODY;
@@ -82,10 +74,7 @@ function requiredResponders(state: ConsensusState): ReadonlySet<NodeId> | null {
   return isConfirmed ? responders : null;
 }
 
-/**
- * Schedules heartbeats, and retries lost probes and failed snapshot transfers. Every heartbeat
- * starts a confirmation round, so leases and age proofs are renewed even without reads.
- */
+/** Every heartbeat starts a confirmation round, which renews leases and age proofs. */
 export function stepHeartbeatTimer(state: ConsensusState): void {
   if (state.role !== "leader") return;
   if (state.change.waiting !== null) {
@@ -104,15 +93,11 @@ export function stepHeartbeatTimer(state: ConsensusState): void {
   state.outbox.arm("heartbeat");
 }
 
-/**
- * Schedules a message with the new commit index for the followers that have not received it yet.
- */
 export function stepCommitNoticeTimer(state: ConsensusState): void {
   state.leader.commitNoticeArmed = false;
   state.leader.commitNoticeDue = state.role === "leader";
 }
 
-/** Called after the driver has performed a `SendEntries` effect. */
 export function stepSent(
   state: ConsensusState,
   input: { readonly peer: NodeId; readonly term: number; lastIndex: number; bytes: number },
@@ -124,10 +109,6 @@ export function stepSent(
   if (input.bytes > 0) state.tracing?.sentEntries(input.peer, input.lastIndex);
 }
 
-/**
- * Handles the possible loss of messages to `peer`. A leader probes the peer's log again before it
- * sends more entries.
- */
 export function stepConnectionLost(state: ConsensusState, peer: NodeId): void {
   state.reads.forget(peer);
   // A ReadIndex request or response may have been lost too, and the core does not retry it.
@@ -135,8 +116,7 @@ export function stepConnectionLost(state: ConsensusState, peer: NodeId): void {
   const progress = state.leader.progress.get(peer);
   if (progress === undefined) return;
   progress.disconnected();
-  // Probe at the end of the log. On a new leader `matchIndex` is still 0, although most followers
-  // have nearly all entries.
+  // Probe at the end of the log, because on a new leader `matchIndex` is still 0.
   progress.probeEmpty(state.log.lastIndex);
   dropIfRemoved(state, peer);
 }
@@ -148,8 +128,7 @@ export function receiveAppendEntriesResponse(
 ): void {
   if (state.role !== "leader" || response.term !== state.currentTerm) return;
   const progress = state.leader.progress.get(from);
-  // Ignore a response from before the member was re-added. Its acknowledged entries may have been
-  // lost.
+  // Ignore a response from before the member was re-added. Its entries may have been lost.
   if (progress === undefined || response.session !== progress.session) return;
   progress.responded();
   const hasFilled = response.storageFull && !progress.storageFull;
@@ -174,7 +153,7 @@ export function receiveAppendEntriesResponse(
 
 /** Records that a follower's log is durable and matches the leader's up to `matchIndex`. */
 export function accept(state: ConsensusState, progress: Progress, matchIndex: Index): void {
-  // Ignore an index beyond the leader's log. It cannot be a valid acknowledgement in this term.
+  // An index beyond the leader's log cannot be a valid acknowledgement in this term.
   if (matchIndex > state.log.lastIndex) return;
   // "If successful: update nextIndex and matchIndex for follower (§5.3)."
   const grown = matchIndex > progress.matchIndex;
@@ -198,7 +177,7 @@ function receiveRejection(
   if (progress.mode === "probe" && refused !== progress.nextIndex - 1) return;
   if (progress.mode === "replicate" && progress.isRepeatedRejection(refused)) return;
   const hint = Math.min(response.hintIndex, refused - 1);
-  // Skip the leader's entries with a term above `hintTerm`. They cannot match the follower's log.
+  // The leader's entries with a term above `hintTerm` cannot match the follower's log.
   const candidate = hint < state.log.baseIndex
     ? hint
     : state.log.lastIndexOfTermAtMost(hint, response.hintTerm);

@@ -29,9 +29,8 @@ export function receiveRequestVoteRequest(
     return;
   }
   if (request.preVote) {
-    // A pre-vote must not change the term, the vote or the election timer. Reject it if storage is
-    // stalled, because the real vote could not be persisted. A full disk is an exception, because
-    // the space for the vote is preallocated.
+    // A pre-vote must not change the term, the vote or the election timer. Stalled storage could
+    // not persist the real vote, but a full disk can, because that space is preallocated.
     const granted = request.term > state.currentTerm && isUpToDate(state, request) &&
       (!state.health.storageStalled || state.health.storageFull);
     answer(state, from, { granted, request });
@@ -59,8 +58,7 @@ export function receiveRequestVoteResponse(
   if (state.role !== expectedRole) return;
   // Ignore a grant from an earlier election.
   if (response.voteGranted && response.term !== electionTerm) return;
-  // A rejection never overwrites a grant, because it may be a late response from an earlier
-  // election.
+  // A rejection never overwrites a grant, because it may be from an earlier election.
   if (response.voteGranted || !state.candidate.votes.has(from)) {
     state.candidate.votes.set(from, response.voteGranted);
   }
@@ -84,10 +82,7 @@ function maybeGrant(state: ConsensusState, from: NodeId, request: RequestVoteReq
   return true;
 }
 
-/**
- * True if the candidate's log is at least as up to date as this node's log. Compares the terms of
- * the last entries, and their indexes if the terms are equal (§5.4.1).
- */
+/** The election restriction (§5.4.1). */
 function isUpToDate(state: ConsensusState, request: RequestVoteRequest): boolean {
   const { lastTerm, lastIndex } = state.log;
   if (request.lastLogTerm !== lastTerm) return request.lastLogTerm > lastTerm;
@@ -95,8 +90,7 @@ function isUpToDate(state: ConsensusState, request: RequestVoteRequest): boolean
 }
 
 function hasLeaderContact(state: ConsensusState): boolean {
-  // A leader always counts as having a leader. Check-quorum makes it step down if it loses its
-  // quorum.
+  // Check-quorum makes a leader step down if it loses its quorum.
   return state.role === "leader" || (state.leaderId !== null && state.follower.leaderContact);
 }
 

@@ -14,13 +14,9 @@ import { appendOwn } from "./own_entries.ts";
 import type { ConsensusState } from "./state.ts";
 import { appendUpgrade } from "./version_upgrade.ts";
 
-/** The response to a membership change on a node that cannot act as leader. */
 export const NOT_LEADER: ChangeRefusal = refuse("not_leader", { code: "not_leader" });
 
-/**
- * Becomes a follower in `term`. The vote is cleared only if the term increases. This function never
- * grants a vote.
- */
+/** The vote is cleared only if the term increases. */
 export function becomeFollower(
   state: ConsensusState,
   term: Term,
@@ -33,8 +29,7 @@ export function becomeFollower(
     state.votedFor = 0;
     state.outbox.record.hardState = { currentTerm: term, votedFor: 0 };
     forgetLeader(state);
-    // The node that started this term may lose its election. Schedule an early election in case
-    // this node does not vote for another candidate.
+    // The node that started this term may lose its election, so schedule an early election.
     if (leaderId === null) state.outbox.arm("succession");
   }
   if (state.leaderId !== leaderId) forgetLeader(state);
@@ -61,13 +56,11 @@ export function becomePreCandidate(state: ConsensusState): void {
   state.role = "preCandidate";
   state.leaderId = null;
   state.candidate.votes = new Map([[state.nodeId, true]]);
-  // An early pre-vote (see `stepLeaderSilent`) is an extra attempt, so it must not reset the
-  // election timer.
+  // An early pre-vote is an extra attempt, so it must not reset the election timer.
   if (state.follower.turn !== "taken") state.outbox.arm("election");
   reportSoftState(state);
 }
 
-/** Starts an election: increments the term and votes for this node (§5.2). */
 export function becomeCandidate(state: ConsensusState): void {
   assert(state.role !== "leader", "a leader does not campaign");
   assert(state.mayCampaign, () => `node ${state.nodeId} has no vote`);
@@ -85,10 +78,7 @@ export function becomeCandidate(state: ConsensusState): void {
   reportSoftState(state);
 }
 
-/**
- * Becomes leader, resets the follower progress and appends the first entry of the term. That entry
- * is a no-op (§8), or a format or version upgrade if one is due.
- */
+/** The first entry of the term is a no-op (§8), or a format or version upgrade if one is due. */
 export function becomeLeader(state: ConsensusState): void {
   assert(state.role === "candidate", () => `a ${state.role} does not become leader`);
   assert(state.votedFor === state.nodeId, () => `the vote went to ${state.votedFor}`);
@@ -114,28 +104,24 @@ export function becomeLeader(state: ConsensusState): void {
   reportSoftState(state);
 }
 
-/**
- * Disables the early election at startup. Called after this node has seen a leader or cast a vote.
- */
+/** Called after this node has seen a leader or cast a vote. */
 export function endStartupElection(state: ConsensusState): void {
   state.follower.awaitsFirstLeader = false;
   state.follower.connectedPeers.clear();
 }
 
-/** Reports the role, term and leader to the driver, for status output and client redirects. */
 export function reportSoftState(state: ConsensusState): void {
   const { role, currentTerm: term, leaderId } = state;
   state.outbox.record.softState = { role, term, leaderId };
 }
 
-/** Appends a no-op entry and returns its index. */
 export function appendNoop(state: ConsensusState): Index {
   const index = appendOwn(state, { kind: EntryKind.noop, count: 1, source: null });
   state.tracing?.replicate(1);
   return index;
 }
 
-/** Resets the follower state that is only valid for one leader, and fails pending reads. */
+/** Resets the follower state that is only valid for one leader. */
 function forgetLeader(state: ConsensusState): void {
   state.follower.leaderContact = false;
   state.follower.verifiedIndex = 0;
@@ -145,9 +131,7 @@ function forgetLeader(state: ConsensusState): void {
   failReads(state);
 }
 
-/**
- * Refuses the membership change that is waiting to start, if any. It has no entry in the log yet.
- */
+/** A waiting change has no entry in the log yet. */
 export function refuseWaitingChange(state: ConsensusState, refusal: ChangeRefusal): void {
   const requester = state.change.waiting?.requester ?? null;
   state.change.waiting = null;

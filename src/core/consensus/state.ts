@@ -35,74 +35,56 @@ import {
 } from "./state_groups.ts";
 import { type Tracer, Tracing } from "./tracing.ts";
 
-/** The persisted state and the settings from which a core starts. */
 export interface ConsensusOptions {
   readonly nodeId: NodeId;
-  /**
-   * Identifies the node's data directory. A member with the same node id but another instance id is
-   * a different node. May be omitted if node ids are never reused.
-   */
+  /** Identifies the node's data directory. May be omitted if node ids are never reused. */
   readonly instanceId?: InstanceId;
-  /**
-   * True if the log has ever contained a configuration that includes this node, even if that entry
-   * no longer exists. Default: false.
-   */
+  /** True if the log has ever included this node, even if that entry no longer exists. */
   readonly hasJoined?: boolean;
   /**
-   * The index of the configuration that added this node, from the join response. Earlier
-   * configurations may list the same id and data directory, but they refer to a previous
-   * membership. Default: 0.
+   * The index of the configuration that added this node. Earlier configurations may list the same
+   * id and data directory, but they refer to a previous membership.
    */
   readonly joinIndex?: Index;
   readonly currentTerm: Term;
   readonly votedFor: NodeId;
-  /**
-   * The index just before the first entry: the last index of the snapshot, or 0 without a snapshot.
-   */
+  /** The last index of the snapshot, or 0 without a snapshot. */
   readonly baseIndex: Index;
   readonly baseTerm: Term;
   readonly lastIndex: Index;
   readonly termRuns: readonly TermRun[];
-  /**
-   * The configuration of the snapshot, followed by all configurations in the log in ascending
-   * order.
-   */
+  /** The configuration of the snapshot, followed by those in the log in ascending order. */
   readonly configurations: readonly IndexedConfiguration[];
   /**
-   * The initial commit index, normally `baseIndex`. The commit index is not persisted, because the
-   * leader sends it again and a stored value could disagree with the log.
+   * Normally `baseIndex`. The commit index is not persisted, because the leader sends it again and
+   * a stored value could disagree with the log.
    */
   readonly commitIndex: Index;
-  /** Receives every state transition, for a model checker. Default: no tracing. */
+  /** Receives every state transition, for a model checker. */
   readonly tracer?: Tracer;
   /**
-   * With each response to a leader, this node promises not to vote for this many milliseconds (its
-   * election timeout). Default: 0, which disables lease reads.
+   * Each response to a leader promises not to vote for this long. 0, the default, disables leases.
    */
   readonly promiseMs?: number;
   /**
-   * True if the node may have made a lease promise before it stopped. It then does not vote for the
-   * duration of that promise after startup, even if lease reads are now disabled.
+   * If true, the node does not vote for one promise duration after startup, even if lease reads are
+   * now disabled.
    */
   readonly mayHavePromised?: boolean;
-  /**
-   * A caught-up follower responds to only one in this many heartbeats. Default: 1 (every heartbeat,
-   * as in the paper).
-   */
+  /** A caught-up follower responds to only one in this many heartbeats. Default: 1. */
   readonly heartbeatsPerAnswer?: number;
-  /** The newest data format that this node can read. Default: `FORMAT_MIN`. */
+  /** The newest data format that this node can read. */
   readonly formatMax?: Format;
-  /** True to postpone data format upgrades of the cluster. Default: false. */
+  /** True to postpone data format upgrades. */
   readonly holdsFormat?: boolean;
   /** The versions that the state machine supports. Default: only the first version. */
   readonly machineVersions?: MachineVersions | undefined;
-  /** True to postpone state machine version upgrades of the cluster. Default: false. */
+  /** True to postpone state machine version upgrades. */
   readonly holdsVersion?: boolean | undefined;
-  /** True if this node is a witness, which has no state machine (witness.ts). Default: false. */
   readonly isWitness?: boolean | undefined;
 }
 
-/** The complete state of a core. Only the functions in this folder may read or modify it. */
+/** Only the functions in this folder may read or modify the state. */
 export class ConsensusState {
   readonly nodeId: NodeId;
   readonly isWitness: boolean;
@@ -113,18 +95,15 @@ export class ConsensusState {
 
   // Server variables.
   currentTerm: Term;
-  /** The candidate for which this node voted in `currentTerm`, or 0 if it has not voted. */
+  /** 0 if this node has not voted in `currentTerm`. */
   votedFor: NodeId;
   role: Role = "follower";
-  /** The leader of `currentTerm`, or null if it is unknown. */
   leaderId: NodeId | null = null;
-  /** The unfinished leadership transfer that this node started, or null. */
   transfer: Transfer | null = null;
 
   // Log variables.
   readonly log: LogView;
   readonly membership: Membership;
-  /** The data formats and state machine versions that this node and its connected peers support. */
   readonly capabilities: Capabilities;
   readonly peerCapabilities = new Map<NodeId, Capabilities>();
   commitIndex: Index;
@@ -144,7 +123,6 @@ export class ConsensusState {
   readonly health = new HealthState();
 
   readonly outbox: Outbox;
-  /** Null unless a tracer is configured. */
   readonly tracing: Tracing | null;
 
   constructor(options: ConsensusOptions) {
@@ -175,9 +153,6 @@ export class ConsensusState {
   }
 
   /**
-   * True if this node may start an election. Its state must not have diverged. It must be a voter
-   * in the latest committed configuration or in a later one.
-   *
    * "A server that is not part of its own latest configuration should still start new elections, as
    * it might still be needed until the C_new entry is committed" (dissertation §4.2.2). It may be
    * the only node that has that entry. Its self-vote counts only if it is a voter in the latest
@@ -204,47 +179,36 @@ export class ConsensusState {
   }
 
   /**
-   * Updates `hasJoined`. Called for each `Effects` record, so that the value after a truncation
-   * does not depend on whether the getter was called before.
+   * Called for each `Effects` record, so that `hasJoined` after a truncation does not depend on
+   * whether the getter was called before.
    */
   noteJoining(): void {
     this.#hasJoined ||= this.#hasOwn(this.membership.held);
   }
 
-  /**
-   * False for a witness, which serves no clients and becomes leader only to transfer leadership.
-   */
+  /** A witness serves no clients, and becomes leader only to transfer leadership. */
   get hasStateMachine(): boolean {
     return !this.isWitness;
   }
 
-  /**
-   * True if `configuration` includes this node. A member with the same id but another data
-   * directory does not count.
-   */
+  /** A member with the same id but another data directory does not count as this node. */
   isIn(configuration: Configuration): boolean {
     const own = memberOf(configuration, this.nodeId);
     if (own === null) return false;
     return [own.instanceId, this.#instanceId].includes("") || own.instanceId === this.#instanceId;
   }
 
-  /**
-   * True if this node is the leader and has committed an entry of its own term (§8 and Figure 8).
-   */
+  /** True if this node is the leader and has committed an entry of its term (§8, Figure 8). */
   get committedInTerm(): boolean {
     return this.role === "leader" && this.commitIndex >= this.leader.termStartIndex;
   }
 
-  /**
-   * Sets the index of the configuration that added this node, while the node is still joining.
-   * Configurations before `index` refer to a previous membership.
-   */
+  /** Configurations before `index` refer to a previous membership. */
   setJoinIndex(index: Index): void {
     assert(!this.hasJoined, () => `node ${this.nodeId} has joined before ${index}`);
     this.#joinIndex = index;
   }
 
-  /** Returns the private fields for a checkpoint, in the form of constructor options. */
   save(): Pick<ConsensusOptions, "instanceId" | "joinIndex" | "hasJoined"> {
     return { instanceId: this.#instanceId, joinIndex: this.#joinIndex, hasJoined: this.#hasJoined };
   }

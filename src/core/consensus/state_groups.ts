@@ -1,24 +1,19 @@
 /**
  * The field groups of {@linkcode ConsensusState}: one for each role, and one for each extension of
- * Raft. A core allocates each group once. role.ts resets individual fields when the role changes.
+ * Raft. role.ts resets individual fields when the role changes.
  *
  * @module
  */
 import type { Configuration, Index, Member, NodeId } from "../../base/types.ts";
 import type { Progress } from "./progress.ts";
 
-/** The node's view of its leader. */
 export class FollowerState {
-  /**
-   * True for one election timeout after a message from the leader. The node rejects vote requests
-   * during that time (§6).
-   */
+  /** True for one election timeout after a message from the leader (§6). */
   leaderContact = false;
   /** The log is known to match the current leader's log up to this index. */
   verifiedIndex: Index = 0;
   /** The highest confirmation round received from the leader. */
   leaderReadSequence = 0;
-  /** The replication session of the leader's requests. */
   leaderSession = 0;
   /** True if an acknowledgement must be sent after the next log sync. */
   acknowledgementDue = false;
@@ -26,10 +21,7 @@ export class FollowerState {
   restoringIndex: Index = 0;
   /** The id of the current term's leader if its process has exited, otherwise 0. */
   failedLeaderId: NodeId = 0;
-  /**
-   * The status of this node's single early pre-vote after the leader became unreachable. See
-   * `stepLeaderSilent` in election.ts.
-   */
+  /** The status of this node's single early pre-vote (see `stepLeaderSilent`). */
   turn: "none" | "awaited" | "taken" = "none";
   /** True from startup until the node sees a leader or casts a vote. */
   awaitsFirstLeader = true;
@@ -37,33 +29,26 @@ export class FollowerState {
   readonly connectedPeers = new Set<NodeId>();
 }
 
-/** The state of the current election or pre-vote. */
 export class CandidateState {
   /** The responses so far, including the node's own vote. */
   votes = new Map<NodeId, boolean>();
 }
 
-/** The leader's view of its followers and of its own term. */
 export class LeaderState {
   /** One entry for every other member. Empty unless this node is the leader. */
   progress = new Map<NodeId, Progress>();
   /** Removed members that stay in `progress` until they learn of their removal. */
   removedMembers = new Map<NodeId, Member>();
-  /** The index of the first entry of this term. */
   termStartIndex: Index = 0;
-  /**
-   * The leader's last index at the previous quorum check. A follower that has this entry counts as
-   * caught up.
-   */
+  /** The last index at the previous quorum check. A follower with this entry is caught up. */
   catchUpIndex: Index = 0;
   /** The sizes of the uncommitted proposals, oldest first. */
   uncommitted: { readonly lastIndex: Index; readonly bytes: number }[] = [];
   uncommittedBytes = 0;
   /** Counts heartbeats, to rotate which followers must respond. */
   heartbeatCount = 0;
-  /** True if the next `Effects` record must send a heartbeat to the followers. */
+  /** These flags apply to the next `Effects` record. */
   heartbeatDue = false;
-  /** True if the next `Effects` record must send the commit index to the followers that lack it. */
   commitNoticeDue = false;
   commitNoticeArmed = false;
   /** True if the state machine has lagged continuously since this node won its election. */
@@ -72,41 +57,26 @@ export class LeaderState {
   lastHandoverHeartbeat = -1;
 }
 
-/** The state for lease reads. See confirmation.ts. */
+/** See confirmation.ts. */
 export class LeaseState {
-  /**
-   * With each response to a leader, this node promises not to vote for this many milliseconds. 0
-   * disables lease reads.
-   */
+  /** Each response to a leader promises not to vote for this long. 0 disables lease reads. */
   promiseMs = 0;
-  /**
-   * True while a lease promise applies. The node then neither votes nor campaigns, except in a
-   * leadership transfer.
-   */
+  /** While this is true, the node neither votes nor campaigns, except in a leadership transfer. */
   promised = false;
-  /**
-   * True if the leader has sent TimeoutNow in this term, which revokes its lease. See
-   * leadership_transfer.ts.
-   */
+  /** True if the leader has sent TimeoutNow in this term (see `sendTimeoutNow`). */
   isRevoked = false;
   /** The highest confirmation round for which a quorum has promised not to vote. */
   promisedRound = 0;
-  /**
-   * The index of the configuration to which the lease applies, and the first confirmation round
-   * under that configuration.
-   */
+  /** The configuration to which the lease applies, and its first confirmation round. */
   configurationIndex: Index = -1;
   firstRound = 0;
 }
 
-/** The state for age proofs, which bound how stale a node's data is. See confirmation.ts. */
+/** See confirmation.ts. */
 export class AgeProofState {
   /** The latest age token from this node's clock, or 0 if there is none. */
   latestToken = 0;
-  /**
-   * On the leader: the confirmation round that will prove the pending tokens, or 0 if there is
-   * none.
-   */
+  /** On the leader: the confirmation round that will prove the pending tokens, or 0. */
   round = 0;
   /** The leader's own token that `round` will prove, and its latest proven token. */
   pendingToken = 0;
@@ -117,18 +87,12 @@ export class AgeProofState {
 export class ChangeState {
   /** A requested change that is in the log. It completes when `index` is committed. */
   pending: { readonly source: unknown; readonly index: Index } | null = null;
-  /**
-   * A change that waits for servers to catch up before it starts. It blocks commits for at most
-   * `waitHeartbeatsLeft` more heartbeats.
-   */
+  /** A change that blocks commits for at most `waitHeartbeatsLeft` while servers catch up. */
   waiting: WaitingChange | null = null;
   waitHeartbeatsLeft = 0;
   /** The length of the next wait, in heartbeats. Doubles after each wait that times out. */
   waitHeartbeats = 1;
-  /**
-   * False if a wait has timed out since the last quorum check. Automatic changes must then not
-   * block commits.
-   */
+  /** False if a wait has timed out since the last quorum check. */
   mayAutomaticChangeWait = true;
 }
 
@@ -138,26 +102,18 @@ export class HealthState {
   storageStalled = false;
   /** True if the log cannot grow beyond its preallocated space. */
   storageFull = false;
-  /**
-   * True if the state machine has diverged from the majority. The node must never be leader again.
-   */
+  /** True if the state has diverged from the majority. The node must never be leader again. */
   stateDiverged = false;
   isApplyBehind = false;
 }
 
-/** A membership change that starts after enough servers have all committed entries. */
 export interface WaitingChange {
   readonly target: Configuration;
-  /**
-   * The request that receives the outcome, or null if the leader started the change automatically.
-   */
+  /** Null if the leader started the change automatically. */
   readonly requester: { readonly source: unknown } | null;
 }
 
-/**
- * A leadership transfer that this node started (dissertation §3.10). It stays pending after this
- * node steps down, until the next leader is known.
- */
+/** A transfer stays pending after this node steps down, until the next leader is known. */
 export interface Transfer {
   readonly target: NodeId;
   /** Opaque to the core. Returned in the outcome. */
@@ -166,7 +122,6 @@ export interface Transfer {
   timeoutNowSent: boolean;
 }
 
-/** A linearizable read that waits on the leader. */
 export interface LeaderRead {
   /** The follower that requested the read index, or 0 for a local read. */
   readonly from: NodeId;
@@ -183,23 +138,19 @@ interface ReadRound {
 }
 
 /**
- * Pending linearizable reads (dissertation §6.4). On the leader, a read waits for a confirmation
- * round that started after the read arrived. On a follower, it waits for the leader's response.
+ * On the leader, a linearizable read waits for a confirmation round that started after the read
+ * arrived (dissertation §6.4). On a follower, it waits for the leader's response.
  */
 export class ReadQueue {
   /** On the leader: the reads that wait for the next round. */
   waiting: LeaderRead[] = [];
-  /**
-   * On the leader: the round in progress, or null. Only one round runs at a time, so new reads are
-   * batched for the next round.
-   */
+  /** On the leader: the round in progress. Only one runs at a time, so new reads are batched. */
   round: ReadRound | null = null;
   /** On the leader: the number of the latest confirmation round. It increases within a term. */
   readSequence = 0;
   /** On a follower: the ids of the reads that wait for a ReadIndex response. */
   readonly asked = new Set<number>();
 
-  /** Drops the reads that `peer` requested, because its connection was lost. */
   forget(peer: NodeId): void {
     this.waiting = this.waiting.filter((read) => read.from !== peer);
     const round = this.round;
@@ -207,7 +158,6 @@ export class ReadQueue {
     this.round = { ...round, reads: round.reads.filter((read) => read.from !== peer) };
   }
 
-  /** Removes and returns all reads that wait on the leader, and resets the round number. */
   drain(): LeaderRead[] {
     const reads = [...(this.round?.reads ?? []), ...this.waiting];
     this.round = null;

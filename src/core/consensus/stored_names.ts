@@ -24,7 +24,6 @@ type ValueAt<Owner, At> = At extends `${infer Group}.${infer Field}`
   ? ValueAt<Owner[Group & keyof Owner], Field>
   : Owner[At & keyof Owner];
 
-/** The fields of `Owner` under the stored names of `Table`. */
 export type Stored<Owner, Table> = { readonly [Name in keyof Table]: ValueAt<Owner, Table[Name]> };
 
 export const STATE_NAMES = {
@@ -119,7 +118,6 @@ export const READ_NAMES = {
   readSequence: "readSequence",
 } as const satisfies NameTable<ReadQueue>;
 
-/** Returns the fields of `owner` under their stored names. */
 export function saveFields<Owner extends object, Table extends NameTable<Owner>>(
   owner: Owner,
   table: Table,

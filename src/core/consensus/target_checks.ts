@@ -20,7 +20,6 @@ import type { ChangeFacts } from "./change_facts.ts";
 import { type ChangeRefusal, refuse } from "./change_refusal.ts";
 import { allMembers, hasSameVoters, majority, memberOf } from "./quorum.ts";
 
-/** The membership change request that produced the target configuration. */
 interface Request {
   readonly asked: readonly MemberChange[];
   /** The requested changes, with `ANY_ID` replaced by the assigned id. */
@@ -28,9 +27,7 @@ interface Request {
   readonly facts: ChangeFacts;
 }
 
-/**
- * Returns the reason for refusing the change from `current` to `target`, or null if it is allowed.
- */
+/** Returns the reason for refusing the change, or null if it is allowed. */
 export function checkTarget(
   current: Configuration,
   target: Configuration,
@@ -53,10 +50,6 @@ function checkAddressKnown(
   return refuse("in_progress", { code: "address_unknown", id: unknown.id });
 }
 
-/**
- * Checks that there is at least one voter, that the member limit is kept, and that all addresses
- * are valid.
- */
 function checkMembers({ voters, learners }: Configuration): ChangeRefusal | null {
   const members = [...voters, ...learners];
   if (voters.length === 0) return refuse("refused", { code: "last_voter" });
@@ -99,10 +92,7 @@ function checkAddresses(
   return null;
 }
 
-/**
- * Checks that a change of the voters or their addresses keeps a reachable quorum. `force` skips
- * this check.
- */
+/** Checks that a change of the voters or their addresses keeps a reachable quorum. */
 function checkVoters(
   current: Configuration,
   target: Configuration,
@@ -168,10 +158,7 @@ function lostVoters(current: Configuration, changes: readonly MemberChange[]): S
   return new Set(lost.map(({ id }) => id));
 }
 
-/**
- * Returns the voters whose address changes. A sole voter is excluded, because it commits without
- * any peer.
- */
+/** Excludes a sole voter, because it commits without any peer. */
 function movedVoters(current: Configuration, target: Configuration): ReadonlySet<NodeId> {
   const before = new Map(current.voters.map(({ id, address }) => [id, address]));
   const moved = target.voters.filter(({ id, address }) =>

@@ -1,10 +1,9 @@
 /**
- * Traces the state transitions of the core for a model checker. The events and fields follow the
- * state trace of etcd-io/raft, so that its TLA+ specification can validate them.
- * docs/internals/traces.md lists the differences.
+ * Traces the state transitions of the core for a model checker. The format follows the state trace
+ * of etcd-io/raft, so that its TLA+ specification can validate the trace. docs/internals/traces.md
+ * lists the differences.
  *
- * If tracing is disabled, `tracing` in the state is null, and each transition costs only a null
- * check.
+ * If tracing is disabled, each transition costs only a null check.
  *
  * @module
  */
@@ -13,7 +12,6 @@ import type { Effects, Role } from "./effects.ts";
 import type { AppendEntriesRequest, Message } from "./messages.ts";
 import { allMembers } from "./quorum.ts";
 
-/** The name of an event in the trace. */
 export type TransitionName =
   | "InitState"
   | "BecomeCandidate"
@@ -57,7 +55,6 @@ export interface TransitionMessage {
   readonly rejectHint: Index;
 }
 
-/** Additional fields for membership change and sync events. */
 interface TransitionProperties {
   /** For `Sync`: the last durable index on this node. */
   readonly durable?: Index;
@@ -85,7 +82,6 @@ export interface Transition {
 /** Receives the transitions of one core in order. It must not throw or call back into the core. */
 export type Tracer = (transition: Transition) => void;
 
-/** The part of the core's state that appears in the trace. */
 interface TracedState {
   readonly nodeId: NodeId;
   readonly currentTerm: Term;
@@ -107,16 +103,12 @@ const ROLE_NAMES: { readonly [role in Role]: string } = {
   leader: "StateLeader",
 };
 
-/** Converts events in the core to `Transition` objects and passes them to a `Tracer`. */
 export class Tracing {
   readonly #tracer: Tracer;
   readonly #state: TracedState;
   /** For each peer, the AppendEntries request whose entries the driver is still reading. */
   readonly #sending = new Map<NodeId, AppendEntriesRequest>();
-  /**
-   * True if this node has voted for itself, and the vote is not yet in an `Effects` record that the
-   * driver has taken.
-   */
+  /** True if this node has voted for itself, and the driver has not yet taken that effect. */
   #ownVoteDue = false;
 
   constructor(state: TracedState, tracer: Tracer) {
@@ -124,15 +116,11 @@ export class Tracing {
     this.#tracer = tracer;
   }
 
-  /** Traces an event that has no additional fields. */
   note(name: "InitState" | "BecomeFollower" | "BecomeLeader" | "Commit"): void {
     this.#emit(name);
   }
 
-  /**
-   * Traces the start of an election. As in etcd, the self-vote is a message from the node to
-   * itself.
-   */
+  /** As in etcd, the self-vote is a message from the node to itself. */
   becomeCandidate(): void {
     this.#emit("BecomeCandidate");
     this.#ownVoteDue = true;
@@ -151,7 +139,7 @@ export class Tracing {
     this.#emitOwn("SendAppendEntriesResponse", "MsgAppResp", index);
   }
 
-  /** Traces a completed log sync. A leader traces it as receiving its own acknowledgement. */
+  /** A leader traces a completed log sync as receiving its own acknowledgement. */
   synced(): void {
     const index = this.#state.log.durableIndex;
     if (this.#state.role === "leader") {
@@ -162,8 +150,8 @@ export class Tracing {
   }
 
   /**
-   * Traces the leader's membership change from `before` to the latest configuration. As in etcd,
-   * nothing is traced if no member changes its role, such as when leaving a joint configuration.
+   * As in etcd, nothing is traced if no member changes its role, such as when leaving a joint
+   * configuration.
    */
   changeConf(before: Configuration): void {
     const now = this.#state.membership.latest.configuration;
@@ -189,7 +177,6 @@ export class Tracing {
     this.#emit("ApplyConfChange", { prop: { cc: { changes: [], newconf } } });
   }
 
-  /** Traces that the driver took an `Effects` record. */
   ready(effects: Effects): void {
     const { hardState, logChanges, messagesNow, appliableIndex } = effects;
     const count = logChanges.length + messagesNow.length;
@@ -201,22 +188,16 @@ export class Tracing {
     this.#emitOwn("ReceiveRequestVoteResponse", "MsgVoteResp");
   }
 
-  /** Traces an outgoing message. */
   sent(to: NodeId, message: Message): void {
     const shown = show(message, this.#state.nodeId, to);
     if (shown !== null) this.#emit(sendName(shown.type), { msg: shown });
   }
 
-  /**
-   * Remembers an AppendEntries request while the driver reads its entries. `sentEntries` traces it.
-   */
   sending(to: NodeId, message: AppendEntriesRequest): void {
     this.#sending.set(to, message);
   }
 
-  /**
-   * Traces the remembered AppendEntries request, which was sent with the entries up to `lastIndex`.
-   */
+  /** Traces the request that was passed to `sending`, with the entries up to `lastIndex`. */
   sentEntries(to: NodeId, lastIndex: Index): void {
     const message = this.#sending.get(to);
     if (message === undefined) return;
@@ -226,9 +207,7 @@ export class Tracing {
     this.sent(to, { ...message, entries });
   }
 
-  /**
-   * Traces the start of a snapshot transfer. The snapshot covers at least the compacted entries.
-   */
+  /** The snapshot covers at least the compacted entries. */
   sendingSnapshot(to: NodeId): void {
     const { nodeId, currentTerm: term, log } = this.#state;
     const ends = { term, from: String(nodeId), to: String(to) };
@@ -237,15 +216,13 @@ export class Tracing {
     });
   }
 
-  /** Traces an incoming message, before the core processes it. */
+  /** Call before the core processes the message. */
   received(from: NodeId, message: Message): void {
     const shown = show(message, from, this.#state.nodeId);
     if (shown !== null) this.#emit(receiveName(shown.type), { msg: shown });
   }
 
-  /**
-   * Traces a synthetic message, which corresponds to a message that an etcd node sends to itself.
-   */
+  /** Traces a synthetic message that an etcd node would send to itself. */
   #emitOwn(name: TransitionName, type: "MsgAppResp" | "MsgVoteResp", index: Index = 0): void {
     const { nodeId, currentTerm: term } = this.#state;
     const id = String(nodeId);
@@ -280,9 +257,7 @@ const NOTHING = {
   rejectHint: 0,
 };
 
-/**
- * Converts a message to etcd's trace format. Returns null for messages that etcd does not trace.
- */
+/** Returns null for messages that etcd does not trace. */
 function show(message: Message, sender: NodeId, receiver: NodeId): TransitionMessage | null {
   const from = String(sender);
   const to = String(receiver);

@@ -29,7 +29,7 @@ import { beginTransfer, bestTransferTarget, sendTimeoutNow } from "./leadership_
 import { becomeFollower } from "./role.ts";
 import type { ConsensusState } from "./state.ts";
 
-/** Steps down because a log sync has stalled or failed. */
+/** Called if a log sync has stalled or failed. */
 export function stepStorageStalled(state: ConsensusState): void {
   state.health.storageStalled = true;
   // A leader stays in its role if there is no other voting server to take over.
@@ -37,13 +37,11 @@ export function stepStorageStalled(state: ConsensusState): void {
   stepDown(state);
 }
 
-/** Steps down permanently because the state machine has diverged from the majority. */
 export function stepStateDiverged(state: ConsensusState): void {
   state.health.stateDiverged = true;
   stepDown(state);
 }
 
-/** Gives up leadership or abandons a campaign. */
 function stepDown(state: ConsensusState): void {
   if (state.role === "follower") return;
   const target = state.role === "leader" ? bestTransferTarget(state) : null;
@@ -53,7 +51,6 @@ function stepDown(state: ConsensusState): void {
   becomeFollower(state, state.currentTerm, null);
 }
 
-/** Records that the local disk became full, or has free space again. */
 export function stepStorageRoom(state: ConsensusState, isFull: boolean): void {
   const hasChanged = state.health.storageFull !== isFull;
   state.health.storageFull = isFull;
@@ -63,20 +60,14 @@ export function stepStorageRoom(state: ConsensusState, isFull: boolean): void {
   handOverIfFull(state);
 }
 
-/**
- * Returns the ids of the members whose disk is full. A node that is not the leader checks only
- * itself.
- */
+/** A node that is not the leader checks only itself. */
 export function membersOutOfSpace(state: ConsensusState): NodeId[] {
   const others = [...state.leader.progress].filter(([, { isOutOfSpace }]) => isOutOfSpace);
   const ids = others.map(([id]) => id);
   return state.health.storageFull ? [...ids, state.nodeId].sort((a, b) => a - b) : ids;
 }
 
-/**
- * If the leader's disk is full, transfers leadership to a voter with free space. Retried once per
- * election timeout.
- */
+/** Transfers leadership to a voter with free space. Retried once per election timeout. */
 export function handOverIfFull(state: ConsensusState): void {
   if (state.role !== "leader" || !state.health.storageFull || state.transfer !== null) return;
   if (state.isWitness) return;

@@ -47,11 +47,9 @@ export function appendUpgrade(state: ConsensusState): Index | null {
 }
 
 /**
- * Returns `present` with the state machine version set to `version`. `declared` lists the versions
- * that each server supports.
- *
- * If the current version is older than all of those, the state machines must have started at a
- * later version. The result records it in `firstMachineVersion`.
+ * Returns `present` with the new state machine version. `declared` lists the versions that each
+ * server supports. If the current version is older than all of those, the state machines must have
+ * started at a later version, which the result records in `firstMachineVersion`.
  */
 export function upgradedTo(
   present: Configuration,
@@ -68,10 +66,7 @@ export function upgradedTo(
   return isBeginning ? { ...upgraded, firstMachineVersion: first } : upgraded;
 }
 
-/**
- * Returns the newer state machine version to which the cluster can upgrade now, or null if there is
- * none.
- */
+/** Returns the version to which the cluster can upgrade now, or null. */
 function nextVersion(state: ConsensusState, format: Format): MachineVersion | null {
   const { configuration } = state.membership.latest;
   const present = machineVersionOf(configuration);
@@ -91,10 +86,7 @@ function nextVersion(state: ConsensusState, format: Format): MachineVersion | nu
   return version > present ? version : null;
 }
 
-/**
- * Returns the servers that block the upgrade to version `next`. Empty if no known server supports
- * that version.
- */
+/** Returns the servers that block the upgrade to `next`. Empty if no known server supports it. */
 export function versionWaits(state: ConsensusState, next: MachineVersion): UpgradeWait[] {
   const { configuration } = state.membership.latest;
   const members = allServers(configuration).map((member) => ({

@@ -7,16 +7,12 @@ import type { Index, NodeId } from "../../base/types.ts";
 import type { Membership } from "./membership.ts";
 import { isVoter, memberOf } from "./quorum.ts";
 
-/** The fields that the leader tracks for a witness in addition to `Progress`. */
 export class WitnessProgress {
   /** True if the witness is to store entries, false if it is idle. */
   isActive: boolean;
   /** True if the witness was needed for a quorum at any time since the last quorum check. */
   wasNeeded = false;
-  /**
-   * After this index is committed, the leader sends the witness a base (a snapshot without data),
-   * unless the witness already has the entry.
-   */
+  /** After this index is committed, the leader sends a base unless the witness has the entry. */
   wantedIndex: Index;
   /** The index of the base that was sent since the last heartbeat, or 0 if none was sent. */
   sentIndex: Index = 0;
@@ -24,14 +20,10 @@ export class WitnessProgress {
   heartbeatIndex: Index = 0;
   checkedIndex: Index = 0;
   /**
-   * The index of the no-op that was appended when the witness became idle. Reset to 0 at the next
-   * quorum check.
+   * The no-op that was appended when the witness became idle. The next quorum check resets it to 0.
    */
   idleNoopIndex: Index = 0;
-  /**
-   * True if the heartbeat timer has expired. An idle witness receives only these periodic
-   * heartbeats, and not the extra heartbeats for reads.
-   */
+  /** An idle witness receives only the periodic heartbeats, not the extra heartbeats for reads. */
   isHeartbeatDue = true;
 
   /** A witness that starts idle receives its first base after `nextIndex` is committed. */
@@ -42,8 +34,8 @@ export class WitnessProgress {
 }
 
 /**
- * Returns the initial state for a new follower, or null if the follower is a server. A voting
- * witness starts active, because a new leader does not know which servers are reachable.
+ * Returns null if the follower is a server. A voting witness starts active, because a new leader
+ * does not know which servers are reachable.
  */
 export function newWitnessProgress(
   { held, latest }: Membership,

@@ -6,7 +6,6 @@
 import type { Configuration, Member, NodeId } from "../../base/types.ts";
 import { allMembers, hasQuorum } from "./quorum.ts";
 
-/** True if the servers that pass `test` form a quorum without the witness. */
 export function hasQuorumOfServers(
   configuration: Configuration,
   test: (id: NodeId) => boolean,
@@ -14,14 +13,11 @@ export function hasQuorumOfServers(
   return hasQuorum(configuration, (id) => id !== configuration.witness && test(id));
 }
 
-/**
- * Returns the voters except the witness. For a joint configuration, returns only the new voters.
- */
+/** For a joint configuration, returns only the new voters. */
 export function votingServers({ voters, witness }: Configuration): Member[] {
   return voters.filter(({ id }) => id !== witness);
 }
 
-/** The members that have a state machine: all voters and learners except the witness. */
 export function allServers(configuration: Configuration): Member[] {
   return allMembers(configuration).filter(({ id }) => id !== configuration.witness);
 }

@@ -30,8 +30,8 @@ export function isOfWitness(progress: Progress): progress is ProgressOfWitness {
 }
 
 /**
- * Prepares replication to a witness before the leader sends messages. Returns true if an idle
- * witness is due for a heartbeat. For a server, does nothing and returns false.
+ * Called before the leader sends messages. Returns true if an idle witness is due for a heartbeat.
+ * Returns false for a server.
  */
 export function prepareWitnessSend(state: ConsensusState, to: NodeId, progress: Progress): boolean {
   if (!isOfWitness(progress)) return false;
@@ -42,10 +42,6 @@ export function prepareWitnessSend(state: ConsensusState, to: NodeId, progress: 
   return isHeartbeatDue;
 }
 
-/**
- * Sends the witness a base if it needs one. Resumes replication to an active witness that has its
- * base.
- */
 function sendBaseOrResume(state: ConsensusState, to: NodeId, progress: ProgressOfWitness): void {
   const { witness, matchIndex } = progress;
   if (!witness.isActive) progress.pause();
@@ -63,16 +59,13 @@ function sendBaseOrResume(state: ConsensusState, to: NodeId, progress: ProgressO
   else if (witness.isActive) progress.replicateFrom(matchIndex + 1);
 }
 
-/**
- * Pauses replication to the witness, so that it receives a base instead of the committed entries
- * that it lacks.
- */
+/** Pauses replication, so that the witness receives a base instead of committed entries. */
 export function skipCommitted(state: ConsensusState, progress: ProgressOfWitness): void {
   progress.witness.wantedIndex = state.commitIndex;
   progress.pause();
 }
 
-/** Sends the witness a base at the commit index. A base must be committed (witness.ts, rule 1). */
+/** A base must be committed (witness.ts, rule 1), so it is taken at the commit index. */
 function sendBase(state: ConsensusState, to: NodeId, progress: ProgressOfWitness): void {
   const { witness, session } = progress;
   const index = state.commitIndex;
@@ -122,10 +115,7 @@ function checkNeed(state: ConsensusState, id: NodeId, progress: ProgressOfWitnes
   else if (!serversHave(state, heartbeatIndex)) activate(state, progress);
 }
 
-/**
- * Called after a connection is lost. Activates the witness without waiting for the next heartbeat
- * if the remaining servers do not form a quorum.
- */
+/** Called after a connection is lost, so that activation need not wait for the next heartbeat. */
 export function activateWitnessIfNeeded(state: ConsensusState): void {
   const { configuration } = state.membership.latest;
   const { witness } = configuration;
@@ -156,9 +146,8 @@ export function checkWitnessSpace(state: ConsensusState, progress: Progress): vo
 }
 
 /**
- * Handles a witness that has run out of space. If a quorum of servers keeps up, even slowly, the
- * witness becomes idle. Otherwise the lagging servers are demoted until they have caught up, so
- * that the remaining servers can commit without the witness.
+ * If a quorum of servers keeps up, even slowly, the witness becomes idle. Otherwise the lagging
+ * servers are demoted until they have caught up, so that the others can commit without the witness.
  */
 function handleFullWitness(state: ConsensusState, progress: ProgressOfWitness): void {
   const { witness } = progress;
@@ -176,8 +165,8 @@ function activate(state: ConsensusState, progress: ProgressOfWitness): void {
 }
 
 /**
- * Makes the witness idle and appends a no-op. The witness lacks this entry, so the base for it
- * clears the witness's log even if no client writes.
+ * Appends a no-op that the witness lacks. The base for that entry clears the witness's log even if
+ * no client writes.
  */
 function deactivate(state: ConsensusState, witness: WitnessProgress): void {
   if (!witness.isActive || state.transfer !== null) return;
@@ -192,7 +181,6 @@ function serversHave(state: ConsensusState, index: Index): boolean {
   return hasQuorumOfServers(configuration, (id) => serverHas(state, id, index));
 }
 
-/** True if the server has the log up to `index` and is not known to be unreachable. */
 function serverHas(state: ConsensusState, id: NodeId, index: Index): boolean {
   const progress = state.leader.progress.get(id);
   // The leader always counts itself. Activating the witness would not help if the leader's own disk
