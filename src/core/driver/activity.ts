@@ -1,13 +1,12 @@
 /**
  * Samples a node's messages and commit latencies for the live view in the browser.
  *
- * A recorder exists only while a client polls it. Without a recorder, the cost is one null check
- * per message and per driver iteration. The recorder sets no timers and changes no state, so
+ * A recorder exists only while a client polls it. It sets no timers and changes no state, so
  * observing a cluster does not change its behavior.
  *
- * A busy node sends thousands of messages and commits 100,000 entries per second, which is more
- * than the page can show. The recorder therefore keeps one message per kind, peer and sampling
- * interval. It measures the commit latency of one entry at a time.
+ * A busy node sends far more messages than the page can show. The recorder therefore keeps one
+ * message per kind, peer and sampling interval. It measures the commit latency of one entry at a
+ * time.
  *
  * @module
  */
@@ -28,12 +27,9 @@ import type { Timers } from "./timers.ts";
 const ASKED_MS = 5_000;
 /** Events older than this are not reported. */
 const TOLD_MS = 1_000;
-/**
- * At most one message of each kind is recorded per peer in this interval. The page cannot draw
- * more.
- */
+/** At most one message of each kind is recorded per peer in this interval. */
 const ALIKE_MS = 250;
-/** The maximum numbers of messages, commits and term runs in one report. */
+/** Limits for one report. */
 const MESSAGES_MAX = 64;
 const COMMITS_MAX = 32;
 const TERM_RUNS_MAX = 32;
@@ -62,7 +58,6 @@ export const NO_ACTIVITY: NodeActivity = {
   commitMs: [],
 };
 
-/** The parts of a node that the recorder observes. */
 interface Watched {
   readonly clock: Clock;
   readonly consensus: Consensus;
@@ -70,10 +65,9 @@ interface Watched {
   readonly timers: Timers;
 }
 
-/** A value with the time at which it was recorded. */
 type Noted<Value> = Value & { readonly atMs: number };
 
-/** Records the activity of one node. Recording starts in the constructor. */
+/** Recording starts in the constructor. */
 export class ActivityRecorder implements SendWatcher {
   readonly #watched: Watched;
   #askedAtMs = 0;
@@ -82,7 +76,7 @@ export class ActivityRecorder implements SendWatcher {
   /** For each peer, the time at which each kind of message was last recorded. */
   readonly #notedAtMs = new Map<NodeId, Partial<Record<ShownMessageKind, number>>>();
   readonly #commits: Noted<{ readonly tookMs: number }>[] = [];
-  /** The entry whose commit latency is being measured, or null. */
+  /** The entry whose commit latency is being measured. */
   #awaited: Noted<{ readonly index: Index }> | null = null;
   #lastIndex: Index;
 
@@ -92,7 +86,6 @@ export class ActivityRecorder implements SendWatcher {
     watched.transport.watcher = this;
   }
 
-  /** Counts an outgoing message, and records it if it is sampled. */
   sent(to: NodeId, message: PeerWord): void {
     this.#messageCount += 1;
     const carried = message.type === "appendEntriesRequest" ? message.entries : null;
@@ -113,8 +106,8 @@ export class ActivityRecorder implements SendWatcher {
   }
 
   /**
-   * Called after each iteration of the driver loop. Returns false if the recorder has stopped
-   * because no client reads it.
+   * Called after each driver loop iteration. Returns false if no client reads the recorder any
+   * more.
    */
   turned(): boolean {
     const { clock, transport, consensus: { isLeader, lastIndex, commitIndex } } = this.#watched;
@@ -156,7 +149,6 @@ export class ActivityRecorder implements SendWatcher {
   }
 }
 
-/** Returns true for a positive response, false for a rejection, and null for any other message. */
 function agreement(message: PeerWord): boolean | null {
   if (message.type === "requestVoteResponse") return message.voteGranted;
   if (message.type === "appendEntriesResponse") return message.accepted;

@@ -2,7 +2,6 @@
 import { byCommand, type Words } from "../../base/advice.ts";
 import type { Index, NodeId } from "../../base/types.ts";
 
-/** Advice for a request that is rejected because node `id` postpones the data format upgrade. */
 export function holdsFormatFix(id: NodeId): Words {
   return {
     program: `start node ${id} without holdFormat`,
@@ -10,7 +9,6 @@ export function holdsFormatFix(id: NodeId): Words {
   };
 }
 
-/** Advice for a disk that has no space left for the log. */
 export function diskFullFix(id: NodeId): Words[] {
   const replace = `or add a node with more disk space, and remove node ${id} only after the new ` +
     "node has become a voter";
@@ -22,7 +20,6 @@ export function diskFullFix(id: NodeId): Words[] {
   ];
 }
 
-/** Advice for a disk that has free bytes but no free inodes. */
 export function noInodesFix(id: NodeId): string {
   return `the disk of node ${id} is out of inodes (see df -i): delete files of other programs, ` +
     "even small ones";
@@ -31,7 +28,6 @@ export function noInodesFix(id: NodeId): string {
 /** Advice in the status of a running node whose data directory is missing. */
 export const PUT_IT_BACK = "put it back, or back up (raft snapshot save FILE) and replace the node";
 
-/** Advice for a command that is rejected because the node's data directory is missing. */
 export function directoryGoneFix(id: NodeId): Words[] {
   const save = "or save the node's data before the process exits";
   const replace = "only after the data is saved, stop the node and replace it";
@@ -46,22 +42,18 @@ export function directoryGoneFix(id: NodeId): Words[] {
   ];
 }
 
-/** Advice to raise the node option `option`, for a client that has reached that limit. */
 export function allowMoreFix(option: string): Words {
   const flag = option.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`);
   const fix = "or start the nodes with a larger";
   return { program: `${fix} ${option}`, command: `${fix} --${flag}` };
 }
 
-/** Advice to check every node, for a problem that affects too many nodes, such as full disks. */
+/** Advice for a problem that affects many nodes, such as full disks. */
 export const SEE_STATUS_FIX: Words = {
   program: "check the status of each node: statusOfAll() of a client",
   command: "check the status of each node: raft status",
 };
 
-/**
- * Returns the message for a node whose state has diverged from the majority since entry `index`.
- */
 export function deviationMessage(id: NodeId, index: Index, whatRuns = ""): string {
   return `${
     deviation(id, index)
@@ -69,7 +61,6 @@ export function deviationMessage(id: NodeId, index: Index, whatRuns = ""): strin
     "directory, and start it again";
 }
 
-/** Returns the error message for a read from a node whose state has diverged. */
 export function deviatingRead(id: NodeId, index: Index): Words {
   return {
     program: `Cannot serve the read: ${deviation(id, index)}. Stop it, repair its data directory ` +

@@ -68,19 +68,14 @@ import { Timers } from "./timers.ts";
 import { TurnSchedule } from "./turns.ts";
 import { WitnessStore } from "./witness_store.ts";
 
-/** Runs one consensus core: passes inputs to it and performs its effects. */
 export class DriverLoop implements Inbox, Facts, ApplyFollower {
-  // The components of the driver. Each one depends on those declared before it, and calls back into
-  // the driver through the `Inbox` interface.
+  // Each component depends on those declared before it, and calls back through `Inbox`.
   readonly timers: Timers;
   readonly logTime: LogTime;
   readonly ticks: TickTimer;
   readonly cache: TailCache;
   readonly proposals = new Proposals();
-  /**
-   * Null unless this node is a witness. A witness applies no entries, takes no snapshots and serves
-   * no clients.
-   */
+  /** Null unless this node is a witness. */
   readonly witness: WitnessStore | null;
   readonly writer: LogWriter;
   readonly sender: EntrySender;
@@ -89,7 +84,6 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
   readonly snapshotSender: SnapshotSender;
   readonly snapshotIntake: SnapshotIntake;
   readonly applyLoop: ApplyLoop;
-  /** Null if this node is a witness. */
   readonly applyLag: ApplyLag | null;
   readonly reads: Reads;
   readonly states: StateComparison;
@@ -105,17 +99,14 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
   readonly #turns: TurnSchedule;
   readonly #backlog: Backlog;
   #membershipVersion: number;
-  /**
-   * The term in which this node is the leader, according to the latest soft state. Null if it is
-   * not the leader.
-   */
+  /** The term in which this node leads, according to the latest soft state. */
   #leadingTerm: Term | null = null;
   #inputs: Input[] = [];
   #isTurning = false;
   /** True while the hard state is being saved to disk. Inputs stay queued during that time. */
   #blocked = false;
   #stopped = false;
-  /** The error that stopped the loop. Null while it runs and after a normal shutdown. */
+  /** Null while the loop runs and after a normal shutdown. */
   #failure: Error | null = null;
   #readTimer: TimerHandle | null = null;
   /** Null unless a caller has recently requested the node's activity. */
@@ -212,7 +203,6 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
     return this.logTime.now();
   }
 
-  /** Starts the loop. The timers of the consensus core begin to run. */
   start(): void {
     this.states.start();
     this.#options.log.watchShortage?.(() => this.#roomChanged());
@@ -224,10 +214,6 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
     this.wake();
   }
 
-  /**
-   * Runs one loop iteration: passes all queued inputs to the core and performs the resulting
-   * effects.
-   */
   #turn(): void {
     if (this.#blocked || this.#stopped) return;
     this.#isTurning = true;
@@ -291,11 +277,10 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
       source: batch,
     });
     if (consensus.isLeader) this.#backlog.appended(consensus.lastIndex);
-    // Commands that did not fit into this batch follow in the next iteration.
     if (this.proposals.isWaiting) this.wake();
   }
 
-  /** Performs the effects after their hard state is durable. Inputs stay queued until then. */
+  /** Performs the effects after their hard state is durable. */
   #performAfter(saving: Promise<void>, effects: Effects): void {
     this.#blocked = true;
     // The save may hang. Arm the timer so that queued queries can still time out.
@@ -308,10 +293,7 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
     }).catch((error) => this.fail(error));
   }
 
-  /**
-   * Performs the effects in the order that consensus/effects.ts specifies. Their hard state must
-   * already be durable.
-   */
+  /** Follows the order that consensus/effects.ts specifies. The hard state must be durable. */
   #perform(effects: Effects): void {
     const { writer, applyLoop, proposals, lease, timers } = this;
     const { observer, transport } = this.#options;
@@ -363,10 +345,7 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
     this.#turns.wake();
   }
 
-  /**
-   * Stops the node because of a fatal error. After a storage error, a leader first tries to
-   * transfer leadership.
-   */
+  /** After a storage error, a leader first tries to transfer leadership. */
   fail(error: unknown): void {
     if (this.#stopped) return;
     if (error instanceof StorageError) this.#abdicate();
@@ -376,7 +355,7 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
     this.#options.node.failed(cause);
   }
 
-  /** Submits a command. Its sink is called exactly once. */
+  /** The proposal's sink is called exactly once. */
   propose(proposal: Proposal): void {
     if (this.witness !== null) {
       return proposal.sink.proposalFailed(proposal.requestId, this.contact.notLeader());
@@ -389,7 +368,7 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
     this.wake();
   }
 
-  /** Requests a membership change. Resolves to the log index of the resulting configuration. */
+  /** Resolves to the log index of the resulting configuration. */
   changeMembership(request: MembershipRequest): Promise<Index> {
     if (this.#stopped) return Promise.reject(this.#shutdown());
     const { consensus, transport } = this.#options;
@@ -399,7 +378,7 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
     return this.leaderRequests.change(request, unconnected);
   }
 
-  /** Submits a query. Its sink is called exactly once. */
+  /** The query's sink is called exactly once. */
   query(query: Query, { consistency, maxAgeMs }: QueryFreshness): void {
     const { reads } = this;
     const refusal = this.witness === null ? reads.refusal : this.contact.notLeader();
@@ -418,7 +397,6 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
       this.lease.isHeldIn(this.term);
   }
 
-  /** Opens a watch. The sink receives its events and any error. */
   watch(
     request: Uint8Array,
     freshness: QueryFreshness,
@@ -433,7 +411,6 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
     sink.watchFailed(requestId, new InvalidRequestError(message));
   }
 
-  /** Queues a query that must wait until a quorum has confirmed the leader (ReadIndex). */
   #confirm(query: Query): void {
     const { writer, reads, contact } = this;
     // A follower with a full disk may never reach the read index, so redirect the client.
@@ -443,35 +420,25 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
       return;
     }
     reads.add(query);
-    // A hanging hard state save blocks the loop. Arm the timer so that the query can still time
-    // out.
+    // A hard state save may hang. Arm the timer so that the query can still time out.
     if (this.#blocked) this.#armReadTimer();
     this.wake();
   }
 
-  /**
-   * Transfers leadership to `target`, or to the most up-to-date voter if `target` is null. Resolves
-   * to the new leader and its term, or rejects with a `RaftError`.
-   */
+  /** If `target` is null, chooses the most up-to-date voter. Rejects with a `RaftError`. */
   transferLeadership(target: NodeId | null): Promise<TransferResult> {
     if (this.#stopped) return Promise.reject(this.#shutdown());
     return this.leaderRequests.transfer(target);
   }
 
-  /**
-   * Returns the node's current activity. The first call starts the recording, which continues as
-   * long as calls keep coming.
-   */
+  /** The first call starts the recording, which continues as long as calls keep coming. */
   activity(): NodeActivity {
     const { timers } = this;
     this.#activity ??= new ActivityRecorder({ ...this.#options, timers });
     return this.#activity.read();
   }
 
-  /**
-   * Stops accepting commands and queries. Resolves after all accepted ones have received a
-   * response.
-   */
+  /** Stops accepting requests. Resolves after all accepted ones have received a response. */
   drain(): Promise<void> {
     return new Promise((resolve) => {
       this.#resolveDrained = resolve;
@@ -480,8 +447,8 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
   }
 
   /**
-   * Stops the loop and fails all pending requests. If the node has failed, each error includes the
-   * cause, because few applications check for it anywhere else.
+   * Fails all pending requests. Each error includes `failure`, because few applications check for
+   * the cause anywhere else.
    */
   stop(failure: Error | null = null): void {
     if (this.#stopped) return;
@@ -550,8 +517,7 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
   }
 
   /**
-   * Called after the state machine has thrown. Unless it is the only member, the node keeps running
-   * to preserve the quorum. See stuck_nodes.ts.
+   * Unless it is the only member, the node keeps running to preserve the quorum (stuck_nodes.ts).
    */
   stuck(error: StateMachineError): void {
     if (allMembers(this.#options.consensus.configuration).length === 1) return this.fail(error);
@@ -560,7 +526,6 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
     this.stuckNodes.begin(error);
   }
 
-  /** Rejects all pending and future client requests with this error, because the node is stuck. */
   refuseRequests(error: RaftError): void {
     this.admission.refusal = error;
     this.reads.refuse(error);
@@ -592,10 +557,7 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
     if (this.proposals.isEmpty && this.reads.isEmpty) this.#resolveDrained();
   }
 
-  /**
-   * Called when the data directory disappears or returns. `loss` describes what happened to it, and
-   * is null if the directory is back.
-   */
+  /** `loss` describes how the data directory disappeared, and is null if it is back. */
   placeChanged(loss: string | null): void {
     if (this.#stopped) return;
     this.writer.placeChanged(loss);
@@ -618,10 +580,7 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
     this.#options.node.membersChanged();
   }
 
-  /**
-   * Starts or stops the log clock on a leadership change. Returns true if this node lost
-   * leadership.
-   */
+  /** Starts or stops the log clock. Returns true if this node lost leadership. */
   #noteLeadership(softState: SoftState | null): boolean {
     if (softState === null) return false;
     const leadingTerm = softState.role === "leader" ? softState.term : null;
@@ -636,10 +595,7 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
     return lost;
   }
 
-  /**
-   * Replaces the log with a snapshot from the leader, and schedules the restore of the state
-   * machine.
-   */
+  /** Replaces the log with the leader's snapshot, and schedules the state machine's restore. */
   #install(received: ReceivedSnapshot): void {
     const { writer, applyLoop, proposals } = this;
     const { meta } = received.stored;
@@ -685,8 +641,8 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
   }
 
   /**
-   * Asserts that the message's term is durable. A node may send messages in a term only after it
-   * has saved that term and its vote. Pre-vote messages are exempt.
+   * A node may send messages in a term only after it has saved that term and its vote. Pre-vote
+   * messages are exempt.
    */
   #assertDurable(message: Message): void {
     const isQuestion = (message.type === "requestVoteRequest" ||
@@ -733,20 +689,14 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
     this.#options.node.roleChanged();
   }
 
-  /**
-   * Forwards snapshot responses and lost connections to the snapshot sender. The core tracks a
-   * follower's progress only by index, but the sender also tracks it in bytes.
-   */
+  /** The core tracks a follower's progress only by index, but the snapshot sender tracks bytes. */
   #noteSnapshots(input: Input): void {
     if (input.type === "connectionLost") this.snapshotSender.connectionLost(input.peer);
     if (input.type !== "message" || input.message.type !== "installSnapshotResponse") return;
     this.snapshotSender.answered(input.from, input.message);
   }
 
-  /**
-   * Asks a follower to take over leadership after a storage failure. This still works because it
-   * needs no disk write.
-   */
+  /** Transfers leadership after a storage failure. This works because it needs no disk write. */
   #abdicate(): void {
     const { consensus, transport } = this.#options;
     if (!consensus.isLeader || consensus.term !== this.#leadingTerm) return;

@@ -96,9 +96,7 @@ export interface NodeSettings extends ClientBounds {
   readonly observer?: RaftObserver;
 }
 
-/**
- * The dependencies and settings of a driver. Each driver component picks the fields that it needs.
- */
+/** Each driver component picks the fields that it needs. */
 export interface DriverOptions extends NodeSettings {
   readonly heartbeatMs: number;
   readonly electionTimeoutMs: number;
@@ -111,48 +109,34 @@ export interface DriverOptions extends NodeSettings {
   readonly log: Log;
   readonly hardState: HardStateStore;
   readonly snapshots: SnapshotStore;
-  /** Counts and logs requests that are rejected because a client reached a limit. */
   readonly limitReports: LimitReports;
   readonly clusterId: ClusterId;
   /** The log time of the last log entry at startup. */
   readonly lastTimestampMs: LogTimeMs;
-  /** The position up to which the state machine has already applied the log at startup. */
+  /** The position of the state machine at startup. */
   readonly appliedPosition: AppliedPosition;
   /**
-   * How long the node must not vote after startup, in milliseconds, because a leader lease that it
-   * granted before the restart may still be valid. Default: 0.
+   * How long the node must not vote after startup, because a leader lease that it granted before
+   * the restart may still be valid. Default: 0.
    */
   readonly owedMs?: number;
-  /**
-   * The index at which this node's state was found to have diverged before the restart, or 0 if it
-   * has not diverged.
-   */
+  /** The index at which a divergence of this node was detected before the restart, or 0. */
   readonly deviatesSince: Index;
   readonly node: DriverNode;
 }
 
-/**
- * Callbacks to the node that owns the driver. The node persists data that must outlive the driver,
- * and reacts to state changes.
- */
+/** Callbacks to the node that owns the driver, which persists data that must outlive the driver. */
 export interface DriverNode {
-  /** Called after the role, the term or the leader has changed. */
   roleChanged(): void;
   /** Called after a batch of entries was applied or a snapshot was restored. */
   applied(): void;
-  /**
-   * Called at the end of a driver loop iteration in which the core's information about the members
-   * changed.
-   */
+  /** Called at the end of a driver loop iteration in which the membership changed. */
   membersChanged(): void;
   /** Durably records the data format, before entries of that format are written to the log. */
   saveFormat(format: Format): Promise<void>;
   /** Records that this node's state has diverged from the other nodes since entry `index`. */
   deviates(index: Index): void;
-  /**
-   * Called when a new alarm is raised. The alarm is visible by the end of the current driver loop
-   * iteration.
-   */
+  /** Called for a new alarm, which is visible by the end of the current driver loop iteration. */
   alarmed?(): void;
   /** Called once if the driver has stopped because of a fatal error. */
   failed(error: Error): void;

@@ -27,7 +27,6 @@ export class EntrySender {
     this.#cache = cache;
   }
 
-  /** Sends the requested entries. Reads them from storage if they are not in the cache. */
   send(effect: SendEntries): void {
     const { log, transport, appendBytesMax = APPEND_BYTES_MAX } = this.#options;
     const firstIndex = effect.message.prevLogIndex + 1;
@@ -56,8 +55,8 @@ export class EntrySender {
       });
       transport.flush();
     }, (error) => {
-      // The read error is fatal only if this node is still the leader in that term. Otherwise a
-      // newer leader may have replaced the log during the read.
+      // If this node no longer leads in that term, a newer leader may have replaced the log during
+      // the read, so the error is not fatal.
       if (this.#leadsIn(effect.message.term)) this.#driver.fail(error);
       else this.#report(effect, firstIndex - 1, 0);
     });

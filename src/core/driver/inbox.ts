@@ -1,7 +1,6 @@
 /**
- * The interfaces through which the driver's components use the driver: `Inbox` to call back into
- * it, and `Facts` to read its current state. A component that needs more than this from another
- * component holds a direct reference to that component.
+ * The interfaces through which the driver's components call back into the driver and read its
+ * state. A component that needs more from another component holds a direct reference to it.
  *
  * @module
  */
@@ -9,67 +8,44 @@ import type { Input } from "../consensus/input.ts";
 import type { IndexedConfiguration } from "../consensus/membership.ts";
 import type { Index, LogTimeMs, Term } from "../../base/types.ts";
 
-/**
- * The only way for a component to call back into the driver. Inputs are queued and are never
- * processed inside these calls.
- */
+/** Inputs are queued and are never processed inside these calls. */
 export interface Inbox {
-  /**
-   * Queues an input for the consensus core. All inputs queued by the current synchronous code are
-   * processed together.
-   */
+  /** All inputs queued by the current synchronous code reach the core together. */
   push(input: Input): void;
   /** Stops the node because of a fatal error. */
   fail(error: unknown): void;
-  /**
-   * Schedules a driver loop iteration after the pending I/O events, so that waiting work can
-   * continue.
-   */
+  /** Schedules a driver loop iteration after the pending I/O events. */
   wake(): void;
 }
 
-/** A read-only view of the driver's current state. It may be read at any time. */
+/** The driver's current state, which may be read at any time. */
 export interface Facts {
   readonly isLeader: boolean;
   readonly term: Term;
-  /** The index of the last entry that is known to be committed. */
   readonly commitIndex: Index;
-  /**
-   * The index up to which the log can be compacted without removing entries that a healthy follower
-   * still needs.
-   */
+  /** Compaction up to this index removes no entries that a healthy follower still needs. */
   readonly compactableIndex: Index;
-  /**
-   * The index and term of the last applied entry. Both are 0 if the state machine is still empty.
-   */
+  /** Both are 0 if the state machine is still empty. */
   readonly appliedIndex: Index;
   readonly appliedTerm: Term;
-  /** True while the state machine is being restored from a snapshot. */
   readonly isRestoring: boolean;
-  /**
-   * The applied index if the state machine can be queried or snapshotted now. It is -1 while a
-   * snapshot is being restored or an entry is only partly applied.
-   */
+  /** The applied index, or -1 while a snapshot is being restored or an entry is partly applied. */
   readonly readableIndex: Index;
-  /**
-   * Milliseconds since the state was last known to include all committed entries. `Infinity` if
-   * unknown.
-   */
+  /** Time since the state was last known to include all committed entries, or `Infinity`. */
   readonly stateAgeMs: number;
   readonly logTimeMs: LogTimeMs;
 }
 
 /** The position of the state machine in the log. */
 export interface AppliedPosition {
-  /** The index of the last applied entry. */
   readonly index: Index;
-  /** The term and log time of the last applied entry. Both are 0 if nothing has been applied. */
+  /** The term and log time are 0 if nothing has been applied. */
   readonly term: Term;
   readonly logTimeMs: LogTimeMs;
-  /** The latest membership configuration at or before `index`, or null if there is none. */
+  /** The latest configuration at or before `index`. */
   readonly configuration: IndexedConfiguration | null;
-  /** The total size of the log records that this process has applied, in bytes. */
+  /** The total size of the log records that this process has applied. */
   readonly appliedBytes: number;
-  /** The total time that this process has spent applying entries, in milliseconds. */
+  /** The total time that this process has spent applying entries. */
   readonly applyMs: number;
 }

@@ -26,10 +26,7 @@ interface Round {
   readonly wallMs: number;
 }
 
-/**
- * Returns the lease duration in milliseconds: the followers' promise minus a margin for clock
- * drift. The duration counts from the time at which the round was sent.
- */
+/** The followers' promise minus a margin for clock drift, counted from when the round was sent. */
 export function leaseDurationMs(promiseMs: number): number {
   return Math.max(0, promiseMs * (1 - LEASE_DRIFT_SHARE) - LEASE_DRIFT_MS);
 }
@@ -45,7 +42,7 @@ export class LeaderLease {
     this.#clock = clock;
   }
 
-  /** Records the start time of a round. Must be called before the round's messages are sent. */
+  /** Must be called before the round's messages are sent. */
   roundStarted({ term, readSequence }: RoundStarted): void {
     if (term !== this.#term) {
       this.#term = term;
@@ -59,10 +56,7 @@ export class LeaderLease {
     if (this.#rounds.length > LEASE_ROUNDS_MAX) this.#rounds.shift();
   }
 
-  /**
-   * Extends the lease after a quorum has acknowledged a round, and all earlier rounds, with
-   * promises.
-   */
+  /** Extends the lease after a quorum has acknowledged this round and all earlier rounds. */
   roundPromised({ term, readSequence, promiseMs }: RoundPromised): void {
     if (term !== this.#term) return;
     let answered: Round | null = null;
@@ -73,7 +67,6 @@ export class LeaderLease {
     this.#promised = { round: answered, durationMs: leaseDurationMs(promiseMs) };
   }
 
-  /** True if this node currently holds a valid lease as the leader of `term`. */
   isHeldIn(term: Term): boolean {
     const promised = this.#promised;
     if (promised === null || term !== this.#term) return false;

@@ -25,12 +25,10 @@ import {
 import { decodeConfiguration, type Identity } from "../wire/messages/storage_codec.ts";
 
 /**
- * The empty configuration of a joining node that has not received one yet. Such a node neither
- * votes nor campaigns.
+ * The configuration of a joining node that has not received one. The node cannot vote or campaign.
  */
 const NOBODY: IndexedConfiguration = { index: 0, configuration: configurationOf([], FORMAT_MIN) };
 
-/** The summary of the log and the snapshot with which the consensus core starts. */
 export interface LogContents {
   readonly baseIndex: Index;
   readonly baseTerm: Term;
@@ -42,16 +40,13 @@ export interface LogContents {
   readonly configurations: readonly IndexedConfiguration[];
 }
 
-/**
- * Builds the initial state of the consensus core. The log must continue from the snapshot, and must
- * be unchanged since it was opened.
- */
+/** The log must continue from the snapshot, and must be unchanged since it was opened. */
 export function logContents(
   log: Log,
   { snapshot, isJoining, isOnDisk }: {
     readonly snapshot: SnapshotMeta | null;
     readonly isJoining: boolean;
-    /** True if the log is in the data directory. False if the application supplied its own log. */
+    /** False if the application supplied its own log. */
     readonly isOnDisk: boolean;
   },
 ): LogContents {
@@ -80,8 +75,8 @@ export function logContents(
 }
 
 /**
- * True if a stored configuration lists this node as a member, so that the node does not need to
- * send a join request. Configurations from before the node's latest join (`joinIndex`) are ignored.
+ * True if a stored configuration lists this node, so that it needs no join request. Ignores
+ * configurations from before the node's latest join.
  */
 export function knowsMember(
   { configurations }: LogContents,
@@ -93,18 +88,17 @@ export function knowsMember(
 }
 
 /**
- * Returns the index up to which entries must not be sent to followers after this snapshot exists,
- * or 0 if there is no such limit. A follower that lacks those entries receives the snapshot
- * instead, even if the log still has them. As a result, no follower needs a state machine version
- * older than the snapshot's, even if the log is too short ever to be compacted.
+ * Returns the index up to which entries must not be sent to followers, or 0. A follower that lacks
+ * those entries receives the snapshot instead. No follower then needs a state machine version older
+ * than the snapshot's, even if the log is never compacted.
  */
 export function lastUnsentIndex({ configuration, configurationIndex }: SnapshotMeta): Index {
   return machineVersionOf(configuration) > MACHINE_VERSION_MIN ? configurationIndex : 0;
 }
 
 /**
- * Returns the index and term of the entry that precedes the core's first entry. If the term of the
- * entry before the log is unknown, the first entry in the log becomes the base.
+ * Returns the entry that precedes the core's first entry. If the term of the entry before the log
+ * is unknown, the first entry in the log becomes the base.
  */
 function baseOf(
   log: Log,
@@ -122,7 +116,6 @@ function baseOf(
   return { baseIndex: firstIndex, baseTerm: termAt(log, firstIndex) };
 }
 
-/** Returns the terms of the entries after `baseIndex`, as runs of entries with the same term. */
 function termRunsAfter(log: Log, baseIndex: Index): TermRun[] {
   const firstIndex = baseIndex + 1;
   if (firstIndex > log.lastIndex) return [];
@@ -130,7 +123,6 @@ function termRunsAfter(log: Log, baseIndex: Index): TermRun[] {
   return [{ term: termAt(log, firstIndex), firstIndex }, ...behind];
 }
 
-/** Returns the snapshot's configuration, followed by the later configurations in the log. */
 function configurationsOf(log: Log, snapshot: SnapshotMeta | null): IndexedConfiguration[] {
   const isEmpty = log.lastIndex < log.firstIndex;
   const covered = snapshot?.lastIncludedIndex ?? 0;

@@ -37,60 +37,51 @@ import { recordBytes } from "../storage/log/record.ts";
 import { EntryKind, type LogTimeMs } from "../../base/types.ts";
 import type { Facts, Inbox } from "./inbox.ts";
 
-/** A node's view of log time, the cluster clock that is recorded in log entries. */
 export class LogTime {
   readonly #clock: Clock;
-  /** The log time of the last entry in this node's log. */
   #lastEntryMs: LogTimeMs;
-  /** The monotonic time at which this node was elected, or null if it is not the leader. */
+  /** Monotonic time. Null if this node is not the leader. */
   #electedAtMs: number | null = null;
   #atElectionMs: LogTimeMs = 0;
 
-  /** `lastEntryMs` is the log time of the last entry, or 0 if the log is empty. */
+  /** `lastEntryMs` is 0 if the log is empty. */
   constructor(clock: Clock, lastEntryMs: LogTimeMs) {
     this.#clock = clock;
     this.#lastEntryMs = lastEntryMs;
   }
 
-  /**
-   * Returns the current log time in whole milliseconds, at least 1. On a leader it advances
-   * continuously. On a follower it is the time of the last entry.
-   */
+  /** Returns whole milliseconds, at least 1. On a follower, this is the time of the last entry. */
   now(): LogTimeMs {
     if (this.#electedAtMs === null) return Math.max(1, this.#lastEntryMs);
     const sinceElectionMs = Math.floor(this.#clock.nowMs() - this.#electedAtMs);
     return Math.max(1, this.#lastEntryMs, this.#atElectionMs + sinceElectionMs);
   }
 
-  /** The log time of the last entry. A new leader would continue from this value. */
+  /** A new leader would continue from this value. */
   get lastEntryMs(): LogTimeMs {
     return this.#lastEntryMs;
   }
 
-  /** The log time at which this node last became the leader. */
   get atElectionMs(): LogTimeMs {
     return this.#atElectionMs;
   }
 
-  /** Records the timestamp of an appended entry, whether this node or another leader created it. */
+  /** Called for every appended entry, including those from another leader. */
   appended(timestampMs: LogTimeMs): void {
     this.#lastEntryMs = timestampMs;
   }
 
-  /** Starts the clock from the timestamp of the last entry. */
   elected(): void {
     assert(this.#electedAtMs === null, "elected twice");
     this.#atElectionMs = this.#lastEntryMs;
     this.#electedAtMs = this.#clock.nowMs();
   }
 
-  /** Stops the clock. */
   steppedDown(): void {
     this.#electedAtMs = null;
   }
 }
 
-/** Proposes a tick: an empty entry that only advances log time. No client waits for its result. */
 const TICK: Input = {
   type: "propose",
   kind: EntryKind.tick,
@@ -104,10 +95,6 @@ interface TickTimerOptions {
   readonly gate: Pick<CommandGate, "nextDeadlineMs">;
 }
 
-/**
- * Makes the leader append ticks (empty entries that advance log time), so that keys and sessions
- * expire on time.
- */
 export class TickTimer {
   readonly #options: TickTimerOptions;
   readonly #driver: Inbox & Facts;
@@ -118,7 +105,6 @@ export class TickTimer {
   #lastTickMs = -Infinity;
   #closed = false;
 
-  /** The timer stays idle until {@linkcode TickTimer.update} is called. */
   constructor(options: TickTimerOptions, driver: Inbox & Facts, logTime: LogTime) {
     this.#options = options;
     this.#driver = driver;
@@ -142,10 +128,7 @@ export class TickTimer {
     this.#handle = clock.setTimer(() => this.#fire(), atMs - nowMs);
   }
 
-  /**
-   * Called after a tick was applied. If overdue items remain, the next tick skips the minimum
-   * interval.
-   */
+  /** If overdue items remain after a tick, the next tick skips the minimum interval. */
   ticked(logTimeMs: LogTimeMs): void {
     const deadlineMs = this.#nextDeadlineMs();
     if (deadlineMs !== null && deadlineMs <= logTimeMs) this.#lastTickMs = -Infinity;
@@ -179,9 +162,6 @@ export class TickTimer {
     this.update();
   }
 
-  /**
-   * Returns the log time of the earliest deadline in the applied state, or null if there is none.
-   */
   #nextDeadlineMs(): LogTimeMs | null {
     try {
       return this.#options.gate.nextDeadlineMs();

@@ -54,37 +54,27 @@ interface Written {
   readonly cache: TailCache;
   readonly logTime: LogTime;
   readonly proposals: Proposals;
-  /** Null unless this node is a witness. */
   readonly witness?: WitnessStore | null;
 }
 
 export class LogWriter {
   /**
-   * Histogram of fsync durations. Each is measured from the start of the fsync, or from the
-   * completion of the previous fsync if they overlap.
+   * Each fsync is measured from its start, or from the end of the previous fsync if they overlap.
    */
   readonly durations = new DurationHistogram();
   readonly #options: LogWriterOptions;
   readonly #driver: Inbox;
   readonly #written: Written;
   readonly #failed = (error: unknown): void => this.#driver.fail(error);
-  /** The hard state that is on disk. The node must not send messages with a higher term. */
   #durable: HardState;
-  /** The duration after which an fsync counts as stalled, in milliseconds. */
   readonly #stallMs: number;
   #underWay = 0;
-  /**
-   * The start time of the first pending fsync, or the time of the latest completion if that is
-   * later.
-   */
+  /** The start of the first pending fsync, or the latest completion if that is later. */
   #sinceMs = 0;
   #timer: TimerHandle | null = null;
-  /** Describes what happened to the data directory if it is missing. Otherwise null. */
+  /** Describes how the data directory disappeared. Null while it exists. */
   #loss: string | null = null;
-  /**
-   * The sequence number of the latest effects that were synced while the data directory was
-   * missing, or 0 if there are none.
-   */
+  /** The sequence number of the latest sync while the data directory was missing, or 0. */
   #syncedAway = 0;
 
   constructor(options: LogWriterOptions, driver: Inbox, written: Written) {
@@ -95,9 +85,6 @@ export class LogWriter {
     this.#stallMs = 2 * options.electionTimeoutMs;
   }
 
-  /**
-   * True if the log cannot grow, because there is no free space or the data directory is missing.
-   */
   get isFull(): boolean {
     return this.#loss !== null || this.#shortage !== null;
   }
@@ -110,16 +97,12 @@ export class LogWriter {
     return this.#underWay > 0;
   }
 
-  /**
-   * True if fsyncs are pending and none has completed for two election timeouts. A full disk does
-   * not count as stalled, because an fsync then waits for free space.
-   */
+  /** A full disk does not count as stalled, because an fsync then waits for free space. */
   get isStalled(): boolean {
     const stalledMs = this.#sinceMs + this.#stallMs;
     return this.#underWay > 0 && this.#options.clock.nowMs() >= stalledMs && !this.isFull;
   }
 
-  /** Status notes for operators about the current disk fault, if there is one. */
   get notes(): Note[] {
     if (this.#loss !== null) {
       return [{ code: "data_directory_lost", message: `${this.#loss}: ${PUT_IT_BACK}` }];
@@ -141,10 +124,8 @@ export class LogWriter {
   }
 
   /**
-   * Saves the hard state and the data format in `effects` to disk.
-   *
-   * @returns Null if there is nothing to save. Otherwise a promise that must resolve before the
-   *   caller performs the rest of these effects, or any later effects.
+   * Saves the hard state and the data format. Returns null if there is nothing to save. Otherwise
+   * the caller must wait for the promise before it performs these or any later effects.
    */
   save(effects: Effects): Promise<void> | null {
     if (effects.hardState === null && effects.format === null) return null;
@@ -159,9 +140,7 @@ export class LogWriter {
     this.#durable = hardState;
   }
 
-  /**
-   * Appends to or truncates the log. Returns true for an append, which the caller must then sync.
-   */
+  /** Returns true for an append, which the caller must then sync. */
   change(change: Exclude<LogChange, { readonly type: "installSnapshot" }>): boolean {
     const { log, observer } = this.#options;
     const { cache } = this.#written;
@@ -180,9 +159,8 @@ export class LogWriter {
   }
 
   /**
-   * Resets the log so that it continues after a snapshot. This does not need to wait for the disk.
-   * The snapshot is already durable, and crash recovery discards a log that does not contain the
-   * snapshot's last entry.
+   * Resets the log to continue after a snapshot, without waiting for the disk. The snapshot is
+   * already durable, and crash recovery discards a log that lacks the snapshot's last entry.
    */
   restart(meta: SnapshotMeta): void {
     restartLogBehind(this.#options.log, meta).catch(this.#failed);
@@ -192,18 +170,13 @@ export class LogWriter {
     if (this.#written.witness?.cleared() === true) this.tellRoom();
   }
 
-  /**
-   * Notifies the core whether storage is full. A witness also counts as full if it has reached its
-   * store limit.
-   */
+  /** A witness also counts as full if it has reached its store limit. */
   tellRoom(): void {
     const isFull = this.isFull || this.#written.witness?.isFull === true;
     this.#driver.push({ type: "storageRoom", isFull });
   }
 
-  /**
-   * Syncs the appended entries to disk, and then notifies the core. A failed sync stops the node.
-   */
+  /** Notifies the core after the sync. A failed sync stops the node. */
   sync(sequence: number): void {
     const { clock, log, observer } = this.#options;
     const synced = observer?.syncing?.();
@@ -220,12 +193,8 @@ export class LogWriter {
   }
 
   /**
-   * Called when the data directory disappears or returns. `loss` describes what happened to it, and
-   * is null if the directory is back.
-   *
-   * While the directory is missing, writes still reach the open files, but a restart might not find
-   * those files. The writes therefore count as durable only after the directory has returned with
-   * the same files.
+   * While the data directory is missing, writes still reach the open files, but a restart might not
+   * find those files. The writes therefore count as durable only after the directory has returned.
    */
   placeChanged(loss: string | null): void {
     const { logger, consensus } = this.#options;
@@ -244,7 +213,6 @@ export class LogWriter {
     this.#syncedAway = 0;
   }
 
-  /** Stops the detection of stalled fsyncs. */
   close(): void {
     if (this.#timer !== null) this.#options.clock.clearTimer(this.#timer);
     this.#timer = null;
@@ -279,10 +247,7 @@ export class LogWriter {
     this.#sinceMs = nowMs;
   }
 
-  /**
-   * Arms the stall timer. To keep each fsync cheap, the timer is not cancelled when an fsync
-   * completes.
-   */
+  /** To keep each fsync cheap, the stall timer is not cancelled when an fsync completes. */
   #arm(delayMs: number): void {
     const { clock } = this.#options;
     const dueMs = clock.nowMs() + delayMs;
@@ -305,10 +270,7 @@ export class LogWriter {
     this.#arm(stallMs);
   }
 
-  /**
-   * Called when the log runs out of space or has space again. Logs the change and notifies the
-   * core, which then rejects or accepts commands.
-   */
+  /** Called when the log runs out of space or has space again. */
   roomChanged(): void {
     const shortage = this.#shortage;
     const { logger, consensus } = this.#options;
@@ -330,10 +292,7 @@ export class LogWriter {
     });
   }
 
-  /**
-   * Returns the error for a command that this leader rejects because it, or too many voters, cannot
-   * store the command.
-   */
+  /** Returns the error for a command that this leader, or too many voters, cannot store. */
   refusal(): RefusedError {
     const shortage = this.#shortage;
     const { nodeId, withoutRoom, configuration } = this.#options.consensus.status();
@@ -372,7 +331,6 @@ export class LogWriter {
   }
 }
 
-/** Describes why the log cannot grow, including the free and required sizes. */
 function describe({ reason, neededBytes, freeBytes, isDisk, lacksInodes }: LogShortage): string {
   assert(neededBytes > 0, () => `${neededBytes} bytes are lacking`);
   if (!isDisk) return reason;
@@ -384,7 +342,6 @@ function describe({ reason, neededBytes, freeBytes, isDisk, lacksInodes }: LogSh
   return `${reason}: ${free}writes resume when ${formatSize(neededBytes)} are free`;
 }
 
-/** Returns the operator's steps to fix a shortage of disk space, inodes or file descriptors. */
 function fixOf({ isDisk, lacksInodes }: LogShortage, nodeId: NodeId): readonly Words[] {
   if (!isDisk) {
     return [

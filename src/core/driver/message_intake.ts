@@ -16,21 +16,15 @@ import type { AppendEntriesFrame } from "../wire/messages/peer_hot_codec.ts";
 import { decodeConfiguration } from "../wire/messages/storage_codec.ts";
 
 /**
- * Log records received from the leader. The core returns this object as the `source` of an append
- * effect.
+ * Log records from the leader. The core returns this object as the `source` of an append effect.
  */
 export interface ReceivedRecords {
   readonly firstIndex: Index;
   readonly bytes: Uint8Array;
-  /** The offset of each record in `bytes`. */
   readonly offsets: readonly number[];
 }
 
-/**
- * Verifies the entries or the snapshot chunk in a frame, and returns the message for the core.
- *
- * @throws {ProtocolError} If the payload does not match the fields of the message.
- */
+/** @throws {ProtocolError} If the payload does not match the fields of the message. */
 export function verifiedMessage(
   frame: Exclude<PeerFrame, StateHashMessage | StuckMessage>,
 ): Message {
@@ -62,7 +56,6 @@ export function receivedBatch(records: ReceivedRecords, firstIndex: Index): Reco
   };
 }
 
-/** Returns the log time of the last record. */
 export function lastTimestampMs(records: ReceivedRecords): LogTimeMs {
   return getUint64(records.bytes, records.offsets[records.offsets.length - 1]! + 24);
 }

@@ -20,13 +20,9 @@ export interface RecordParts {
 /** Placeholder for an evicted batch, so that the batch's bytes can be garbage collected. */
 const DROPPED: RecordBatch = { firstIndex: 0, lastIndex: 0, bytes: new Uint8Array(0) };
 
-/** A size-limited cache of the end of the log. */
 export class TailCache {
   readonly #bytesMax: number;
-  /**
-   * Consecutive batches in index order. The slots before `#head` were evicted and hold
-   * {@linkcode DROPPED}.
-   */
+  /** Consecutive batches in index order. The slots before `#head` were evicted. */
   #batches: RecordBatch[] = [];
   #head = 0;
   #bytes = 0;
@@ -37,15 +33,12 @@ export class TailCache {
     this.#bytesMax = bytesMax;
   }
 
-  /** The index of the first cached record, or `Infinity` if the cache is empty. */
+  /** `Infinity` if the cache is empty. */
   get firstIndex(): Index {
     return this.#batches[this.#head]?.firstIndex ?? Infinity;
   }
 
-  /**
-   * Appends a batch, which must directly follow the previous one. Evicts old batches if the cache
-   * is full.
-   */
+  /** The batch must directly follow the previous one. */
   push(batch: RecordBatch): void {
     const last = this.#batches[this.#batches.length - 1];
     assert(
@@ -64,9 +57,8 @@ export class TailCache {
   }
 
   /**
-   * Evicts the records up to `index`, which no known reader needs, but keeps at least
-   * `TAIL_CACHE_BYTES_KEPT` bytes. Unneeded records would waste memory and add work for the garbage
-   * collector.
+   * Evicts the records up to `index`, but keeps `TAIL_CACHE_BYTES_KEPT` bytes. Unneeded records
+   * would waste memory and add work for the garbage collector.
    */
   release(index: Index): void {
     while (this.#head < this.#batches.length - 1) {
@@ -76,7 +68,6 @@ export class TailCache {
     }
   }
 
-  /** Removes the records after `lastIndexKept`. */
   truncateSuffix(lastIndexKept: Index): void {
     while (this.#batches.length > this.#head) {
       const last = this.#batches[this.#batches.length - 1]!;
@@ -98,7 +89,6 @@ export class TailCache {
     }
   }
 
-  /** Returns the cached batch that contains `index`, or null. */
   batchAt(index: Index): RecordBatch | null {
     if (index < this.firstIndex) return null;
     let low = this.#head;
@@ -142,10 +132,7 @@ export class TailCache {
   }
 }
 
-/**
- * Returns the byte offset of record `index` in a batch. For `lastIndex + 1`, returns the end of the
- * batch.
- */
+/** Returns the byte offset of record `index`. For `lastIndex + 1`, returns the end of the batch. */
 export function offsetOf(batch: RecordBatch, index: Index): number {
   let offset = 0;
   for (let i = batch.firstIndex; i < index; i += 1) offset = recordEnd(batch.bytes, offset);

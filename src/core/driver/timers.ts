@@ -38,37 +38,25 @@ import type { Term } from "../../base/types.ts";
 import type { DriverOptions } from "./driver_options.ts";
 import type { Inbox } from "./inbox.ts";
 
-/**
- * The maximum delay before the leader sends a new commit index to a follower if it has nothing else
- * to send.
- */
+/** The maximum delay before an otherwise idle leader sends a new commit index. */
 const COMMIT_NOTICE_MS_MAX = 10;
 
-/**
- * A runtime timer may fire this many milliseconds early because of rounding. It then counts as
- * expired, because setting it again would cause a busy loop.
- */
+/** A timer that fires this early because of rounding counts as expired, to avoid a busy loop. */
 const EARLY_MS_MAX = 1;
 
 /**
- * The minimum election timeout, in milliseconds, at which voters campaign in turns after the leader
- * times out. With a shorter timeout, turns gain little, and a slow network or a busy host can cause
- * such a gap without warning.
+ * Below this election timeout, voters do not campaign in turns after the leader times out. Turns
+ * would gain little, and a slow network or a busy host can cause such a gap without warning.
  */
 const TURNS_TIMEOUT_MS_MIN = 500;
 
-/**
- * The leader counts as unsteady if the gap between two of its messages exceeds this many heartbeat
- * intervals.
- */
+/** A gap of this many heartbeats marks the leader as unsteady for `FALTER_ELECTION_TIMEOUTS`. */
 const FALTER_HEARTBEATS = 2.5;
 
-/** The number of election timeouts for which the leader counts as unsteady after a late message. */
 const FALTER_ELECTION_TIMEOUTS = 30;
 
 const TWO_POW_32 = 4294967296;
 
-/** The options needed to decide when each voter campaigns after the leader has failed. */
 type SuccessionOptions = Pick<DriverOptions, "random" | "heartbeatMs"> & {
   readonly consensus: Pick<Consensus, "nodeId" | "leaderId" | "configuration">;
 };
@@ -79,13 +67,10 @@ type TimerOptions =
   & { readonly consensus: Pick<Consensus, "term"> };
 
 interface ArmedTimer {
-  /** The monotonic time at which the timer expires, or `Infinity` if it is not armed. */
+  /** Monotonic time, or `Infinity` if the timer is not armed. */
   deadlineMs: number;
-  /** The duration with which the timer was last armed. */
   durationMs: number;
-  /**
-   * The underlying runtime timer and the time at which it fires, which may be before the deadline.
-   */
+  /** The underlying runtime timer, which may fire before the deadline. */
   handle: TimerHandle | null;
   firesAtMs: number;
 }
@@ -108,7 +93,6 @@ export class Timers {
   /** The timer for this node's turn to campaign after the leader has timed out. */
   #turn: TimerHandle | null = null;
 
-  /** An expired timer is pushed to `driver` as an input. */
   constructor(options: TimerOptions, driver: Pick<Inbox, "push">) {
     this.#options = options;
     this.#driver = driver;
@@ -116,7 +100,6 @@ export class Timers {
     this.#owedUntilMs = options.clock.nowMs() + (options.owedMs ?? 0);
   }
 
-  /** Arms or cancels a timer as requested by the core. */
   change(change: TimerChange): void {
     const timer = this.#timer(change.timer);
     if (this.#due.delete(change.timer)) this.#overtaken.add(change.timer);
@@ -136,10 +119,7 @@ export class Timers {
     this.#set(change.timer, timer);
   }
 
-  /**
-   * Returns true if a queued expiry is obsolete and must not be passed to the core. While the
-   * expiry waited in the input queue, a message may have re-armed the timer.
-   */
+  /** True if a queued expiry is obsolete, because a message has re-armed the timer meanwhile. */
   takeOvertaken(timer: Timer): boolean {
     if (this.#overtaken.delete(timer)) return true;
     this.#due.delete(timer);
@@ -208,10 +188,7 @@ export class Timers {
     this.#cancelTurn();
   }
 
-  /**
-   * Schedules this node's turn to campaign. Called after no message has arrived from the leader for
-   * an election timeout plus `lateMs`.
-   */
+  /** Called after no message has arrived from the leader for an election timeout plus `lateMs`. */
   #awaitTurn(lateMs: number): void {
     const { clock, random, heartbeatMs, electionTimeoutMs, consensus } = this.#options;
     const { nodeId, leaderId, configuration } = consensus;
@@ -268,10 +245,7 @@ export class Timers {
   }
 }
 
-/**
- * The minimum and maximum time that each voter gives the preceding voter to win an election, in
- * milliseconds.
- */
+/** Bounds for the time that each voter gives the preceding voter to win an election. */
 const TURN_MS_MIN = 10;
 const TURN_MS_MAX = 50;
 
@@ -282,18 +256,12 @@ function turnMsOf(heartbeatMs: number): number {
   return Math.min(TURN_MS_MAX, Math.max(TURN_MS_MIN, heartbeatMs / 2));
 }
 
-/**
- * Returns the number of voters that campaign before this node: those with a lower id, except the
- * failed leader.
- */
+/** Returns the number of voters that campaign before this node. */
 function rankOf({ nodeId, leaderId, configuration }: SuccessionOptions["consensus"]): number {
   return votingServers(configuration).filter(({ id }) => id < nodeId && id !== leaderId).length;
 }
 
-/**
- * Computes when this node campaigns after the leader's process has exited. Voters take turns by
- * node id, with exponential backoff.
- */
+/** Computes when this node campaigns after the leader's process has exited. */
 export class SuccessionTurns {
   readonly #options: SuccessionOptions;
   /** The number of turns that this node has had since it last knew a leader. */
@@ -303,11 +271,7 @@ export class SuccessionTurns {
     this.#options = options;
   }
 
-  /**
-   * Returns how long this node waits for the preceding voters before it campaigns, in milliseconds.
-   * The delay doubles after each turn that elected no leader, because the election needed more
-   * time.
-   */
+  /** The delay doubles after each turn that elected no leader. */
   delayMs(): number {
     const { random, heartbeatMs, consensus } = this.#options;
     // The failed leader is still recorded, so this is the first turn. Reset the backoff.
@@ -319,7 +283,6 @@ export class SuccessionTurns {
     return turnMs * 2 ** this.#tries * (before + random.uint32() / TWO_POW_32 / 4);
   }
 
-  /** Records that this node's turn has come, which increases the backoff. */
   come(): void {
     this.#tries = Math.min(TRIES_MAX, this.#tries + 1);
   }

@@ -29,10 +29,7 @@ const BATCH_WORTH = 256;
 /** The fraction of the recent concurrent requests that a batch waits for. */
 const SHARE = 0.9;
 
-/**
- * With fewer concurrent requests than this, batches never wait, because the clients may be
- * unrelated.
- */
+/** With fewer concurrent requests, batches never wait, because the clients may be unrelated. */
 const PENDING_MIN = 4;
 
 const WAIT_MS = 1;
@@ -41,7 +38,6 @@ const WAIT_MS = 1;
 const SKIPS_MAX = 1024;
 
 interface RequestCounts {
-  /** The number of requests that are waiting for a batch. */
   readonly waitingCount: number;
   /** The number of requests in progress, including the waiting ones. */
   readonly pendingCount: number;
@@ -62,16 +58,12 @@ export class Gathering {
   #skips = 0;
   #skipsNext = 1;
 
-  /** `driver` is woken when a batch reaches its maximum wait. */
   constructor(clock: Clock, driver: Pick<Inbox, "wake">) {
     this.#clock = clock;
     this.#driver = driver;
   }
 
-  /**
-   * Returns true if the batch should wait for more requests. If it returns false, the caller must
-   * start the batch now.
-   */
+  /** If this returns false, the caller must start the batch now. */
   mayGrow({ waitingCount, pendingCount }: RequestCounts): boolean {
     this.#most = Math.max(this.#most, pendingCount);
     const most = Math.max(this.#most, this.#mostBefore);
@@ -102,13 +94,10 @@ export class Gathering {
   }
 }
 
-/** Schedules the iterations of the driver loop, and merges repeated requests for one. */
 export class TurnSchedule {
   readonly #clock: Clock;
   readonly #turn: () => void;
-  /** Decides whether a batch of commands waits for more commands. */
   readonly commands: Gathering;
-  /** Decides whether a ReadIndex confirmation waits for more queries. */
   readonly queries: Gathering;
   #isGathering = false;
   #isHurried = false;
@@ -135,9 +124,7 @@ export class TurnSchedule {
     });
   }
 
-  /**
-   * Schedules an iteration as a microtask. Repeated calls before it runs have no further effect.
-   */
+  /** Schedules an iteration as a microtask. */
   hurry(): void {
     if (this.#isHurried) return;
     this.#isHurried = true;

@@ -29,10 +29,8 @@ type WitnessStoreOptions = Pick<
   "clock" | "log" | "logger" | "snapshots" | "witnessStoreBytes"
 >;
 
-/** The result of a failed disk check. */
 export interface WriteFault {
   readonly code: WitnessDiskFault;
-  /** A human-readable description. */
   readonly reason: string;
 }
 
@@ -45,15 +43,11 @@ export class WitnessStore {
   #timer: TimerHandle | null = null;
   #isClosed = false;
   #writeFault: WriteFault | null = null;
-  /**
-   * The size of the stored entries. Entries that a leader has overwritten still count until a base
-   * (a snapshot without data) replaces the log.
-   */
+  /** Entries that a leader has overwritten still count until a base replaces the log. */
   #bytes = 0;
   /** The log time of the first stored entry. */
   #sinceMs: LogTimeMs = 0;
 
-  /** Initializes the stored size from the existing log. */
   constructor(options: WitnessStoreOptions, logTime: LogTime) {
     const { log, snapshots, witnessStoreBytes = WITNESS_STORE_BYTES_DEFAULT } = options;
     this.#options = options;
@@ -72,8 +66,7 @@ export class WitnessStore {
     const freeBytes = await snapshots.freeBytes();
     if (this.#isClosed) return;
     const wasShort = this.isDiskShort;
-    // While entries are stored, keep the earlier measurement, because `#bytes` already accounts for
-    // them.
+    // While entries are stored, keep the earlier measurement, because `#bytes` accounts for them.
     const isDue = this.#bytes === 0 || this.#timer === null;
     if (isDue && freeBytes !== null) this.#freeBytes = freeBytes + 2 * this.#bytes;
     if (this.isDiskShort && !wasShort) {
@@ -86,7 +79,6 @@ export class WitnessStore {
     this.#timer = clock.setTimer(() => void this.watchDisk(), WITNESS_LOOK_MS);
   }
 
-  /** Records the result of a disk check, and logs it if it differs from the previous result. */
   diskChecked(fault: WriteFault | null): void {
     const { logger } = this.#options;
     const before = this.#writeFault;
@@ -105,12 +97,11 @@ export class WitnessStore {
     if (this.#timer !== null) this.#options.clock.clearTimer(this.#timer);
   }
 
-  /** True if the disk may be too full to store even a base (a snapshot without data). */
+  /** True if the disk may be too full to store even a base. */
   get isDiskShort(): boolean {
     return this.#freeBytes < WITNESS_FREE_BYTES_MIN;
   }
 
-  /** Status notes for operators about a full or failing disk. */
   get notes(): Note[] {
     if (this.#writeFault !== null) {
       const message = "the disk of the witness does not accept writes, so the witness cannot " +
@@ -130,12 +121,10 @@ export class WitnessStore {
     return Math.min(this.#givenBytes, Math.max(1, Math.floor(this.#freeBytes / 2)));
   }
 
-  /** True if the stored entries have reached the witness's capacity. */
   get isFull(): boolean {
     return this.#bytes >= this.#bytesMax;
   }
 
-  /** The witness's own part of the status response. */
   get status(): Pick<
     WitnessStatus,
     "isCalled" | "isFull" | "storedBytes" | "storeBytesMax" | "storingMs" | "diskFault"
@@ -152,7 +141,7 @@ export class WitnessStore {
     };
   }
 
-  /** Records appended entries. Returns true if they made the store full. */
+  /** Returns true if these entries made the store full. */
   appended({ bytes }: RecordBatch): boolean {
     const wasFull = this.isFull;
     if (this.#bytes === 0) this.#sinceMs = recordHeader(bytes, 0).timestampMs;
@@ -168,10 +157,7 @@ export class WitnessStore {
     return true;
   }
 
-  /**
-   * Records that a base (a snapshot without data) has replaced the log. Returns true if the store
-   * was full before.
-   */
+  /** Called after a base has replaced the log. Returns true if the store was full. */
   cleared(): boolean {
     const wasFull = this.isFull;
     this.#bytes = 0;

@@ -23,7 +23,7 @@ import type { Facts, Inbox } from "../inbox.ts";
 type ApplyLagOptions = Pick<DriverOptions, "clock" | "consensus" | "electionTimeoutMs">;
 type ApplyLagDriver = Pick<Facts, "appliedIndex" | "isRestoring"> & Pick<Inbox, "wake">;
 
-/** Measures apply lag and reports it to the core. Not used on a witness, which applies nothing. */
+/** Not used on a witness, which applies nothing. */
 export class ApplyLag {
   readonly #options: ApplyLagOptions;
   readonly #driver: ApplyLagDriver;
@@ -33,7 +33,7 @@ export class ApplyLag {
   #catchUpIndex: Index = 0;
   #contactAtMs = -Infinity;
   #leaderCommit: Index = 0;
-  /** The entry whose apply delay is being measured. Only one entry is measured at a time. */
+  /** The one entry whose apply delay is being measured. */
   #timedIndex: Index = 0;
   #timedSinceMs = 0;
   #isSlow = false;
@@ -64,9 +64,7 @@ export class ApplyLag {
     return Math.max(commitIndex, Math.min(lastIndex, this.#leaderCommit));
   }
 
-  /**
-   * Call before the core processes `input`, so that its response reports the current lag status.
-   */
+  /** Call before the core processes `input`, so that its response reports the current lag. */
   beforeStep(input: Input): void {
     if (input.type === "message") {
       if (input.message.type === "appendEntriesRequest") this.#measure(input.message.leaderCommit);
@@ -82,9 +80,7 @@ export class ApplyLag {
     if (!this.isBehind) this.#driver.wake();
   }
 
-  /**
-   * Reports `isBehind` to the core if it has changed. Call only while the core can accept inputs.
-   */
+  /** Call only while the core can accept inputs. */
   report(): void {
     const { isBehind } = this;
     if (isBehind === this.#reported) return;

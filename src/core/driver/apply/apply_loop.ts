@@ -55,8 +55,8 @@ const APPLY_SLICE_ENTRIES = 4096;
 
 /**
  * If the state machine splits long commands into parts, the loop reads the clock only once per this
- * many entries, because a clock read costs about a tenth of a put. For other state machines it
- * reads the clock after every entry, because any command may be slow. Must be a power of two.
+ * many entries, because a clock read costs about a tenth of a put. Otherwise any command may be
+ * slow, so it reads the clock after every entry. Must be a power of two.
  */
 const CLOCK_STRIDE_ENTRIES = 32;
 
@@ -70,7 +70,6 @@ const SESSION_EXPIRED = "The session has expired or was closed: this attempt was
 const OTHER_COMMAND = "Cannot apply the command because its request id was used for another one";
 const OTHER_ID = ["use another request id, or omit it so that each command gets a unique id"];
 
-/** The position of a state machine that has applied no entries. */
 export const NOTHING_APPLIED: AppliedPosition = {
   index: 0,
   term: 0,
@@ -80,15 +79,12 @@ export const NOTHING_APPLIED: AppliedPosition = {
   applyMs: 0,
 };
 
-/** The callbacks through which the apply loop reports its progress. */
 export interface ApplyFollower extends Pick<Inbox, "fail"> {
   /** Called after each entry at which all nodes hash their state. See `AgreedEntries`. */
   agreed(index: Index): void;
-  /** Called after a tick entry is applied. */
   ticked(logTimeMs: LogTimeMs): void;
   /** Called after each batch of entries is applied. */
   applied(position: AppliedPosition): void;
-  /** Called after a snapshot replaced the state. */
   restored(position: AppliedPosition): void;
   /** Called if the state machine throws while applying an entry. No further entries are applied. */
   stuck(error: StateMachineError): void;
@@ -99,7 +95,6 @@ type ApplyLoopOptions = Pick<
   "clock" | "log" | "gate" | "observer" | "appliedPosition"
 >;
 
-/** A pending snapshot restore, which replaces the state of the state machine. */
 interface Restore {
   /** The applied position after the restore. */
   readonly position: AppliedPosition;
@@ -124,7 +119,6 @@ export class ApplyLoop {
   #appliedLogTimeMs: LogTimeMs = 0;
   #appliedBytes: number;
   #applyMs: number;
-  /** The clock is read after each entry for which `index & #clockMask` is 0. */
   readonly #clockMask: number;
   #configuration: IndexedConfiguration | null = null;
   #appliableIndex: Index;
@@ -132,16 +126,14 @@ export class ApplyLoop {
   readonly #ahead: CommandsAheadOf;
   #running = false;
   #stopped = false;
-  /** True while an entry is partially applied. */
   #isWithin = false;
   /** The number of readers that have paused the loop with `hold`. */
   #holderCount = 0;
-  /** True while a snapshot restore is pending or running. */
   #isRestoring = false;
   #nextRestore: Restore | null = null;
   /** The batch of entries that was last read from storage. */
   #batch: RecordBatch | null = null;
-  /** The read-ahead of the next batch, which runs while the current batch is applied. */
+  /** The next batch, which is read while the current batch is applied. */
   #reading: { readonly firstIndex: Index; readonly batch: Promise<RecordBatch> } | null = null;
   /** Reused for every entry, to avoid allocations. */
   readonly #context = { index: 0, term: 0, logTimeMs: 0 };
@@ -169,7 +161,7 @@ export class ApplyLoop {
     return this.#appliedIndex;
   }
 
-  /** The term of the entry at `appliedIndex`, or 0 if nothing has been applied or restored. */
+  /** 0 if nothing has been applied or restored. */
   get appliedTerm(): Term {
     return this.#appliedTerm;
   }
@@ -196,23 +188,16 @@ export class ApplyLoop {
     if (!this.#running) this.#run();
   }
 
-  /** True while a snapshot restore is pending or running. */
   get isRestoring(): boolean {
     return this.#isRestoring;
   }
 
-  /**
-   * True if the state corresponds exactly to `appliedIndex`. Otherwise the state must not be
-   * queried.
-   */
+  /** True if the state corresponds exactly to `appliedIndex`. Only then may it be queried. */
   get isWhole(): boolean {
     return !this.#isRestoring && !this.#isWithin;
   }
 
-  /**
-   * Replaces the state with a snapshot, and then continues with the entries after it. If a restore
-   * is already running, this restore runs next.
-   */
+  /** Replaces the state with a snapshot. If a restore is already running, this one runs next. */
   restore(restore: Restore): void {
     const { index } = restore.position;
     assert(index > this.#appliedIndex, () => `${index} is applied already`);
@@ -248,7 +233,6 @@ export class ApplyLoop {
     };
   }
 
-  /** Sets the applied position, at startup or after a snapshot restore. */
   #standAt({ index, term, logTimeMs, configuration }: AppliedPosition): void {
     this.#appliedIndex = index;
     this.#appliedTerm = term;
@@ -303,10 +287,7 @@ export class ApplyLoop {
     return this.#cache.batchAt(index);
   }
 
-  /**
-   * Reads entries that are not in the cache from storage, then resumes the loop. This happens after
-   * a restart or during a long catch-up.
-   */
+  /** Reads uncached entries from storage, as after a restart, then resumes the loop. */
   #readAndRun(): void {
     const firstIndex = this.#appliedIndex + 1;
     const ahead = this.#reading;
@@ -332,14 +313,12 @@ export class ApplyLoop {
     return this.#options.log.read(range);
   }
 
-  /** Starts reading the next batch from storage, unless it is cached or not yet committed. */
   #readAhead(firstIndex: Index): void {
     if (firstIndex > this.#appliableIndex || this.#cache.batchAt(firstIndex) !== null) {
       return;
     }
     const batch = this.#read(firstIndex);
-    // Prevent an unhandled rejection if the batch is never used. `#readAndRun` handles the error
-    // otherwise.
+    // Prevent an unhandled rejection if the batch is never used.
     batch.catch(() => {});
     this.#reading = { firstIndex, batch };
   }
@@ -356,10 +335,7 @@ export class ApplyLoop {
     if (!this.#running) this.#run();
   }
 
-  /**
-   * Applies up to `countMax` entries of `batch`. Returns false if an entry failed or is only
-   * partially applied.
-   */
+  /** Returns false if an entry failed or is only partially applied. */
   #applyBatch(batch: RecordBatch, countMax: number, endMs: number): boolean {
     const { clock } = this.#options;
     let index = this.#appliedIndex + 1;
@@ -394,10 +370,7 @@ export class ApplyLoop {
     return true;
   }
 
-  /**
-   * Applies one entry. Returns false if only a part was applied, in which case it must be called
-   * again for the same entry.
-   */
+  /** Returns false if only a part was applied. The caller must then pass the same entry again. */
   #applyRecord(bytes: Uint8Array, offset: number): boolean {
     const header = recordHeader(bytes, offset);
     assert(header.index === this.#appliedIndex + 1, "entry {} out of order", header.index);
@@ -437,8 +410,8 @@ export class ApplyLoop {
   }
 
   /**
-   * Handles an exception during apply. A state machine error is reported with a description of the
-   * entry. Assertion failures and corrupt data errors are passed on unchanged.
+   * Reports a state machine error with a description of the entry. Passes other errors on
+   * unchanged.
    */
   #failAt(
     bytes: Uint8Array,
@@ -465,10 +438,7 @@ export class ApplyLoop {
   }
 }
 
-/**
- * Describes the kind, size and sender of an entry for an error message. Omits the payload, which
- * may be confidential.
- */
+/** Describes an entry for an error message. Omits the payload, which may be confidential. */
 function describeEntry(bytes: Uint8Array, offset: number): string {
   const kind = recordKind(bytes, offset);
   if (kind === EntryKind.tick) return "a clock tick from the leader";
@@ -518,11 +488,9 @@ function answerError(
 }
 
 /**
- * Selects the entries after which all nodes hash their state for comparison. It selects every
- * `STATE_HASH_ENTRIES`-th entry, and the first entry in each `STATE_HASH_INTERVAL_MS` of log time.
- *
- * The selection depends only on the log. All nodes therefore select the same entries without
- * coordination, even if they apply them at different times.
+ * Selects the entries after which all nodes hash their state: every `STATE_HASH_ENTRIES`-th entry,
+ * and the first entry in each `STATE_HASH_INTERVAL_MS` of log time. The selection depends only on
+ * the log, so it needs no coordination.
  */
 export class AgreedEntries {
   #nextIndex: Index = STATE_HASH_ENTRIES;
@@ -535,9 +503,7 @@ export class AgreedEntries {
       STATE_HASH_INTERVAL_MS;
   }
 
-  /**
-   * Returns true if the state must be hashed after this entry, and then schedules the next hash.
-   */
+  /** If the state must be hashed after this entry, schedules the next hash and returns true. */
   isNext(index: Index, logTimeMs: LogTimeMs): boolean {
     if (index < this.#nextIndex && logTimeMs < this.#nextLogTimeMs) return false;
     this.startAfter(index, logTimeMs);
@@ -545,10 +511,7 @@ export class AgreedEntries {
   }
 }
 
-/**
- * The minimum number of entries for a prefetch. With fewer entries, too few memory reads overlap to
- * give a speedup.
- */
+/** With fewer entries, too few memory reads overlap for a prefetch to give a speedup. */
 const ENTRIES_MIN = 4;
 
 /**
@@ -570,8 +533,8 @@ export class CommandsAheadOf {
   }
 
   /**
-   * Prefetches for the commands among the next entries, starting with the record at `offset`.
-   * Returns the index of the first entry after this group, which is at most `last + 1`.
+   * Prefetches for a group of entries that starts with the record at `offset`. Returns the index
+   * after the group, which is at most `last + 1`.
    */
   tell(
     bytes: Uint8Array,

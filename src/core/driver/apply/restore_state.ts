@@ -33,7 +33,6 @@ import { Proposals } from "../requests/proposals.ts";
 import { TailCache } from "../tail_cache.ts";
 import { ApplyLoop, NOTHING_APPLIED } from "./apply_loop.ts";
 
-/** The state machine to restore (behind its `CommandGate`), and the logger. */
 interface Restored {
   readonly gate: CommandGate;
   readonly logger: Logger;
@@ -83,7 +82,6 @@ async function readSnapshot(
   return positionOf(meta);
 }
 
-/** Returns the applied position of a state machine that was restored from this snapshot. */
 export function positionOf(meta: SnapshotMeta): AppliedPosition {
   return {
     index: meta.lastIncludedIndex,

@@ -62,11 +62,8 @@ interface RaisedAlarm extends ToldAlarm {
   readonly nodes: ReadonlyMap<NodeId, InstanceId | "">;
 }
 
-/** Exchanges state hashes with the other nodes, and raises an alarm if they differ. */
 export class StateComparison {
-  /**
-   * True if the idle timer is not running. The driver needs to call `applied` only in that case.
-   */
+  /** True if the idle timer is not running. Only then must the driver call `applied`. */
   awaitsEntries = true;
   readonly #options: StateComparisonOptions;
   readonly #driver: Pick<Facts & Inbox, "push" | "readableIndex" | "term">;
@@ -102,7 +99,6 @@ export class StateComparison {
     if (deviatesSince > 0) this.#add(this.#alarmAbout(this.#nodeId, deviatesSince));
   }
 
-  /** Called when the driver starts. A node that has already diverged stops serving immediately. */
   start(): void {
     if (this.#deviatesSince > 0) this.#stopServing(this.#deviatesSince);
   }
@@ -112,14 +108,13 @@ export class StateComparison {
     return alarms.map(({ nodeId, index, message }) => ({ nodeId, index, message }));
   }
 
-  /** The index at which this node's divergence was detected, or 0 if it has not diverged. */
+  /** The index at which this node's divergence was detected, or 0. */
   get deviatesSince(): Index {
     return this.#deviatesSince;
   }
 
   /**
-   * Hashes the state, sends the hashes to the peers and compares them. `index` must be the last
-   * applied entry.
+   * Hashes the state, sends the hashes and compares them. `index` must be the last applied entry.
    */
   take(index: Index): void {
     if (this.#isClosed) return;
@@ -153,21 +148,19 @@ export class StateComparison {
   }
 
   /**
-   * Called when a peer reports that it is stuck at `index`. If this node has applied that entry, it
-   * sends a newer hash to show the peer that the entry can be applied.
+   * Called if a peer is stuck at `index`. If this node has applied that entry, it sends a newer
+   * hash as proof.
    */
   tellPast(index: Index): void {
     const { readableIndex } = this.#driver;
     if (this.#takenIndex < index && readableIndex >= index) this.take(readableIndex);
   }
 
-  /** Discards this node's own hashes after a snapshot has replaced the state. */
   restored(): void {
     for (const told of this.#told.values()) told.delete(this.#nodeId);
     this.#takenIndex = 0;
   }
 
-  /** Sends this node's retained hashes to a newly connected peer. */
   connected(peer: NodeId): void {
     for (const [index, told] of this.#told) {
       const own = told.get(this.#nodeId);
@@ -175,7 +168,6 @@ export class StateComparison {
     }
   }
 
-  /** Records and compares the state hashes of a peer. */
   heard(from: NodeId, message: StateHashMessage): void {
     const { index, tables, tablesVersion, machine, machineVersion, deviatesSince } = message;
     if (this.#isClosed || !this.#instances.has(from)) return;
@@ -232,9 +224,6 @@ export class StateComparison {
     this.#told.delete([...this.#told.keys()].reduce((least, one) => Math.min(least, one)));
   }
 
-  /**
-   * Compares the known hashes for `index`. Does nothing if this node has no hash for that index.
-   */
   #compare(index: Index): void {
     const told = this.#told.get(index);
     const own = told?.get(this.#nodeId);
@@ -261,7 +250,6 @@ export class StateComparison {
     for (const [id, hashes] of comparable) if (!isSame(hashes, right)) this.#raise(id, index);
   }
 
-  /** Raises a divergence alarm for node `id`. If that is this node, it also stops serving. */
   #raise(id: NodeId, index: Index): void {
     if (this.#alarms.has(id)) return;
     this.#alarms.delete(NOBODY);
@@ -271,7 +259,6 @@ export class StateComparison {
     this.#stopServing(index);
   }
 
-  /** Rejects reads and gives up leadership, because this node's state diverged at `index`. */
   #stopServing(index: Index): void {
     this.#reads.refuse(new NoQuorumError(deviatingRead(this.#nodeId, index)));
     this.#options.node.deviates(index);
@@ -309,10 +296,7 @@ export class StateComparison {
     this.#options.node.alarmed?.();
   }
 
-  /**
-   * Text for an alarm message that lists the software version of each node. Empty if fewer than two
-   * nodes have a known version.
-   */
+  /** Lists each node's software version for an alarm. Empty if fewer than two are known. */
   get #whatRuns(): string {
     const { transport, version: own } = this.#options;
     const runners = new Map<string, NodeId[]>();
@@ -336,9 +320,7 @@ export class StateComparison {
   }
 }
 
-/**
- * True if both nodes used the same hash versions. Otherwise equal states can have different hashes.
- */
+/** With different hash versions, equal states can have different hashes. */
 function isComparable(one: StateHashes, other: StateHashes): boolean {
   return one.tablesVersion === other.tablesVersion && one.machineVersion === other.machineVersion;
 }

@@ -40,7 +40,6 @@ import type { StuckMessage } from "../../wire/messages/peer_codec.ts";
 import type { DriverOptions } from "../driver_options.ts";
 import type { Facts } from "../inbox.ts";
 
-/** Number of times per election timeout that a stuck node notifies its peers. */
 const TELLS_PER_TIMEOUT = 4;
 
 /** Number of election timeouts after which a peer's "stuck" message expires. */
@@ -57,24 +56,18 @@ interface StuckDriver extends Pick<Facts, "appliedIndex" | "isLeader" | "term"> 
   refuseRequests(error: RaftError): void;
 }
 
-/** The index of the entry that a node cannot apply, and the reason. */
 type Stuck = Pick<StuckMessage, "index" | "reason">;
 
 export class StuckNodes {
   readonly #options: StuckNodesOptions;
   readonly #driver: StuckDriver;
   readonly #peers = new Map<NodeId, Stuck & { readonly heardMs: number }>();
-  /**
-   * The highest index that each peer is known to have applied, even if the peer has since
-   * restarted.
-   */
+  /** The highest index that each peer is known to have applied, even before a restart. */
   readonly #applied = new Map<NodeId, Index>();
-  /**
-   * Relayed by stuck peers: the highest index that some node has applied, and the id of that node.
-   */
+  /** The highest index that some node has applied, as relayed by stuck peers. */
   #hearsay: { readonly id: NodeId; readonly index: Index } = { id: 0, index: 0 };
   #own: Stuck | null = null;
-  /** The last logged alarm message about this node, kept to avoid duplicate log lines. */
+  /** The last logged alarm about this node, kept to avoid duplicate log lines. */
   #logged = "";
   #isHandingOver = false;
   #timer: TimerHandle | null = null;
@@ -84,12 +77,10 @@ export class StuckNodes {
     this.#driver = driver;
   }
 
-  /** True if this node is stuck. */
   get isStuck(): boolean {
     return this.#own !== null;
   }
 
-  /** All members that are known to be stuck, including this node. */
   get all(): StuckNode[] {
     return this.#memberIds.flatMap((nodeId) => {
       const stuck = this.#stuckOf(nodeId);
@@ -99,14 +90,11 @@ export class StuckNodes {
     });
   }
 
-  /** One alarm for each stuck member. */
   get alarms(): ToldAlarm[] {
     return this.all.map((stuck) => this.#alarmAbout(stuck.nodeId, stuck));
   }
 
-  /**
-   * Marks this node as stuck after its state machine has thrown, and starts notifying the peers.
-   */
+  /** Marks this node as stuck, and starts notifying the peers. */
   begin({ index, message, cause }: StateMachineError): void {
     this.#own = { index, reason: message.slice(0, STUCK_REASON_LENGTH_MAX) };
     const { consensus, logger, node } = this.#options;
@@ -121,7 +109,6 @@ export class StuckNodes {
     node.alarmed?.();
   }
 
-  /** Records a peer's message that the peer is stuck. */
   heard(from: NodeId, { index, reason, passedBy }: StuckMessage): void {
     if (!this.#memberIds.includes(from)) return;
     if (this.#stuckOf(from)?.index !== index) this.#options.node.alarmed?.();
@@ -130,7 +117,6 @@ export class StuckNodes {
     this.applied(from, index - 1);
   }
 
-  /** Records that a peer has applied all entries up to `index`. */
   applied(from: NodeId, index: Index): void {
     if (!this.#memberIds.includes(from)) return;
     this.#applied.set(from, Math.max(index, this.#applied.get(from) ?? 0));
@@ -221,10 +207,7 @@ export class StuckNodes {
     return isOwn ? this.#driver.appliedIndex : this.#applied.get(id) ?? 0;
   }
 
-  /**
-   * Returns where the member is stuck, or null if it is not stuck. An old report is ignored,
-   * because the peer may have restarted with different code.
-   */
+  /** Ignores an old report, because the peer may have restarted with different code. */
   #stuckOf(id: NodeId): Stuck | null {
     const { clock, consensus, electionTimeoutMs } = this.#options;
     if (id === consensus.nodeId) return this.#own;
@@ -233,7 +216,7 @@ export class StuckNodes {
     return stuck !== undefined && stuck.heardMs >= sinceMs ? stuck : null;
   }
 
-  /** The ids of all members except the witness, which applies no entries and serves no clients. */
+  /** Excludes the witness, which applies no entries and serves no clients. */
   get #memberIds(): NodeId[] {
     const { configuration } = this.#options.consensus;
     return allMembers(configuration).map(({ id }) => id).filter((id) =>

@@ -37,7 +37,6 @@ import type { ClientShares } from "./client_shares.ts";
 import type { Proposal } from "./proposals.ts";
 import { describeWait } from "./upgrade_advice.ts";
 
-/** The maximum command size that fits into one log entry together with the command id. */
 const COMMAND_BYTES_MAX = ENTRY_BYTES_MAX - COMMAND_ID_BYTES;
 
 const RAISING = "Cannot validate the command while the state machine version is being upgraded";
@@ -50,7 +49,7 @@ interface AdmissionParts {
 }
 
 export class Admission {
-  /** If set, a leader rejects every command with this error. It is set when the node is stuck. */
+  /** Set if the node is stuck. A leader then rejects every command with this error. */
   refusal: RaftError | null = null;
   readonly #options: AdmissionOptions;
   readonly #driver: Facts;
@@ -64,7 +63,7 @@ export class Admission {
     this.#shares = shares;
   }
 
-  /** Validates a command. Returns the proposal to queue, or the error that rejects it. */
+  /** Returns the proposal to queue, or the error that rejects it. */
   judge(proposal: Proposal): Proposal | RaftError {
     const { commandId, command } = proposal;
     if (command.length > COMMAND_BYTES_MAX) {
@@ -94,9 +93,8 @@ export class Admission {
   }
 
   /**
-   * Returns an error if the command needs a newer state machine version than the active one,
-   * otherwise null. The check uses the version in the applied state, because no other leader can
-   * revert that version and `gate.refusal` validates against it.
+   * Rejects a command that needs a newer state machine version. The check uses the version in the
+   * applied state, because no other leader can revert it and `gate.refusal` validates against it.
    */
   #earlyError({ commandId, command }: Proposal): RaftError | null {
     const { gate, consensus } = this.#options;
@@ -116,10 +114,7 @@ export class Admission {
     return isSoon ? new OverloadedError(error?.message ?? RAISING) : error;
   }
 
-  /**
-   * Returns the error for a command that the state machine rejects. The error accounts for a
-   * pending upgrade, because the next version may accept the command.
-   */
+  /** Accounts for a pending upgrade, because the next version may accept the command. */
   #refusedError(refusal: string): RaftError {
     const { gate: { inForce }, consensus } = this.#options;
     const { version, versions } = inForce;
@@ -134,7 +129,6 @@ export class Admission {
     );
   }
 
-  /** Returns an error if the client lacks permission for the command, otherwise null. */
   #denialOf({ sink, commandId, command }: Proposal): RaftError | null {
     const { judge = null } = sink;
     if (judge === null) return null;
@@ -149,7 +143,6 @@ export class Admission {
     return denied === null || isLeader ? denied : this.#contact.notLeader();
   }
 
-  /** Returns an error if the command would exceed the state machine's quota, otherwise null. */
   #shortageFor({ commandId, command }: Proposal): RaftError | null {
     const { gate, limitReports } = this.#options;
     const error = gate.shortage(commandId, command);
@@ -166,10 +159,7 @@ export class Admission {
     return error;
   }
 
-  /**
-   * Enforces the per-client limit if the command creates a session or a lease. Returns the proposal
-   * to queue, or an error.
-   */
+  /** Enforces the per-client limit if the command creates a session or a lease. */
   #withinShare(proposal: Proposal): Proposal | RaftError {
     const { sink, commandId, command } = proposal;
     if (sink.clientName === undefined) return proposal;
@@ -185,10 +175,7 @@ export class Admission {
   }
 }
 
-/**
- * Returns the error for a command that needs a newer state machine version than the active one.
- * Returns null if no member blocks the upgrade.
- */
+/** Returns null if no member blocks the upgrade to the `needed` state machine version. */
 export function versionError(consensus: Consensus, needed: MachineVersion): RefusedError | null {
   const version = machineVersionOf(consensus.configuration);
   const waits = needed > version ? consensus.versionWaits(needed).map(describeWait) : [];
@@ -202,10 +189,7 @@ export function versionError(consensus: Consensus, needed: MachineVersion): Refu
   );
 }
 
-/**
- * Returns the error for a request that needs a newer data format than the cluster uses. On the
- * leader, the error lists the members that block the upgrade.
- */
+/** Returns the error for a request that needs a newer data format than the cluster uses. */
 export function tooEarlyError(consensus: Consensus): RaftError {
   const { configuration: { format }, formatWaits } = consensus.status();
   const holders = formatWaits.filter(({ cause }) => cause === "holds_format");

@@ -14,9 +14,8 @@ import { describeWait } from "./upgrade_advice.ts";
 
 interface RefusalText {
   readonly message: string;
-  /** The reasons for the rejection, one sentence each. */
+  /** One sentence for each reason. */
   readonly why: readonly string[];
-  /** The steps that an operator can take. */
   readonly fix?: readonly Words[];
   /** Set if a joining node handles this kind of rejection specially. */
   readonly reasonCode?: RefusalCode;
@@ -25,7 +24,6 @@ interface RefusalText {
 const FEATURES = { "spare": "add a spare", "any_id": "assign an id", "witness": "add a witness" };
 const REMOVE_FIRST = "remove it first, or use another id";
 
-/** Returns the user-facing message, reasons and advice for a rejected membership change. */
 export function describeRefusal({ cause }: ChangeRefusal): RefusalText {
   return { message: messageOf(cause), why: [], ...detailsOf(cause) };
 }

@@ -21,13 +21,9 @@ import type { ProposalOutcome } from "../../wire/messages/client_messages.ts";
 import type { ClientBounds } from "../driver_options.ts";
 import type { ProposalSink } from "./requests.ts";
 
-/** Returns true if the session or lease with this id still exists. */
 type IsThere = (id: Index) => boolean;
 
-/**
- * The number of tracked ids at which ended sessions or leases are first pruned. Later prunes happen
- * whenever the number has doubled.
- */
+/** Ended sessions or leases are first pruned at this many ids, and again at each doubling. */
 const LOOKED_THROUGH_MIN = 64;
 /** The maximum number of ids scanned per millisecond for a client that is at its limit. */
 const LOOKED_THROUGH_PER_MS = 1000;
@@ -49,10 +45,7 @@ class Holding {
     if (this.#ids.size >= this.#lookAt) this.#forgetGone(isThere);
   }
 
-  /**
-   * True if the client holds fewer than `max`. At the limit, this first prunes ids that no longer
-   * exist, subject to a rate limit.
-   */
+  /** At the limit, first prunes ids that no longer exist, subject to a rate limit. */
   hasRoom(max: number, { nowMs, isThere }: { nowMs: number; isThere: IsThere }): boolean {
     if (this.count < max) return true;
     const restMs = nowMs - this.#lookedAtMs + 1;
@@ -68,7 +61,6 @@ class Holding {
   }
 }
 
-/** The watches, sessions and leases of one client. */
 class ClientShare {
   watchCount = 0;
   readonly session: Holding = new Holding();
@@ -79,16 +71,12 @@ class ClientShare {
   }
 }
 
-/**
- * The number of tracked clients at which clients without resources are first pruned. Later prunes
- * happen whenever the number has doubled.
- */
+/** Clients without resources are first pruned at this many clients, and again at each doubling. */
 const CLIENTS_KNOWN_MIN = 1024;
 
 export interface ClientSharesOptions extends ClientBounds {
   readonly clock: Clock;
   readonly limitReports: LimitReports;
-  /** Returns true if the session or lease currently exists in the state machine. */
   readonly isThere: (grant: Grant, id: Index) => boolean;
 }
 
@@ -101,7 +89,7 @@ export class ClientShares {
     this.#options = options;
   }
 
-  /** Counts a new watch for the client. Returns an error instead if the client is at its limit. */
+  /** Returns an error if the client is at its limit. */
   beginWatch(client: string): RaftError | null {
     const max = this.#options.watchesPerClient ?? WATCHES_MAX * CLIENT_SHARE;
     const share = this.#shareOf(client);
@@ -115,10 +103,8 @@ export class ClientShares {
   }
 
   /**
-   * Counts a command that creates a session or a lease against the client's limit.
-   *
-   * @returns A sink that the caller must use instead of `sink`, or an error if the client is at its
-   *   limit.
+   * Counts a command that creates a session or a lease against the client's limit. Returns an
+   * error, or a sink that the caller must use instead of `sink`.
    */
   ask(grant: Grant, client: string, sink: ProposalSink): ProposalSink | RaftError {
     const { clock, isThere, sessionsPerClient, leasesPerClient } = this.#options;
@@ -169,7 +155,6 @@ export class ClientShares {
   }
 }
 
-/** The parts of the error message for a client that has reached a limit. */
 interface BoundWords {
   readonly limit: LimitName;
   readonly option: keyof ClientBounds;

@@ -42,10 +42,7 @@ export class LeaderContact {
   readonly #tokens: AgeTokens;
   readonly #freshness: Freshness;
   #heardAtMs = -Infinity;
-  /**
-   * The age token that the core currently puts into its responses, and the latest token that the
-   * leader has confirmed.
-   */
+  /** The age token in the core's responses, and the latest token that the leader has confirmed. */
   #token = 0;
   #provenToken = 0;
   #knewLeader = false;
@@ -59,16 +56,13 @@ export class LeaderContact {
     this.#freshness = new Freshness(options.clock);
   }
 
-  /** Milliseconds since the last message from a leader. Always 0 on the leader. */
+  /** Time since the last message from a leader. Always 0 on the leader. */
   get ageMs(): number {
     if (this.#options.consensus.isLeader) return 0;
     return this.#options.clock.nowMs() - this.#heardAtMs;
   }
 
-  /**
-   * Milliseconds since the local state was last known to include all committed entries. `Infinity`
-   * if that has not happened since startup.
-   */
+  /** Time since the state was last known to include all committed entries, or `Infinity`. */
   get stateAgeMs(): number {
     const { clock, consensus } = this.#options;
     if (consensus.isLeader && this.#isAlone) {
@@ -79,16 +73,13 @@ export class LeaderContact {
     return this.#freshness.ageMs;
   }
 
-  /** The current leader, or null if none is known. The address is empty if only the id is known. */
+  /** The address is empty if only the id is known. */
   get leader(): LeaderHint | null {
     const { leaderId, configuration } = this.#options.consensus;
     if (leaderId === null) return null;
     return { id: leaderId, address: memberOf(configuration, leaderId)?.address ?? "" };
   }
 
-  /**
-   * Returns the error for a request that only the leader can handle, with a hint about the leader.
-   */
   notLeader(): NotLeaderError {
     const { witness } = this.#options.consensus.configuration;
     // Never redirect clients to a witness. It is the leader only briefly, and serves no clients.
@@ -96,15 +87,11 @@ export class LeaderContact {
     return new NotLeaderError(leader?.id ?? null, leader?.address || null);
   }
 
-  /**
-   * The number of leader changes that this node has seen, including re-elections of the same
-   * leader.
-   */
+  /** The number of leader changes, including re-elections of the same leader. */
   get changesCount(): number {
     return this.#changesCount;
   }
 
-  /** Counts and logs leader changes. Called after the role, the term or the leader has changed. */
   roleChanged({ role, term, leaderId: leader }: SoftState): void {
     const { logger } = this.#options;
     // Each term has at most one leader (§5.2).
@@ -112,8 +99,7 @@ export class LeaderContact {
       this.#lastTerm = term;
       this.#changesCount += 1;
     }
-    // Log failed elections only at debug level, because they repeat for as long as there is no
-    // quorum.
+    // Log failed elections at debug level, because they repeat while there is no quorum.
     if (role === "leader") logger.info("Became leader", { event: "leader", term });
     else if (leader !== null) logger.info("Following a leader", { event: "leader", term, leader });
     else if (this.#knewLeader) logger.warn("No leader is known", { event: "no_leader", term });
@@ -121,9 +107,7 @@ export class LeaderContact {
     this.#knewLeader = leader !== null;
   }
 
-  /**
-   * Passes an input to the consensus core, and updates the contact time and the age of the state.
-   */
+  /** Passes an input to the core, and updates the contact time and the age of the state. */
   step(input: Input): void {
     const { consensus, clock } = this.#options;
     const ledTerm = consensus.isLeader ? consensus.term : null;
@@ -147,7 +131,7 @@ export class LeaderContact {
     } else if (message.type === "installSnapshotRequest") this.#heardAtMs = clock.nowMs();
   }
 
-  /** True if this node alone is a quorum. In that case no entry can be committed without it. */
+  /** If this node alone is a quorum, no entry can be committed without it. */
   get #isAlone(): boolean {
     const { configuration, nodeId } = this.#options.consensus;
     return hasQuorum(configuration, (id) => id === nodeId);
@@ -160,10 +144,7 @@ export class LeaderContact {
     this.#options.consensus.step({ type: "ageToken", token });
   }
 
-  /**
-   * Records the leader's proof for an age token. Only the first message with the token is used,
-   * because later messages would needlessly require a higher commit index.
-   */
+  /** Uses only the first message with a token, because later ones need a higher commit index. */
   #proven(token: number, term: Term, commitIndex: Index): void {
     if (token === this.#provenToken) return;
     this.#provenToken = token;
@@ -179,7 +160,6 @@ export class LeaderContact {
   }
 }
 
-/** A timestamp from both the monotonic clock and the wall clock of this host. */
 interface Moment {
   readonly atMs: number;
   readonly wallMs: number;
@@ -195,7 +175,6 @@ export class AgeTokens {
   #latestAtMs = -Infinity;
   #count = 0;
 
-  /** Tokens are 32-bit numbers that count up from `start`. */
   constructor(clock: Clock, start: number) {
     this.#clock = clock;
     this.#latest = start >>> 0;
@@ -215,7 +194,7 @@ export class AgeTokens {
     return this.#latest;
   }
 
-  /** Returns the timestamp of a token, or null if the token is too old or was never issued. */
+  /** Returns null if the token is too old or was never issued. */
   momentOf(token: number): Moment | null {
     const distance = (this.#latest - token) >>> 0;
     if (token === 0 || distance >= Math.min(this.#count, AGE_TOKENS_KEPT)) return null;
@@ -234,7 +213,6 @@ interface Proof {
   readonly commitIndex: Index;
 }
 
-/** Computes the age of a node's state from the leader's proofs and the applied index. */
 export class Freshness {
   readonly #clock: Clock;
   /** The latest time for which the state is known to include all committed entries. */
@@ -247,10 +225,6 @@ export class Freshness {
     this.#clock = clock;
   }
 
-  /**
-   * Milliseconds since the state was last known to include all committed entries. `Infinity` if it
-   * never was.
-   */
   get ageMs(): number {
     const completeAt = this.#completeAt;
     if (completeAt === null) return Infinity;
@@ -258,15 +232,11 @@ export class Freshness {
     return Math.max(this.#clock.nowMs() - atMs, this.#clock.wallMs() - wallMs);
   }
 
-  /**
-   * Records that the leader of `term` is confirmed to know every entry committed before `moment`.
-   */
   proven(moment: Moment, term: Term, commitIndex: Index): void {
     this.#latest = { moment, term, commitIndex };
     this.#waiting ??= this.#latest;
   }
 
-  /** Records that the state includes all entries up to `index`, whose term is `term`. */
   applied(index: Index, term: Term): void {
     for (;;) {
       const waiting = this.#waiting;

@@ -37,7 +37,6 @@ interface Transfer {
 /** The transfer failures after which this node is still the leader. */
 type KeptOffice = Exclude<TransferFailure, "not_leader" | "leader_unknown">;
 
-/** The reason text for each failed transfer to a specific node. */
 const KEPT_OFFICE: Readonly<Record<KeptOffice, string>> = {
   "not_a_voter": "it is not a voter",
   "is_witness": "it is the witness, which has no data to serve",
@@ -50,7 +49,7 @@ const KEPT_OFFICE: Readonly<Record<KeptOffice, string>> = {
   "elected_again": "this node was elected again",
 };
 
-/** The reason text for each failed transfer without a specific target. */
+/** The reasons for a transfer without a specific target. */
 const KEPT_OFFICE_OF_ANY: Readonly<Record<KeptOffice, string>> = {
   ...KEPT_OFFICE,
   "target_down": "no other voter is connected to the leader",
@@ -68,10 +67,7 @@ export class LeaderRequests {
     this.#contact = contact;
   }
 
-  /**
-   * Submits a membership change to the core, and resolves after the change is committed.
-   * `unconnected` lists the peers to which this node has no connection.
-   */
+  /** Resolves after the change is committed. `unconnected` lists the peers without a connection. */
   change(request: MembershipRequest, unconnected: readonly NodeId[]): Promise<Index> {
     return new Promise((resolve, reject) => {
       const change: Change = { resolve, reject };
@@ -80,7 +76,6 @@ export class LeaderRequests {
     });
   }
 
-  /** Settles a membership change with the outcome that the core reported. */
   changed(outcome: ChangeOutcome): void {
     const change = outcome.source as Change;
     if (!this.#changes.delete(change)) return;
@@ -96,10 +91,7 @@ export class LeaderRequests {
     }
   }
 
-  /**
-   * Submits a leadership transfer to the core. The caller shares a pending transfer instead if that
-   * transfer has the same target, or if `target` is null.
-   */
+  /** The caller shares a pending transfer if it has the same target, or if `target` is null. */
   transfer(target: NodeId | null): Promise<TransferResult> {
     for (const transfer of this.#transfers) {
       if (target === null || target === transfer.target) return transfer.result;
@@ -114,10 +106,7 @@ export class LeaderRequests {
     return result;
   }
 
-  /**
-   * Settles a transfer with the outcome that the core reported. Ignores transfers that the core
-   * started by itself.
-   */
+  /** Ignores transfers that the core started by itself. */
   transferred(outcome: TransferOutcome): void {
     const transfer = outcome.source as Transfer;
     if (!this.#transfers.delete(transfer)) return;
@@ -125,13 +114,11 @@ export class LeaderRequests {
     if (outcome.failure === null) {
       transfer.resolve({ leaderId: outcome.leaderId, term: outcome.term });
     } else if (outcome.failure === "replaced" && transfer.target === null && next !== undefined) {
-      // This caller accepts any new leader, so it shares the result of the transfer that replaced
-      // its own.
+      // This caller accepts any new leader, so it shares the result of the newer transfer.
       next.result.then(transfer.resolve, transfer.reject);
     } else transfer.reject(this.#transferError(outcome.failure, transfer.target));
   }
 
-  /** Rejects all pending requests because the node is stopping. */
   failAll(error: () => RaftError): void {
     for (const { reject } of this.#changes) {
       reject(

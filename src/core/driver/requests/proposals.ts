@@ -26,7 +26,6 @@ import { EntryKind, type Index } from "../../../base/types.ts";
 import { FairQueue } from "../../../base/collections/fair_queue.ts";
 import type { ProposalSink } from "./requests.ts";
 
-/** A command and the sink that receives its result. */
 export interface Proposal {
   readonly commandId: Uint8Array;
   readonly command: Uint8Array;
@@ -54,12 +53,10 @@ export class Proposals {
   #logged: ProposalBatch[] = [];
   #head = 0;
   #loggedCount = 0;
-  /** The number of proposals that are in the log and have no result yet. */
   #inLogCount = 0;
   #refusedCount = 0;
   #unknownCount = 0;
 
-  /** The proposal counters, for metrics. */
   get readings(): ProposalReadings {
     return {
       logged: this.#loggedCount,
@@ -69,12 +66,10 @@ export class Proposals {
     };
   }
 
-  /** True if any command is waiting to be appended to the log. */
   get isWaiting(): boolean {
     return this.waitingCount > 0;
   }
 
-  /** The number of commands that are waiting to be appended to the log. */
   get waitingCount(): number {
     return this.#waitingCount;
   }
@@ -84,17 +79,14 @@ export class Proposals {
     return this.#inLogCount;
   }
 
-  /** The number of commands that are queued or in the log, and have no result yet. */
   get pendingCount(): number {
     return this.waitingCount + this.#inLogCount;
   }
 
-  /** True if every command has received its result. */
   get isEmpty(): boolean {
     return this.waitingCount === 0 && this.#taken === null && this.#logged.length === 0;
   }
 
-  /** Queues a command, or fails it with an `OverloadedError` if the queue is full. */
   add(proposal: Proposal): void {
     const bytes = proposal.command.length;
     // An empty queue accepts a command of any size.
@@ -113,8 +105,8 @@ export class Proposals {
   }
 
   /**
-   * Removes and returns queued commands: at least one, and up to about `bytesMax` bytes or
-   * `PROPOSALS_BATCH_MAX` commands. If not all fit, they are chosen round-robin across clients.
+   * Removes at least one queued command, and up to about `bytesMax` bytes or `PROPOSALS_BATCH_MAX`
+   * commands. If not all fit, they are chosen round-robin across clients.
    */
   takeWaiting(bytesMax: number): Proposal[] {
     assert(this.isWaiting, "no proposal waits");
@@ -141,17 +133,13 @@ export class Proposals {
     return taken;
   }
 
-  /**
-   * Removes a batch from the queue for the core. The batch must be appended or rejected before the
-   * next call.
-   */
+  /** The batch must be appended or rejected before the next call. */
   takeBatch(bytesMax: number): ProposalBatch {
     assert(this.#taken === null, "a batch is under way");
     this.#taken = { proposals: this.takeWaiting(bytesMax), firstIndex: 0 };
     return this.#taken;
   }
 
-  /** Records that the batch was appended to the log, starting at `firstIndex`. */
   logged(batch: ProposalBatch, firstIndex: Index): void {
     this.#taken = null;
     batch.firstIndex = firstIndex;
@@ -160,10 +148,7 @@ export class Proposals {
     this.#logged.push(batch);
   }
 
-  /**
-   * Removes and returns the proposal for the entry at `index`. Returns null if no client of this
-   * node is waiting for that entry.
-   */
+  /** Returns null if no client of this node is waiting for the entry. */
   takeLogged(index: Index): Proposal | null {
     const batch = this.#logged[this.#head];
     if (batch === undefined || index < batch.firstIndex) return null;
@@ -174,10 +159,7 @@ export class Proposals {
     return batch.proposals[position]!;
   }
 
-  /**
-   * Returns the proposal for the entry that is being applied, without removing it. Returns null if
-   * there is none.
-   */
+  /** Like `takeLogged`, but does not remove the proposal. */
   loggedAt(index: Index): Proposal | null {
     const batch = this.#logged[this.#head];
     return batch?.proposals[index - batch.firstIndex] ?? null;
@@ -202,10 +184,7 @@ export class Proposals {
     for (const proposal of waiting) proposal.sink.proposalFailed(proposal.requestId, error());
   }
 
-  /**
-   * Fails all commands in the log with an unknown outcome, because another leader may commit or
-   * overwrite them.
-   */
+  /** The outcome is unknown, because another leader may commit or overwrite these commands. */
   failLogged(appliedIndex: Index, reason: string): void {
     const batches = this.#logged.slice(this.#head);
     this.#logged = [];
@@ -242,9 +221,8 @@ export class Backlog {
   readonly #proposals: Proposals;
   /** True while queued commands must wait until some commands in the log are applied. */
   #isHolding = false;
-  /** The shortest observed time from appending a command to applying it, in milliseconds. */
+  /** The shortest observed time from appending a command to applying it. */
   #commitMs = 0;
-  /** The entry whose latency is being measured, and the time at which it was appended. */
   #measured: { readonly index: Index; readonly atMs: number } | null = null;
 
   constructor(clock: Clock, proposals: Proposals) {
@@ -252,26 +230,16 @@ export class Backlog {
     this.#proposals = proposals;
   }
 
-  /**
-   * True if queued commands must keep waiting because the backlog is full. Always false unless
-   * `mayHold` is set.
-   */
   holds(mayHold: boolean): boolean {
     this.#isHolding = mayHold && this.#isFull;
     return this.#isHolding;
   }
 
-  /**
-   * Records that commands up to `index` were appended, and starts a latency measurement if none is
-   * running.
-   */
   appended(index: Index): void {
     this.#measured ??= { index, atMs: this.#clock.nowMs() };
   }
 
-  /**
-   * Records that entries up to `index` were applied. Returns true if held commands can now proceed.
-   */
+  /** Returns true if held commands can now proceed. */
   applied(index: Index): boolean {
     if (this.#measured !== null && index >= this.#measured.index) {
       const tookMs = this.#clock.nowMs() - this.#measured.atMs;
@@ -282,8 +250,8 @@ export class Backlog {
   }
 
   /**
-   * Resets the latency measurement, because the latency may differ under a new leadership. Returns
-   * true if commands were being held, which this node may now have to reject.
+   * Resets the latency, which may differ under a new leader. Returns true if commands were being
+   * held, which this node may now have to reject.
    */
   roleChanged(): boolean {
     this.#measured = null;
@@ -297,7 +265,6 @@ export class Backlog {
   }
 }
 
-/** Returns the total size of the log records for `proposals`, in bytes. */
 export function proposalsBytes(proposals: readonly Proposal[]): number {
   let bytes = 0;
   for (const { commandId, command } of proposals) {
@@ -306,7 +273,7 @@ export function proposalsBytes(proposals: readonly Proposal[]): number {
   return bytes;
 }
 
-/** Encodes commands as log records. Each payload is the command id followed by the command. */
+/** Each record's payload is the command id followed by the command. */
 export function encodeProposals(
   proposals: readonly Proposal[],
   header: BatchHeader,

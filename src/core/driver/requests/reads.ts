@@ -34,33 +34,26 @@ import type { Facts, Inbox } from "../inbox.ts";
 import { FairQueue } from "../../../base/collections/fair_queue.ts";
 import type { QuerySink } from "./requests.ts";
 
-/** A query and the sink that receives its result. */
 export interface Query {
   readonly query: Uint8Array;
   readonly sink: QuerySink;
   readonly requestId: number;
-  /** The time at which the query arrived, on the monotonic clock. */
+  /** The arrival time on the monotonic clock. */
   readonly askedAtMs: number;
 }
 
-/** The default consistency of a query. */
 export const LINEARIZABLE: QueryFreshness = { consistency: "linearizable", maxAgeMs: 0 };
 
-/**
- * A sentinel query that runs nothing. The caller uses it only to wait until a read could be served.
- */
+/** A sentinel query that runs nothing. It only waits until a read could be served. */
 export const READ_POINT: Uint8Array = new Uint8Array(0);
 
-/**
- * The number of election timeouts that a confirmed query waits for its read index to be applied.
- * The node may need this time to catch up.
- */
+/** How long a confirmed query waits for its read index to be applied. */
 const CONFIRMED_ELECTION_TIMEOUTS = 5;
 
 /**
  * If the state machine splits long queries into steps, only one query in this many is timed,
- * because two clock readings cost about a tenth of a get. The number is prime so that a periodic
- * mix of queries cannot hide the slow ones. With other state machines, every query is timed.
+ * because two clock reads cost about a tenth of a get. The number is prime so that a periodic mix
+ * of queries cannot hide the slow ones.
  */
 const TIMED_QUERY_STRIDE = 31;
 
@@ -71,7 +64,7 @@ type ReadsOptions = Pick<DriverOptions, "clock" | "random" | "electionTimeoutMs"
 
 /** A query that can be served, and waits only for the next time slice. */
 interface ReadyQuery extends Query {
-  /** Set only for a stale read. The age of the state is checked when the read is served. */
+  /** Set only for a stale read. */
   readonly maxAgeMs?: number;
 }
 
@@ -84,30 +77,20 @@ interface LongRead {
 }
 
 interface ReadsParts {
-  /** Returns the error for a query that needs a newer data format than the cluster uses. */
   readonly tooEarly: () => RaftError;
-  /**
-   * Pauses or resumes applying entries, so that the state does not change during a multi-step
-   * query.
-   */
+  /** Pauses or resumes applying entries. */
   readonly hold: (isHeld: boolean) => void;
 }
 
 export class Reads {
-  /**
-   * True if queries may be waiting. If false, the driver skips this class in each loop iteration
-   * and after applying entries.
-   */
+  /** True if queries may be waiting. If false, the driver skips this class. */
   hasQueries = false;
-  /**
-   * The number of queued queries that belong to starting watches. `Watches` maintains this counter.
-   */
+  /** The number of queued queries that belong to starting watches. `Watches` maintains it. */
   watchCount = 0;
   readonly #options: ReadsOptions;
   readonly #driver: Facts & Inbox;
   readonly #parts: ReadsParts;
   #refusal: RaftError | null = null;
-  /** The total number of queries in `#confirmed`. */
   #confirmedCount = 0;
   #nextReadId: number;
   /** The number of queries that shared the last ReadIndex confirmation. */
@@ -115,23 +98,19 @@ export class Reads {
   #waiting: Query[] = [];
   #asked: { readonly readId: number; readonly queries: Query[]; readonly atMs: number } | null =
     null;
-  /** Stale reads that wait until the state is readable. They need no confirmation. */
+  /** Stale reads that wait until the state is readable. */
   #stale: { readonly query: Query; readonly maxAgeMs: number }[] = [];
   /** Confirmed queries that wait for their read index to be applied, in index order. */
   #confirmed: { readonly readIndex: Index; readonly queries: Query[]; readonly atMs: number }[] =
     [];
   /** Queries that can be served but did not fit into the current time slice. */
   readonly #ready = new FairQueue<ReadyQuery>();
-  /** The bytes of results produced since serving last yielded to other events. */
+  /** The result bytes and the time used in the current time slice. */
   #servedBytes = 0;
-  /** The time spent on queries since serving last yielded to other events, in milliseconds. */
   #servedMs = 0;
-  /** The number of queries that have run since the last timed query. */
   #untimedCount = 0;
   #isServing = false;
-  /**
-   * The multi-step query in progress. Only one runs at a time, because it pauses applying entries.
-   */
+  /** Only one multi-step query runs at a time, because it pauses applying entries. */
   #long: LongRead | null = null;
   /** Other multi-step queries. Each one starts over after pending entries have been applied. */
   #nextLong: { readonly query: Query; readonly ageMs: number }[] = [];
@@ -140,37 +119,29 @@ export class Reads {
     this.#options = options;
     this.#driver = driver;
     this.#parts = parts;
-    // Start at a random id, so that a late response to a read from before a restart cannot match a
-    // new read.
+    // Start at a random id, so that a response from before a restart cannot match a new read.
     this.#nextReadId = options.random.uint32() * 65536 + 1;
   }
 
-  /** True if queries are waiting for a ReadIndex confirmation and none is in progress. */
   get isDue(): boolean {
     return this.#asked === null && this.#waiting.length > 0;
   }
 
-  /** The number of queries that are waiting for the next confirmation. */
   get waitingCount(): number {
     return this.#waiting.length;
   }
 
-  /**
-   * An estimate of the number of concurrent readers: at least as many as shared the last
-   * confirmation.
-   */
+  /** Estimates the number of concurrent readers. */
   get pendingCount(): number {
     return Math.max(this.#waiting.length, this.#askedCount);
   }
 
-  /** True if no query is waiting at any stage. */
   get isEmpty(): boolean {
     return this.#asked === null && this.#waiting.length === 0 && this.#confirmed.length === 0 &&
       this.#stale.length === 0 && this.#ready.size === 0 && this.#long === null &&
       this.#nextLong.length === 0;
   }
 
-  /** The error with which all queries are rejected, or null if the node serves queries. */
   get refusal(): RaftError | null {
     return this.#refusal;
   }
@@ -180,14 +151,11 @@ export class Reads {
     this.#refusal = error;
   }
 
-  /**
-   * The queue limit. Starting watches wait in the same queues, but do not count against the limit.
-   */
+  /** Starting watches wait in the same queues, but do not count against the limit. */
   get #waitingMax(): number {
     return READS_WAITING_MAX + this.watchCount;
   }
 
-  /** Queues a query for the next ReadIndex confirmation, or rejects it if the queue is full. */
   add(query: Query): void {
     this.hasQueries = true;
     const { length } = this.#waiting;
@@ -195,9 +163,7 @@ export class Reads {
     else refuse(query, `${length} reads are waiting for the leader's confirmation`);
   }
 
-  /**
-   * Accepts a stale read. It needs no confirmation, and is served as soon as the state is readable.
-   */
+  /** A stale read needs no confirmation, and is served as soon as the state is readable. */
   addStale(query: Query, maxAgeMs: number): void {
     this.hasQueries = true;
     if (this.#driver.readableIndex >= 0) this.#serveStaleInTurn(query, maxAgeMs);
@@ -205,9 +171,7 @@ export class Reads {
     else refuse(query, `${this.#stale.length} reads are waiting until the state is readable`);
   }
 
-  /**
-   * Accepts a query whose read index is already known. It is served after `readIndex` is applied.
-   */
+  /** Accepts a query whose read index is already known. */
   addConfirmed(query: Query, readIndex: Index): void {
     this.hasQueries = true;
     if (readIndex <= this.#driver.readableIndex) {
@@ -227,9 +191,6 @@ export class Reads {
     return readId;
   }
 
-  /**
-   * Handles the core's result for a ReadIndex request, which is either a read index or a failure.
-   */
   outcome(outcome: ReadOutcome): void {
     const asked = this.#asked;
     if (asked === null || asked.readId !== outcome.readId) return;
@@ -264,7 +225,6 @@ export class Reads {
     this.hasQueries = !this.isEmpty;
   }
 
-  /** Serves or queues the confirmed queries whose read index has been applied. */
   #serveConfirmed(): void {
     while (this.#confirmed.length > 0) {
       if (this.#confirmed[0]!.readIndex > this.#driver.readableIndex) return;
@@ -279,10 +239,7 @@ export class Reads {
     return this.#servedBytes >= READS_SERVED_BYTES_MAX || this.#servedMs >= MACHINE_SLICE_MS;
   }
 
-  /**
-   * True if the time slice is used up. A query that needs no confirmation must then queue instead
-   * of being served on arrival.
-   */
+  /** After the time slice is used up, even a query that needs no confirmation must queue. */
   get #mustWaitForTurn(): boolean {
     return this.#servedMs >= MACHINE_SLICE_MS;
   }
@@ -299,10 +256,6 @@ export class Reads {
     else this.#serveStale(query, maxAgeMs);
   }
 
-  /**
-   * Serves a small batch immediately. If the time slice or its byte budget runs out, the rest is
-   * queued.
-   */
   #serveAtOnce(queries: Query[]): void {
     for (let at = 0; at < queries.length; at += 1) {
       if (this.#isSliceOver) return this.#ready.addAll(queries.slice(at));
@@ -310,10 +263,7 @@ export class Reads {
     }
   }
 
-  /**
-   * Serves ready queries round-robin across clients for one time slice. Defers the rest until after
-   * the pending I/O events.
-   */
+  /** Serves ready queries round-robin across clients for one time slice, and defers the rest. */
   #serveReady(): void {
     if (this.#isServing || this.#driver.readableIndex < 0) return;
     for (let served = 0; served < READS_SERVED_MAX && this.#ready.size > 0; served += 1) {
@@ -333,8 +283,7 @@ export class Reads {
   }
 
   /**
-   * Handles timeouts. A confirmation is retried after one election timeout. A query that is still
-   * unconfirmed after two election timeouts fails.
+   * Retries a confirmation after one election timeout, and fails an unconfirmed query after two.
    */
   expire(): void {
     const { clock, electionTimeoutMs } = this.#options;
@@ -351,7 +300,6 @@ export class Reads {
     fail(old, `no quorum confirmed the leader within ${2 * electionTimeoutMs} ms`);
   }
 
-  /** Fails all waiting queries. */
   failAll(error: () => RaftError): void {
     const queries = [
       ...this.#ready.takeAll(),
@@ -377,10 +325,7 @@ export class Reads {
     this.#confirmedCount += queries.length;
   }
 
-  /**
-   * Fails confirmed queries that have waited too long. Their entries may never arrive if the leader
-   * has failed.
-   */
+  /** The entries of a confirmed query may never arrive if the leader has failed. */
   #expireConfirmed(nowMs: number): void {
     const waitMs = CONFIRMED_ELECTION_TIMEOUTS * this.#options.electionTimeoutMs;
     while (this.#confirmed.length > 0 && nowMs - this.#confirmed[0]!.atMs >= waitMs) {
@@ -394,10 +339,7 @@ export class Reads {
     }
   }
 
-  /**
-   * Runs a query and sends the result. `ageMs` is the age of the state for a stale read, otherwise
-   * 0.
-   */
+  /** `ageMs` is the age of the state for a stale read. */
   #serve(query: Query, ageMs = 0): void {
     if (this.#refusal !== null) {
       query.sink.queryFailed(query.requestId, this.#refusal);
@@ -420,8 +362,7 @@ export class Reads {
         if (!(answer instanceof Uint8Array)) return this.#beginLong(query, ageMs, answer);
         result = answer;
       } catch (error) {
-        // An invalid query fails only its caller, not the node. Every other node would reject it
-        // too.
+        // An invalid query fails only its caller, not the node.
         if (!(error instanceof InvalidRequestError)) throw error;
         query.sink.queryFailed(query.requestId, error);
         return;
@@ -430,10 +371,7 @@ export class Reads {
     this.#answer({ query, ageMs, index: this.#driver.appliedIndex }, result);
   }
 
-  /**
-   * Runs a query. Only one in `stride` queries is timed, and its duration counts `stride` times
-   * against the time slice.
-   */
+  /** Times one in `stride` queries, and counts its duration `stride` times against the slice. */
   #run(query: Uint8Array, stride: number): Uint8Array | LongWork<Uint8Array> {
     const { clock, gate } = this.#options;
     const context = { logTimeMs: this.#driver.logTimeMs };
@@ -454,9 +392,7 @@ export class Reads {
     query.sink.queryAnswered(query.requestId, { servedBy, index, ageMs, result });
   }
 
-  /**
-   * Continues a multi-step query between other events. No entries are applied until it completes.
-   */
+  /** No entries are applied until the multi-step query completes. */
   #beginLong(query: Query, ageMs: number, work: LongWork<Uint8Array>): void {
     if (this.#long !== null) {
       work.return(READ_POINT);
@@ -480,8 +416,7 @@ export class Reads {
     if (step.done !== true) return this.#options.clock.defer(() => this.#goOn());
     this.#long = null;
     this.#answer(long, step.value);
-    // Resume applying later, so that an immediate follow-up query from this client sees the same
-    // state.
+    // Resume applying later, so that an immediate follow-up query sees the same state.
     this.#options.clock.defer(() => {
       this.#parts.hold(false);
       this.applied();
@@ -489,10 +424,7 @@ export class Reads {
     });
   }
 
-  /**
-   * Serves a stale read if the state is at most `maxAgeMs` old, and fails it otherwise. 0 allows
-   * any known age.
-   */
+  /** A `maxAgeMs` of 0 allows any known age. */
   #serveStale(query: Query, maxAgeMs: number): void {
     const ageMs = Math.ceil(this.#driver.stateAgeMs);
     const isFresh = ageMs !== Infinity && (maxAgeMs === 0 || ageMs <= maxAgeMs);
@@ -511,10 +443,6 @@ function fail(queries: readonly Query[], why: string): void {
   }
 }
 
-/**
- * Returns the error for a stale read that is rejected because the state is too old or its age is
- * unknown.
- */
 export function staleReadError(ageMs: number, maxAgeMs: number): StaleReadError {
   if (ageMs === Infinity) {
     return new StaleReadError(

@@ -33,7 +33,6 @@ import type {
 import type { NodeActivity } from "../../wire/messages/node_activity.ts";
 import type { WatchLine } from "./unread_news.ts";
 
-/** The current leader, as far as a node knows. */
 export interface LeaderHint {
   readonly id: NodeId;
   /** Empty if only the leader's id is known. */
@@ -41,38 +40,22 @@ export interface LeaderHint {
 }
 
 /**
- * Checks a client's permissions against the node's applied state. The checks return an error, or
- * null if the request is allowed. They run before a command is appended to the log, and just before
- * the node responds to a query.
+ * Checks a client's permissions against the applied state, before a command is appended and just
+ * before a query's response. Each check returns an error, or null if the request is allowed.
  */
 export interface RequestJudge {
-  /**
-   * True if access rules apply to this client. Entries that are not applied yet may change those
-   * rules.
-   */
+  /** True if access rules apply to this client. Unapplied entries may change those rules. */
   readonly isByRules: boolean;
-  /**
-   * Returns the command id to store in the log. For a command that opens a session, the id includes
-   * the client's identity.
-   */
+  /** Returns the command id to log. For a new session, the id includes the client's identity. */
   ownId(id: Uint8Array): Uint8Array;
-  /** Returns an error if the client may not run this command. */
   commandError(id: Uint8Array, command: Uint8Array): RaftError | null;
-  /** Returns an error if the client may not run this query. */
   queryError(query: Uint8Array): RaftError | null;
-  /**
-   * Returns an error if the client may not have this watch. Called again whenever the access rules
-   * change.
-   */
+  /** Called again whenever the access rules change. */
   watchError(watch: Uint8Array): RaftError | null;
 }
 
-/**
- * The fields common to all sinks. A sink is a callback object that receives the results of
- * requests.
- */
 interface Sink {
-  /** Checks the client's permissions. If omitted or null, the client may do everything. */
+  /** If omitted or null, the client may do everything. */
   readonly judge?: RequestJudge | null;
 }
 
@@ -85,12 +68,9 @@ export interface ProposalSink extends Sink {
   readonly client?: object;
   /** The client's name or address, for per-client limits. If omitted, no such limit applies. */
   readonly clientName?: string | undefined;
-  /**
-   * Called after the command was applied. The node may reuse `outcome` and its result bytes after
-   * this call.
-   */
+  /** The node may reuse `outcome` and its result bytes after this call. */
   proposalApplied(requestId: number, outcome: ProposalOutcome): void;
-  /** Called if the command failed. `error.applied` indicates whether it may have been applied. */
+  /** `error.applied` indicates whether the command may have been applied. */
   proposalFailed(requestId: number, error: RaftError): void;
 }
 
@@ -99,16 +79,12 @@ export interface QuerySink extends Sink {
   /** Identifies the client for round-robin scheduling under load. Default: the sink itself. */
   readonly client?: object;
   /**
-   * Called before a query that can block the process indefinitely. Returns false if the client has
-   * disconnected, in which case the query fails without being run.
+   * Called before a query that can block indefinitely. Returns false if the client has
+   * disconnected, and the query then fails without being run.
    */
   beforeBlockingQuery?(): boolean;
-  /**
-   * Called with the query's result. The node may reuse `outcome` and its result bytes after this
-   * call.
-   */
+  /** The node may reuse `outcome` and its result bytes after this call. */
   queryAnswered(requestId: number, outcome: QueryOutcome<Uint8Array>): void;
-  /** Called if the query failed without a result. */
   queryFailed(requestId: number, error: RaftError): void;
 }
 
@@ -116,17 +92,11 @@ export interface QuerySink extends Sink {
  * Receives the events of watches. The methods must not throw, block, or open a watch on the node.
  */
 export interface WatchSink extends Sink {
-  /**
-   * The client's name or address, for the per-client watch limit. If omitted, that limit does not
-   * apply.
-   */
+  /** The client's name or address. If omitted, the per-client watch limit does not apply. */
   readonly clientName?: string | undefined;
-  /**
-   * True if the sink can accept more events now (backpressure). Withheld events are delivered
-   * later, provided that the history still has them.
-   */
+  /** False applies backpressure. Withheld events follow later, if the history still has them. */
   readonly takesMore: boolean;
-  /** The connection that buffers this sink's unread events. Omitted if events are not buffered. */
+  /** The connection that buffers this sink's unread events, if any. */
   readonly line?: WatchLine | undefined;
   /**
    * Delivers one result of the state machine to several watches of this sink. It may be their final
@@ -135,11 +105,10 @@ export interface WatchSink extends Sink {
    */
   watchTold(watches: readonly NamedWatch[], result: Uint8Array): void;
   /**
-   * Delivers a progress notification to all started watches of this sink at once. Returns false if
-   * the sink needs an explicit list of watches instead.
+   * Notifies all started watches of this sink of progress. Returns false if the sink needs an
+   * explicit list of watches instead.
    */
   watchesTold?(result: Uint8Array): boolean;
-  /** Called when a watch ends with an error. */
   watchFailed(requestId: number, error: RaftError): void;
 }
 
@@ -158,14 +127,9 @@ export interface MembershipRequest {
   readonly force: boolean;
   /** The members that this node has already reached at their new addresses. */
   readonly reached?: readonly NodeId[];
-  /**
-   * True if the members use discovery. A reachable member may then take an address that another
-   * member had.
-   */
+  /** True with discovery. A reachable member may then take another member's address. */
   readonly isFound?: boolean;
-  /**
-   * For `rejoin`: the ids of the previous data directories with which the member may be registered.
-   */
+  /** For `rejoin`: the previous data directories with which the member may be registered. */
   readonly replaces?: readonly InstanceId[];
   /**
    * For a join request: the index of the configuration that added this node earlier. If the node is
@@ -174,9 +138,7 @@ export interface MembershipRequest {
   readonly joinIndex?: Index;
   /** For a join request: the newest data format that the node supports. */
   readonly formatMax?: Format;
-  /**
-   * For a join request: the versions that the node's state machine supports, if it declares any.
-   */
+  /** For a join request: the versions that the node's state machine declares. */
   readonly machineVersions?: MachineVersions | undefined;
   /** For `demote`: true if the demotion is temporary, so that the members are listed as drained. */
   readonly isDrain?: boolean;
@@ -198,10 +160,7 @@ export interface RecordingReader {
   readonly snapshot: SnapshotReader | null;
   readonly firstIndex: Index;
   readonly lastIndex: Index;
-  /**
-   * Reads whole log records starting at `index`. Rejects with a `NotFoundError` if that entry has
-   * been compacted.
-   */
+  /** Reads whole records from `index`. Rejects with a `NotFoundError` if it was compacted. */
   read(index: Index): Promise<Uint8Array>;
 }
 
@@ -210,9 +169,7 @@ export type RaftStatus = Omit<StatusAnswer, "type" | "requestId">;
 
 /** The operations that a running node offers to its callers. No method throws or blocks. */
 export interface Requests {
-  /** The id of this node. */
   readonly nodeId: NodeId;
-  /** The current leader, or null if the node knows of none. */
   readonly leader: LeaderHint | null;
   /** The node's current log time, which is needed to create command ids. */
   readonly logTimeMs: LogTimeMs;
@@ -235,16 +192,9 @@ export interface Requests {
    * {@linkcode proposeTo}.
    */
   watchTo(watch: Uint8Array, freshness: QueryFreshness, sink: WatchSink, requestId: number): void;
-  /**
-   * Cancels one watch of `sink`, or all of them if `requestId` is null. The sink receives no
-   * further calls for them.
-   */
+  /** Cancels one watch, or all if `requestId` is null. The sink receives no more calls for them. */
   cancelWatch(sink: WatchSink, requestId: number | null): void;
-  /**
-   * Requests a progress notification for each watch of `sink`. A watch that is up to date receives
-   * it immediately. Without this call, progress is reported automatically, but with a delay if
-   * there are few changes.
-   */
+  /** Requests a progress notification for each watch of `sink`, without the usual delay. */
   askProgress(sink: WatchSink): void;
   /** Changes the membership atomically. Resolves after the change is committed. */
   changeMembership(
@@ -252,7 +202,6 @@ export interface Requests {
   ): Promise<MembershipOutcome>;
   /** Transfers leadership to `target`, or to the most up-to-date voter if `target` is null. */
   transferLeadership(target: NodeId | null): Promise<TransferResult>;
-  /** Takes a snapshot of the node's applied state. */
   triggerSnapshot(): Promise<StoredSnapshot>;
   /**
    * Opens a snapshot of the node's applied state for a backup. Unless `consistency` is stale, the
@@ -265,12 +214,8 @@ export interface Requests {
    * machine version that the rehearsed code supports.
    */
   openRecording(version: number): Promise<RecordingReader>;
-  /** Returns the node's current view of itself and the cluster. */
   status(): RaftStatus;
-  /**
-   * Returns the node's current activity. The node records it only while this method is called
-   * regularly.
-   */
+  /** The node records its activity only while this method is called regularly. */
   activity(): NodeActivity;
   /**
    * Reads pages of the flight recorder, starting at the range numbered `fromStretch`. `nextStretch`

@@ -16,8 +16,7 @@ import { WATCHES_UNREAD_BYTES_MAX } from "../../../base/limits.ts";
 import type { Clock } from "../../../base/runtime/runtime.ts";
 
 /**
- * A measurement of the buffers stays valid for this many milliseconds, or until `COUNT_BYTES` more
- * bytes were sent.
+ * A measurement of the buffers stays valid for this long, or until `COUNT_BYTES` more were sent.
  */
 const COUNT_MS = 5;
 const COUNT_BYTES: number = WATCHES_UNREAD_BYTES_MAX / 8;
@@ -27,7 +26,6 @@ const LINES_MIN = 100;
 
 /** A client connection. Several watches may share one. */
 export interface WatchLine {
-  /** The number of buffered bytes that the client has not read yet. */
   readonly unreadBytes: number;
 }
 
@@ -45,12 +43,10 @@ export class UnreadNews {
     this.#clock = clock;
   }
 
-  /** The number of tracked connections. */
   get lineCount(): number {
     return this.#lines.size;
   }
 
-  /** True if more watch events may be sent on this connection. */
   mayTell(line: WatchLine): boolean {
     if (this.#bytes < WATCHES_UNREAD_BYTES_MAX) return true;
     const isOld = this.#bytesSinceCount >= COUNT_BYTES ||
@@ -59,7 +55,6 @@ export class UnreadNews {
     return this.#bytes < WATCHES_UNREAD_BYTES_MAX || line.unreadBytes === 0;
   }
 
-  /** Records that `bytes` bytes of events were sent on a connection. */
   told(line: WatchLine, bytes: number): void {
     if (this.#lines.size >= this.#linesMax) this.#count();
     this.#lines.add(line);

@@ -12,10 +12,6 @@ export const UNREACHED = "it is not connected: start it; remove it only if it is
 const HOLDS_VERSION =
   "it was started with --hold-version (holdVersion in a program): restart it without that setting";
 
-/**
- * Converts the reason why a member blocks an upgrade into the form used in status responses and
- * errors.
- */
 export function describeWait(wait: UpgradeWait): FormatWait {
   const { id } = wait;
   switch (wait.cause) {

@@ -24,15 +24,14 @@ import { type Query, READ_POINT, type Reads, staleReadError } from "./reads.ts";
 import type { WatchSink } from "./requests.ts";
 import { UnreadNews } from "./unread_news.ts";
 
-/** How long lagging watches may catch up before other events are processed, in milliseconds. */
+/** How long lagging watches may catch up before other events are processed. */
 const CATCH_UP_SLICE_MS = 2;
 
-/** The interval at which a reader that applies backpressure is checked again, in milliseconds. */
+/** How often a reader that applies backpressure is checked again. */
 const SLOW_READER_CHECK_MS = 5;
 
-/** A watch and the consistency that its client requested. */
 interface OpenWatch extends QueryFreshness {
-  /** The encoded request, kept for later permission checks. Null if the client needs no checks. */
+  /** Kept for later permission checks. Null if the client needs none. */
   readonly request: Uint8Array | null;
   /** Null until the watch has started. */
   handle: WatchHandle | null;
@@ -51,7 +50,7 @@ class Reader implements WatchReader {
     this.#unread = unread;
   }
 
-  /** Registers a watch. Returns an error if the client has reached its watch limit. */
+  /** Returns an error if the client has reached its watch limit. */
   add(requestId: number, watch: OpenWatch): RaftError | null {
     const { clientName } = this.sink;
     const refusal = clientName === undefined ? null : this.#shares.beginWatch(clientName);
@@ -96,9 +95,7 @@ interface WatchesParts {
   readonly reads: Reads;
   /** Submits a query, which is served as soon as the state is fresh enough. */
   readonly ask: (query: Query, freshness: QueryFreshness) => void;
-  /** Returns the error for a watch that needs a newer data format than the cluster uses. */
   readonly tooEarly: () => RaftError;
-  /** Pauses or resumes applying entries. */
   readonly hold: (isHeld: boolean) => void;
 }
 
@@ -110,18 +107,13 @@ export class Watches {
   readonly #parts: WatchesParts;
   readonly #readers = new Map<WatchSink, Reader>();
   readonly #unread: UnreadNews;
-  /**
-   * True while applying is paused so that up-to-date watches can receive the changes of an entry.
-   */
+  /** True while applying is paused for `#follow`. */
   #isFollowing = false;
   #isCatchingUp = false;
   #slowTimer: TimerHandle | null = null;
   #timer: TimerHandle | null = null;
   #progressAtMs = 0;
-  /**
-   * True if some watch may have a maximum state age. If false, one periodic check covers all
-   * watches.
-   */
+  /** True if some watch may have a maximum state age. Otherwise one check covers all watches. */
   #isAgeAsked = false;
 
   constructor(options: WatchesOptions, driver: Facts, parts: WatchesParts) {
@@ -135,7 +127,6 @@ export class Watches {
     if (access !== null) access.rulesChanged = () => this.#judgeAll();
   }
 
-  /** Opens a watch. See {@linkcode Requests.watchTo}. */
   open(
     request: Uint8Array,
     freshness: QueryFreshness,
@@ -192,9 +183,6 @@ export class Watches {
     this.#parts.ask({ query: READ_POINT, sink: begun, requestId, askedAtMs }, freshness);
   }
 
-  /**
-   * Cancels one watch of a sink, or all of them if `requestId` is null. The sink is not notified.
-   */
   cancel(sink: WatchSink, requestId: number | null): void {
     const reader = this.#readers.get(sink);
     if (reader === undefined) return;
@@ -206,15 +194,12 @@ export class Watches {
     if (watches.size === 0) this.#readers.delete(sink);
   }
 
-  /**
-   * Sends a progress notification to each watch of a sink. See {@linkcode Requests.askProgress}.
-   */
   askProgress(sink: WatchSink): void {
     const watches = this.#readers.get(sink)?.watches ?? new Map<number, OpenWatch>();
     for (const { handle } of [...watches.values()]) handle?.tellProgress();
   }
 
-  /** Delivers new events. Called after entries were applied or a snapshot was restored. */
+  /** Called after entries were applied or a snapshot was restored. */
   applied(): void {
     this.hasReaders = this.#readers.size > 0;
     if (!this.hasReaders) return;
@@ -241,7 +226,6 @@ export class Watches {
     });
   }
 
-  /** Fails every watch for which `errorOf` returns an error. */
   failAll(errorOf: (watch: QueryFreshness) => RaftError | null): void {
     for (const reader of [...this.#readers.values()]) {
       for (const [requestId, watch] of [...reader.watches]) {
@@ -256,10 +240,7 @@ export class Watches {
     for (const timer of [this.#timer, this.#slowTimer]) if (timer !== null) clock.clearTimer(timer);
   }
 
-  /**
-   * Fails the watches that the access rules do not permit. A watch that has not started is checked
-   * when it starts.
-   */
+  /** A watch that has not started is checked when it starts. */
   #judgeAll(): void {
     for (const reader of [...this.#readers.values()]) {
       for (const [requestId, { request, handle }] of [...reader.watches]) {
@@ -275,7 +256,6 @@ export class Watches {
     reader.sink.watchFailed(requestId, error);
   }
 
-  /** Schedules a catch-up slice for lagging watches, after the pending I/O events. */
   #goOn(): void {
     if (this.#isCatchingUp || !(this.#options.gate.watches?.isBehind ?? false)) return;
     this.#isCatchingUp = true;
@@ -295,10 +275,7 @@ export class Watches {
     }, SLOW_READER_CHECK_MS);
   }
 
-  /**
-   * Arms the periodic timer that fails watches if this node is out of date, and that sends progress
-   * notifications.
-   */
+  /** The periodic timer fails watches if this node is out of date, and reports progress. */
   #arm(): void {
     const { clock, electionTimeoutMs } = this.#options;
     this.#timer ??= clock.setTimer(() => {
@@ -322,10 +299,6 @@ export class Watches {
     }, electionTimeoutMs);
   }
 
-  /**
-   * Returns an error if this node is too out of date to continue a watch, or if it rejects all
-   * reads. Otherwise returns null.
-   */
   #doubt({ consistency, maxAgeMs }: QueryFreshness): RaftError | null {
     const { contact, reads } = this.#parts;
     if (reads.refusal !== null) return reads.refusal;

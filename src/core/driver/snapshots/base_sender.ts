@@ -12,7 +12,6 @@ import { encodeBase } from "../../storage/snapshots/snapshot_format.ts";
 import type { DriverOptions } from "../driver_options.ts";
 import type { LogTime } from "../log_time.ts";
 
-/** Sends a base (a snapshot without data) to a witness, unless the witness is disconnected. */
 export function sendBase(
   { to, term, session, base }: SendBase,
   { transport, random, clusterId, logTime, observer }:
@@ -21,9 +20,8 @@ export function sendBase(
 ): void {
   if (!transport.isConnected(to)) return;
   const snapshotId = randomHexId(random);
-  // If the witness becomes the leader, it continues from this log time, so the time must not
-  // precede the base's entry. The last entry's time meets that condition, is available here, and is
-  // not in the future.
+  // If the witness becomes leader, it continues from this log time. The last entry's time is safe,
+  // because it does not precede the base's entry and is not in the future.
   const data = encodeBase({ ...base, snapshotId, clusterId, logTimeMs: logTime.lastEntryMs });
   const request: InstallSnapshotRequest = {
     type: "installSnapshotRequest",

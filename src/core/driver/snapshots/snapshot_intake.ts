@@ -27,7 +27,7 @@ type SnapshotIntakeOptions = Pick<DriverOptions, "clock" | "transport" | "logger
   readonly consensus?: { readonly isWitness: boolean };
 };
 
-/** A completely received snapshot. It is the `source` of the core's `snapshotReceived` input. */
+/** The `source` of the core's `snapshotReceived` input. */
 export interface ReceivedSnapshot {
   readonly stored: StoredSnapshot;
   /** The node that sent the last chunk. */
@@ -36,7 +36,6 @@ export interface ReceivedSnapshot {
   readonly startMs: number;
 }
 
-/** Stores the snapshot chunks that the consensus core has accepted. */
 export class SnapshotIntake {
   readonly #options: SnapshotIntakeOptions;
   readonly #driver: Inbox & Facts;
@@ -58,9 +57,6 @@ export class SnapshotIntake {
     this.#trouble = trouble;
   }
 
-  /**
-   * Queues a chunk to be stored. The response to the leader contains the number of stored bytes.
-   */
   take(chunk: SnapshotChunk): void {
     const { data: { length: bytes }, lastIncludedIndex } = chunk.request;
     // The leader resends a base (a witness's snapshot) until it is acknowledged. Ignore duplicates,
@@ -74,7 +70,7 @@ export class SnapshotIntake {
     if (!this.#isBusy) void this.#work();
   }
 
-  /** Stops receiving. The chunks that are already stored remain on disk for the next start. */
+  /** The chunks that are already stored remain on disk for the next start. */
   stop(): void {
     this.#stopped = true;
     this.#queue = [];

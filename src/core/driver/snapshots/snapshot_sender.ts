@@ -32,10 +32,9 @@ import type { DriverOptions } from "../driver_options.ts";
 import type { Facts, Inbox } from "../inbox.ts";
 import type { SnapshotTrouble } from "./snapshot_trouble.ts";
 
-/** The maximum number of consecutive probes that an attempt retries without a response. */
 const ASKED_AGAIN_MAX = 5;
 
-/** The number of election timeouts for which the file stays open for the next attempt. */
+/** How long the file stays open for the next attempt. */
 const KEPT_ELECTION_TIMEOUTS = 10;
 
 type SnapshotSenderOptions =
@@ -57,7 +56,6 @@ interface Transfer {
   storedBytes: number;
   reading: boolean;
   askedAgain: number;
-  /** True if the follower's rejection of this snapshot has already been logged. */
   isRefused: boolean;
   timer: TimerHandle | null;
 }
@@ -82,7 +80,6 @@ export class SnapshotSender {
     this.#trouble = trouble;
   }
 
-  /** Starts an attempt to send the snapshot to a follower. */
   send(effect: SendSnapshot): void {
     const { transport, snapshots } = this.#options;
     const { latest } = snapshots;
@@ -91,8 +88,7 @@ export class SnapshotSender {
       return;
     }
     const transfer = this.#usable(effect.to) ?? this.#open(effect.to, latest);
-    // Any attempt still in progress belongs to an older session of this member, so its end need not
-    // be reported.
+    // An attempt still in progress belongs to an older session, so its end need not be reported.
     this.#clearTimer(transfer);
     transfer.effect = effect;
     transfer.started = false;
@@ -100,7 +96,6 @@ export class SnapshotSender {
     this.#ask(effect.to, transfer);
   }
 
-  /** Handles a follower's response to a chunk or a probe. */
   answered(from: NodeId, response: InstallSnapshotResponse): void {
     const transfer = this.#transfers.get(from);
     const effect = transfer?.effect ?? null;
@@ -135,13 +130,13 @@ export class SnapshotSender {
     this.#pump(from, transfer);
   }
 
-  /** Ends the current attempt for `peer`, because chunks in flight may be lost. */
+  /** Ends the attempt, because chunks in flight may be lost. */
   connectionLost(peer: NodeId): void {
     const transfer = this.#transfers.get(peer);
     if (transfer !== undefined) this.#end(peer, transfer);
   }
 
-  /** Aborts all transfers. Called when this node loses leadership or stops. */
+  /** Called when this node loses leadership or stops. */
   stop(): void {
     for (const [peer, transfer] of this.#transfers) {
       this.#end(peer, transfer);
@@ -151,14 +146,10 @@ export class SnapshotSender {
     this.#pauses.clear();
   }
 
-  /**
-   * Returns the existing transfer to this follower if its snapshot is still usable, otherwise null.
-   */
   #usable(to: NodeId): Transfer | null {
     const transfer = this.#transfers.get(to);
     if (transfer === undefined) return null;
-    // The log must still contain all entries after the snapshot, or the follower cannot continue
-    // from it.
+    // The follower can continue from the snapshot only if the log has all entries after it.
     const isUsable = transfer.snapshot.meta.lastIncludedIndex >= this.#options.log.firstIndex - 1;
     if (!isUsable) this.#forget(to, transfer);
     return isUsable ? transfer : null;
@@ -196,16 +187,12 @@ export class SnapshotSender {
     return transfer;
   }
 
-  /**
-   * Sends an empty chunk, to which the follower responds with the number of bytes that it has
-   * stored.
-   */
+  /** The follower responds to an empty chunk with the number of bytes that it has stored. */
   #ask(to: NodeId, transfer: Transfer): void {
     this.#sendChunk(to, transfer, { offset: 0, data: NO_BYTES });
     this.#armTimer(to, transfer);
   }
 
-  /** Reads and sends further chunks until the send window is full. */
   #pump(to: NodeId, transfer: Transfer): void {
     const { snapshot: { totalBytes }, offset, storedBytes, effect } = transfer;
     const isFull = offset - storedBytes >= SNAPSHOT_WINDOW_BYTES_MAX;
@@ -225,7 +212,7 @@ export class SnapshotSender {
       }, (error) => this.#broken(to, transfer, error));
   }
 
-  /** Sends a chunk. Returns false if the attempt has ended. */
+  /** Returns false if the attempt has ended. */
   #sendChunk(
     to: NodeId,
     transfer: Transfer,
@@ -253,9 +240,6 @@ export class SnapshotSender {
     return true;
   }
 
-  /**
-   * Ends the current attempt. The file stays open for a while, so that the next attempt can resume.
-   */
   #end(peer: NodeId, transfer: Transfer): void {
     this.#clearTimer(transfer);
     const { effect } = transfer;
@@ -278,7 +262,7 @@ export class SnapshotSender {
     });
   }
 
-  /** Handles a read error. The next attempt opens whichever snapshot is the newest at that time. */
+  /** After a read error, the next attempt opens whichever snapshot is then the newest. */
   #broken(peer: NodeId, transfer: Transfer, error: unknown): void {
     const isCurrent = this.#transfers.get(peer) === transfer;
     const { effect, snapshot } = transfer;
@@ -288,8 +272,7 @@ export class SnapshotSender {
   }
 
   /**
-   * Handles a rejection: the follower cannot store the snapshot, or the snapshot is corrupt. An
-   * immediate retry would fail too, so the next attempt is delayed.
+   * The follower cannot store the snapshot, or it is corrupt. An immediate retry would fail too.
    */
   #refused(peer: NodeId, transfer: Transfer): void {
     const { snapshots, logger } = this.#options;

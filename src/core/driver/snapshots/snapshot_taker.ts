@@ -51,12 +51,10 @@ import { lastUnsentIndex } from "../log_contents.ts";
 /** The maximum expected growth of the log while a snapshot is being written. */
 const LOG_GROWTH_BYTES_MAX = 128 * 1024 * 1024;
 
-/** The delay before a failed snapshot is retried automatically, in milliseconds. */
 const RETRY_AFTER_MS = 60_000;
 
 /**
- * The number of snapshot intervals, measured in entries and in bytes, for which the log is retained
- * for a slow follower. A follower that is further behind receives a snapshot.
+ * The log is retained for a slow follower for this many snapshot intervals, in entries and bytes.
  */
 const SLOW_FOLLOWER_SNAPSHOTS = 10;
 
@@ -68,21 +66,17 @@ type SnapshotTakerOptions = Pick<
 >;
 
 /**
- * The maximum random jitter of the interval after a large snapshot, as a fraction of that interval.
- * Without jitter, all nodes would write a large snapshot at once and be slow at the same time.
+ * The maximum jitter of the interval after a large snapshot, as a fraction of that interval.
+ * Without jitter, all nodes would write a large snapshot and be slow at the same time.
  */
 const SPREAD_SHARE = 0.25;
 
-/**
- * Replay time triggers a snapshot only if it is at least this many times the duration of the last
- * snapshot.
- */
+/** Replay time triggers a snapshot only at this multiple of the last snapshot's duration. */
 const REPLAY_PER_SNAPSHOT_COST = 10;
 
 /** The assumed write speed of a snapshot if this process has not timed one: about 100 MB/s. */
 const SNAPSHOT_BYTES_PER_MS = 100_000;
 
-/** A caller that is waiting for a snapshot. */
 interface Waiter {
   readonly resolve: (snapshot: StoredSnapshot) => void;
   readonly reject: (error: Error) => void;
@@ -102,32 +96,20 @@ export class SnapshotTaker {
   readonly #driver: Inbox & Facts;
   readonly #everyEntries: number;
   readonly #everyBytes: number;
-  /** The minimum replay time that triggers a snapshot, in milliseconds. */
+  /** The minimum replay time that triggers a snapshot. */
   readonly #everyReplayMs: number;
-  /**
-   * The number of entries that stay in the log for lagging followers although a snapshot covers
-   * them.
-   */
   readonly #trailingEntries: number;
-  /** The maximum size of the log files that are retained for the trailing entries, in bytes. */
   readonly #trailingBytes: number;
   #position: AppliedPosition;
   #since: Since;
-  /**
-   * The random fraction by which the next snapshot is delayed, after a large snapshot or a slow
-   * replay.
-   */
+  /** The random fraction by which the next snapshot is delayed. */
   #spread = 0;
-  /**
-   * The duration of the last snapshot in milliseconds, excluding the time spent applying entries
-   * meanwhile.
-   */
+  /** The duration of the last snapshot, excluding the time spent applying entries meanwhile. */
   #costMs = 0;
   #isTaking = false;
   #isStopped = false;
-  /** The error for snapshot requests after the node has become stuck. Otherwise null. */
+  /** Set after the node has become stuck. */
   #refusal: Error | null = null;
-  /** The last snapshot that was found to be corrupt or unreadable. */
   #unusable: StoredSnapshot | null = null;
   /** The value of `appliedBytes` at the last check of free disk space. */
   #lookedAtBytes = 0;
@@ -157,15 +139,11 @@ export class SnapshotTaker {
     this.#lookedAtBytes = this.#position.appliedBytes;
   }
 
-  /** The snapshot counters, for metrics. */
   get readings(): Pick<SnapshotReadings, "taken" | "takenSeconds" | "failed" | "lastFailed"> {
     return { ...this.#counts };
   }
 
-  /**
-   * Records the applied position, and starts a snapshot if one is due. Called between two batches
-   * of applied entries.
-   */
+  /** Starts a snapshot if one is due. Called between two batches of applied entries. */
   applied(position: AppliedPosition): void {
     this.#position = position;
     this.#beginForWaiters();
@@ -174,10 +152,7 @@ export class SnapshotTaker {
     else if (position.appliedBytes - this.#lookedAtBytes >= ROOM_CHECK_BYTES) this.makeRoom();
   }
 
-  /**
-   * Checks the free disk space. If it is low, frees space by deleting old snapshots, compacting the
-   * log or taking a snapshot.
-   */
+  /** If disk space is low, deletes old snapshots, compacts the log or takes a snapshot. */
   makeRoom(): void {
     if (this.#isMakingRoom || this.#isStopped || this.#driver.isRestoring) return;
     this.#isMakingRoom = true;
@@ -185,10 +160,6 @@ export class SnapshotTaker {
     void this.#makeRoom().finally(() => this.#isMakingRoom = false);
   }
 
-  /**
-   * Called after a snapshot from the leader has replaced the state. The next snapshot interval
-   * starts from this position.
-   */
   restored(position: AppliedPosition): void {
     this.#position = position;
     this.#since = this.#from(position);
@@ -252,29 +223,20 @@ export class SnapshotTaker {
     });
   }
 
-  /**
-   * Stops taking snapshots and rejects all waiting callers. A write in progress ends when the
-   * snapshot store closes.
-   */
+  /** A write in progress ends when the snapshot store closes. */
   stop(): void {
     this.#isStopped = true;
     if (this.#retry !== null) this.#options.clock.clearTimer(this.#retry);
     for (const { reject } of this.#waiters.splice(0)) reject(stopping());
   }
 
-  /**
-   * Rejects current and future requests for a new snapshot with this error, because the state is
-   * permanently inconsistent.
-   */
+  /** Rejects current and future requests, because the state is permanently inconsistent. */
   refuse(error: Error): void {
     this.#refusal = error;
     for (const { reject } of this.#waiters.splice(0)) reject(error);
   }
 
-  /**
-   * Returns the baseline for the next snapshot interval. The newest snapshot, if any, must be at
-   * this position.
-   */
+  /** The newest snapshot, if any, must be at this position. */
   #from({ index, appliedBytes, applyMs }: AppliedPosition): Since {
     const stateBytes = this.#options.snapshots.latest?.totalBytes ?? 0;
     return { index, appliedBytes, applyMs, stateBytes };
@@ -287,10 +249,6 @@ export class SnapshotTaker {
     return isDue && this.#options.clock.nowMs() >= this.#notBeforeMs;
   }
 
-  /**
-   * True if replaying the entries since the last snapshot would take long enough to justify a new
-   * snapshot.
-   */
   #isReplaySlow(applyMs: number): boolean {
     const replayMs = applyMs - this.#since.applyMs;
     if (replayMs < this.#everyReplayMs) return false;
@@ -317,8 +275,7 @@ export class SnapshotTaker {
     // Always reserve enough disk space for the next snapshot.
     if (!this.#isTaking) log.keepFree?.(this.#laterBytes);
     const latestIndex = store.latest?.meta.lastIncludedIndex ?? 0;
-    // A snapshot that was just received may be ahead of the applied index. Keep the unapplied
-    // entries, because they must still be read.
+    // A snapshot that was just received may be ahead of the applied index. Keep unapplied entries.
     const covered = Math.min(latestIndex, this.#position.index, log.lastIndex);
     if (store.older?.length && this.#isShort(await store.freeBytes())) await store.removeOlder?.();
     // Remove the entries that healthy followers still need only as a last resort, because those
@@ -339,10 +296,7 @@ export class SnapshotTaker {
     else if (log.shortage?.isDisk === true) this.#lookAgain();
   }
 
-  /**
-   * Schedules another disk space check. On a full disk no entries are applied, so nothing else
-   * would trigger one.
-   */
+  /** On a full disk no entries are applied, so nothing else would trigger another check. */
   #lookAgain(): void {
     this.#retry ??= this.#options.clock.setTimer(() => {
       this.#retry = null;
@@ -357,20 +311,16 @@ export class SnapshotTaker {
     return freeBytes !== null && freeBytes < this.#keptBytes(this.#nextBytes) + growthBytes;
   }
 
-  /**
-   * True if a snapshot taken now would fit on the disk, and would allow enough log compaction to be
-   * worthwhile.
-   */
+  /** True if a snapshot would fit on the disk, and would allow enough compaction. */
   #helps(freeBytes: number | null): boolean {
     const { clock, log, snapshots: store } = this.#options;
     const latestBytes = store.latest?.totalBytes ?? 0;
     const { index, appliedBytes } = this.#position;
     if (index <= this.#since.index || clock.nowMs() < this.#notBeforeMs) return false;
     if (log.shortage?.isDisk === true) {
-      // The log already rejects writes, so a snapshot attempt cannot make things worse. If the
-      // previous attempt did not help, retry early only if much more has been applied since. That
-      // happens when a node starts on a full disk, because it detects the shortage before it has
-      // replayed its log.
+      // The log already rejects writes, so an attempt cannot make things worse. Retry early only if
+      // much more has been applied since the last attempt. That happens when a node starts on a
+      // full disk, because it detects the shortage before it has replayed its log.
       const isSoon = clock.nowMs() < this.#desperateMs + RETRY_AFTER_MS;
       if (isSoon && appliedBytes - this.#since.appliedBytes < ROOM_CHECK_BYTES) return false;
       this.#desperateMs = clock.nowMs();
@@ -381,18 +331,12 @@ export class SnapshotTaker {
     return freeBytes === null || freeBytes >= this.#nextBytes;
   }
 
-  /**
-   * An upper bound on the size of the next snapshot. It assumes that every byte applied since the
-   * last snapshot added to the state.
-   */
+  /** An upper bound on the next snapshot's size. It assumes that every applied byte added state. */
   get #nextBytes(): number {
     return this.#stateBytesWith(0);
   }
 
-  /**
-   * An upper bound on the size of a snapshot after the log has also used the space that it may
-   * already have reserved.
-   */
+  /** Like `#nextBytes`, but after the log has also used the space that it may have reserved. */
   get #laterBytes(): number {
     return this.#stateBytesWith(ROOM_RESERVE_BYTES);
   }
@@ -414,10 +358,7 @@ export class SnapshotTaker {
     return leftBytes + Math.max(0, this.#laterBytes - latestBytes);
   }
 
-  /**
-   * Wraps `chunks` so that the log leaves enough disk space for the unwritten chunks. `bytesMax` is
-   * an upper bound on their total size.
-   */
+  /** Makes the log leave space for the unwritten chunks, whose total size is at most `bytesMax`. */
   #inKeptRoom(chunks: StateChunks, bytesMax: number): StateChunks {
     const { log } = this.#options;
     let leftBytes = bytesMax;
@@ -468,8 +409,7 @@ export class SnapshotTaker {
 
   #beginForWaiters(): void {
     if (this.#waiters.length === 0 || this.#isTaking || this.#isStopped) return;
-    // If the state is not readable now, a later call to `applied` or `restored` starts the
-    // snapshot.
+    // Otherwise a later call to `applied` or `restored` starts the snapshot.
     if (this.#driver.readableIndex >= 0) this.#begin();
   }
 
@@ -512,17 +452,13 @@ export class SnapshotTaker {
     return snapshot;
   }
 
-  /**
-   * Returns the older snapshots and the log range to retain for rehearsals after a snapshot at
-   * `index`.
-   */
+  /** Returns the older snapshots and the log range to retain for rehearsals. */
   #pastAt(index: Index): KeptPast | null {
     const { log, snapshots: { older = [], latest }, rehearsalBytes: bytesMax = 0 } = this.#options;
     const snapshots = [...older, ...latest === null ? [] : [latest]];
     return pastWithin(snapshots.filter((one) => one !== this.#unusable), { log, index, bytesMax });
   }
 
-  /** Returns the metadata for a new snapshot at this position. */
   #metaOf({ index, term, logTimeMs, configuration }: AppliedPosition): SnapshotMeta {
     const { random, clusterId } = this.#options;
     assert(configuration !== null, () => `no configuration was applied up to ${index}`);
@@ -538,10 +474,7 @@ export class SnapshotTaker {
     };
   }
 
-  /**
-   * Compacts the log up to the snapshot at `index`. Retains the trailing entries, and the entries
-   * in `past` that rehearsals need.
-   */
+  /** Retains the trailing entries, and the entries in `past` that rehearsals need. */
   async #compact(index: Index, past: KeptPast | null): Promise<void> {
     const { log } = this.#options;
     /**
@@ -557,8 +490,7 @@ export class SnapshotTaker {
     const needless = Math.min(behind(this.#trailingEntries, this.#trailingBytes), allowed);
     await this.#forget(Math.min(needless, past?.index ?? needless));
     if (past === null || past.index >= needless || this.#isStopped) return;
-    // Entries that are retained only for rehearsals are not sent to followers. A follower that
-    // lacks them receives the snapshot as usual.
+    // Do not send followers the entries that are retained only for rehearsals.
     const unsent = (log.firstIndexWithin?.(needless + 1, 0) ?? 1) - 1;
     if (unsent > 0) this.#driver.push({ type: "compacted", index: Math.min(unsent, needless) });
   }

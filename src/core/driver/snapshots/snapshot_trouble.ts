@@ -32,29 +32,19 @@ import type { DriverOptions } from "../driver_options.ts";
 import type { Inbox } from "../inbox.ts";
 import type { SnapshotTaker } from "./snapshot_taker.ts";
 
-/**
- * How long a failure to receive a snapshot stays in the status after it last occurred, in
- * milliseconds.
- */
+/** How long a failure to receive a snapshot stays in the status. */
 const RECENT_MS = 60_000;
 
-/**
- * How long a corrupt or unreadable snapshot is reported in the status, in milliseconds. The period
- * is long because an operator should check the disk.
- */
+/** How long an unusable snapshot stays in the status, so that an operator checks the disk. */
 const UNUSABLE_MS = 60 * 60_000;
 
-/**
- * The maximum number of attempts to open a snapshot. An attempt fails if a newer snapshot replaces
- * the file before it is opened.
- */
+/** An attempt to open a snapshot fails if a newer snapshot has just replaced the file. */
 const OPEN_ATTEMPTS_MAX = 5;
 
 type SnapshotTroubleOptions = Pick<DriverOptions, "clock" | "logger"> & {
   readonly snapshots: Pick<SnapshotStore, "latest" | "state" | "openReader">;
 };
 
-/** The reason for a failure and the time of its latest occurrence. */
 interface Fault {
   readonly reason: string;
   readonly atMs: number;
@@ -71,7 +61,6 @@ export class SnapshotTrouble {
   /** Set while a replacement for the newest snapshot is being taken. */
   #replacing: Promise<void> | null = null;
   #timer: TimerHandle | null = null;
-  /** The latest fault in which a local snapshot was corrupt or unreadable. */
   #unusable: Fault | null = null;
   #unusableCount = 0;
   #receivedCount = 0;
@@ -86,7 +75,6 @@ export class SnapshotTrouble {
     this.#taker = taker;
   }
 
-  /** Status notes for operators about recent snapshot faults. */
   get notes(): Note[] {
     const fault = this.#recentFault;
     const unusable = this.#recentlyUnusable;
@@ -99,7 +87,6 @@ export class SnapshotTrouble {
     ].map((message) => ({ code: "snapshot_failed", message }));
   }
 
-  /** The counters for received and unusable snapshots, for metrics. */
   get readings(): Omit<SnapshotReadings, "taken" | "takenSeconds" | "failed" | "lastFailed"> {
     return {
       received: this.#receivedCount,
@@ -109,16 +96,12 @@ export class SnapshotTrouble {
     };
   }
 
-  /** Records that a snapshot from the leader was stored. */
   received(): void {
     this.#receptionFault = null;
     this.#receivedCount += 1;
   }
 
-  /**
-   * Records that a snapshot from the leader could not be stored. An assertion failure stops the
-   * node.
-   */
+  /** Records that a snapshot from the leader could not be stored. */
   notReceived(error: unknown): void {
     if (error instanceof AssertionError || !(error instanceof Error)) {
       this.#driver.fail(asError(error));
@@ -142,14 +125,13 @@ export class SnapshotTrouble {
     const { snapshotId } = snapshot.meta;
     if (!this.#isLatest(snapshot) || this.#readId === snapshotId) return;
     this.#readId = snapshotId;
-    // Ignore the error. The fault has already been logged, and the snapshot is replaced if
-    // possible.
+    // Ignore the error, because `#verified` has already logged and handled it.
     await this.#verified(snapshot).catch(() => {});
   }
 
   /**
-   * Verifies a snapshot by reading all of it. Resolves to the same snapshot if it is intact, and to
-   * its replacement otherwise. Rejects with the read error if it cannot be replaced.
+   * Resolves to the snapshot if it is intact, or else to its replacement. Rejects with the read
+   * error if it cannot be replaced.
    */
   async #verified(snapshot: StoredSnapshot): Promise<StoredSnapshot> {
     try {
@@ -190,8 +172,7 @@ export class SnapshotTrouble {
       const before = snapshots.latest;
       let snapshot = await this.#taker.trigger();
       try {
-        // An existing file may have become corrupt on disk, so verify it before it is used for a
-        // backup.
+        // An existing file may have become corrupt on disk.
         if (snapshot === before) snapshot = await this.#verified(snapshot);
         return this.#replacingUnusable(await snapshots.openReader(snapshot));
       } catch (error) {
@@ -212,8 +193,7 @@ export class SnapshotTrouble {
         try {
           return await reader.read(offset, bytesMax);
         } catch (error) {
-          // Do not wait for the replacement. The caller receives the error immediately and may
-          // retry.
+          // Do not wait for the replacement, so that the caller receives the error immediately.
           void this.unusable(snapshot, error);
           throw error;
         }
@@ -222,10 +202,7 @@ export class SnapshotTrouble {
     };
   }
 
-  /**
-   * Replaces a corrupt or unreadable snapshot. Resolves when it is worth retrying to send the
-   * newest snapshot.
-   */
+  /** Replaces a corrupt or unreadable snapshot. Resolves when sending may be retried. */
   unusable(snapshot: StoredSnapshot, error: unknown): Promise<void> {
     if (error instanceof AssertionError) this.#driver.fail(error);
     if (error instanceof AssertionError || !this.#isLatest(snapshot)) return Promise.resolve();
@@ -267,12 +244,10 @@ export class SnapshotTrouble {
     this.#timer = null;
   }
 
-  /** The reason why a snapshot from the leader recently could not be stored, or null. */
   get #recentFault(): string | null {
     return this.#reasonWithin(RECENT_MS, this.#receptionFault);
   }
 
-  /** The reason why a local snapshot was recently unusable, or null. */
   get #recentlyUnusable(): string | null {
     return this.#reasonWithin(UNUSABLE_MS, this.#unusable);
   }
@@ -287,7 +262,6 @@ export class SnapshotTrouble {
   }
 }
 
-/** True if the error is caused by a missing data directory. The snapshot itself may be intact. */
 function isLost(error: unknown): boolean {
   return error instanceof Error && error.cause instanceof LostDirectoryError;
 }
