@@ -16,7 +16,6 @@ import {
 } from "./metric_catalogue.ts";
 import type { PeerReadings } from "./node_readings.ts";
 
-/** Maps each etcd metric name to the equivalent metric of this node. */
 const SAME = {
   ["etcd_server_has_leader"]: "raft_has_leader",
   ["etcd_server_is_leader"]: "raft_is_leader",

@@ -12,13 +12,13 @@ import type { Clock } from "../../base/runtime/runtime.ts";
 import type { ToldEvent } from "../wire/messages/client_messages.ts";
 import { type LogFields, type Logger, silentLogger } from "./logger.ts";
 
-/** A stored event. It has a monotonic timestamp instead of an age. */
 type KeptEvent = Omit<ToldEvent, "ageMs"> & { readonly atMs: number };
 
-/** Events that are printed to the console even if the application has not configured a logger. */
+/**
+ * Events that are printed to the console once, even if the application has configured no logger.
+ */
 const URGENT_EVENTS = ["alarm", "other_code"];
 
-/** A logger that records events and forwards every line to another logger. */
 export class Journal implements Logger {
   /** Called synchronously for each event. */
   listener: ((name: string, fields: LogFields) => void) | null = null;
@@ -26,9 +26,7 @@ export class Journal implements Logger {
   readonly #clock: Clock;
   #events: KeptEvent[] = [];
   #last = 0;
-  /** The urgent events that have not been printed to the console yet. Each is printed only once. */
   readonly #urgent: Set<string>;
-  /** Callbacks of the callers that are waiting for the next event. */
   readonly #waiters = new Set<() => void>();
 
   constructor(logger: Logger | undefined, clock: Clock) {
@@ -73,13 +71,9 @@ export class Journal implements Logger {
     this.#wake();
   }
 
-  /**
-   * Returns the events with a number greater than `after`. If there are none, waits up to `waitMs`
-   * for one.
-   */
+  /** If there are no events after `after`, waits up to `waitMs` for one. */
   async since(after: number, waitMs = 0): Promise<ToldEvent[]> {
-    // A cursor in the future comes from before a restart, when this node's clock was ahead. Start
-    // from the beginning in that case.
+    // A cursor in the future comes from before a restart, when this node's clock was ahead.
     const told = (): number => after > this.#last ? 0 : after;
     if (this.#last <= told() && waitMs > 0) await this.#next(waitMs);
     const from = told();
@@ -88,7 +82,6 @@ export class Journal implements Logger {
       .map(({ atMs, ...event }) => ({ ...event, ageMs: Math.max(0, Math.round(nowMs - atMs)) }));
   }
 
-  /** Wakes all callers that are waiting for an event. */
   close(): void {
     this.#wake();
   }
@@ -109,9 +102,7 @@ export class Journal implements Logger {
     for (const end of [...this.#waiters]) end();
   }
 
-  /**
-   * Records the line as an event if it has an `event` field. Returns the remaining fields to log.
-   */
+  /** Records the line if it has an `event` field. Returns the remaining fields to log. */
   #heard(message: string, fields: LogFields = {}): LogFields {
     const { event, ...rest } = fields;
     if (typeof event !== "string") return fields;

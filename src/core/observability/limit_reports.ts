@@ -7,9 +7,7 @@
 import type { Clock } from "../../base/runtime/runtime.ts";
 import type { Logger } from "./logger.ts";
 
-/**
- * A zero counter for each limit that a client can reach. The keys are the metric's label values.
- */
+/** A zero counter for each limit. The keys are the metric's label values. */
 export const NO_REFUSALS = {
   connections: 0,
   ["connections_per_address"]: 0,
@@ -24,10 +22,8 @@ export const NO_REFUSALS = {
   quota: 0,
 };
 
-/** The name of a limit that a client can reach, as it appears in the metrics. */
 export type LimitName = keyof typeof NO_REFUSALS;
 
-/** The description of a rejection, for the log. */
 export interface LimitReport {
   /** The client's name or address. Empty if the limit affects all clients. */
   readonly client: string;
@@ -36,10 +32,7 @@ export interface LimitReport {
   readonly fix: string;
 }
 
-/**
- * The minimum interval between two log lines about one limit: for the same client, and for a
- * different client.
- */
+/** The minimum interval between two log lines about one limit. */
 const SAID_AGAIN_MS = 10 * 60_000;
 const OTHER_CLIENT_MS = 10_000;
 
@@ -56,7 +49,6 @@ export class LimitReports {
     this.logger = logger;
   }
 
-  /** The number of rejections for each limit since startup. */
   get counts(): Readonly<Record<LimitName, number>> {
     return this.#counts;
   }

@@ -10,7 +10,6 @@
 /** The structured fields of a log line, such as numbers, strings and ids. */
 export type LogFields = Readonly<Record<string, unknown>>;
 
-/** The log levels, in order of increasing severity. */
 const logLevels = ["debug", "info", "warn", "error"] as const;
 
 export type LogLevel = (typeof logLevels)[number];
@@ -35,7 +34,6 @@ export const silentLogger: Logger = {
   error: () => {},
 };
 
-/** Returns a logger that adds the fields in `own` to every line and forwards it to `logger`. */
 export function loggerWith(logger: Logger, own: LogFields): Logger {
   return {
     debug: (message, fields) => logger.debug(message, { ...own, ...fields }),

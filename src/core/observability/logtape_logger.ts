@@ -15,15 +15,12 @@ export interface LogtapeLoggerOptions {
   readonly write: (line: string) => void;
 }
 
-/** A logger whose level can be changed at runtime. */
 export interface LogtapeLogger extends Logger {
-  /** Sets the minimum level. Later lines below `level` are dropped. */
   setLevel(level: LogLevel): void;
 }
 
 const CATEGORY = "raft";
 
-/** Maps our log levels to LogTape's level names. */
 const libraryLevels = { debug: "debug", info: "info", warn: "warning", error: "error" } as const;
 
 const levelWords: Readonly<Record<LogRecord["level"], LogLevel>> = {
@@ -44,10 +41,6 @@ function plain(value: unknown): unknown {
   return value;
 }
 
-/**
- * Formats a field as `name=value`. The value is JSON unless it is a string without whitespace,
- * quotes or `=`.
- */
 function formatField([name, value]: readonly [string, unknown]): string {
   const simple = plain(value);
   if (typeof simple === "string") {
@@ -66,10 +59,7 @@ function formatText(record: LogRecord, isColored: boolean): string {
   return `${time} ${colored} ${String(record.rawMessage)}${fields === "" ? "" : `  ${fields}`}\n`;
 }
 
-/**
- * Formats a JSON line. A field named `time`, `level` or `message` gets the prefix `fields.` to
- * avoid a collision.
- */
+/** A field named `time`, `level` or `message` gets the prefix `fields.` to avoid a collision. */
 function formatJson(record: LogRecord): string {
   const own = {
     time: new Date(record.timestamp).toISOString(),
@@ -81,10 +71,7 @@ function formatJson(record: LogRecord): string {
   return `${JSON.stringify({ ...own, ...Object.fromEntries(fields) })}\n`;
 }
 
-/**
- * Creates the logger of this process. LogTape's configuration is global, so a second call replaces
- * the first logger.
- */
+/** LogTape's configuration is global, so a second call replaces the first logger. */
 export function createLogtapeLogger(options: LogtapeLoggerOptions): LogtapeLogger {
   const sink = (record: LogRecord): void => {
     options.write(
@@ -114,18 +101,15 @@ export function createLogtapeLogger(options: LogtapeLoggerOptions): LogtapeLogge
 }
 
 export interface LogOutputOptions {
-  /** Writes a line. Resolves after the destination has accepted it. */
+  /** Resolves after the destination has accepted the line. */
   readonly write: (line: string) => Promise<void>;
   /** Called when output resumes, with the number of lines that were dropped. */
   readonly lost: (count: number) => void;
 }
 
 /**
- * A bounded buffer between the logger and its destination, such as a service manager, a container
- * runtime or a terminal.
- *
- * A stalled destination must not block the node or exhaust its memory. Lines are therefore buffered
- * up to a limit. Further lines are dropped and counted.
+ * A bounded buffer between the logger and its destination. A stalled destination must not block the
+ * node or exhaust its memory, so lines beyond the limit are dropped and counted.
  */
 export class LogOutput {
   readonly #options: LogOutputOptions;
@@ -136,7 +120,7 @@ export class LogOutput {
     this.#options = options;
   }
 
-  /** Writes a line, or drops it if the buffer is full. Never blocks or throws. */
+  /** Never blocks or throws. */
   write(line: string): void {
     // After the first drop, keep dropping until the buffer has drained, so that the loss is
     // reported before any newer line.

@@ -26,19 +26,16 @@ import {
 
 /** The values that are collected from the node for one scrape. */
 export interface MetricReadings extends NodeReadings {
-  /** The resource usage of the process, or null if it is unavailable. */
   readonly process: ProcessUsage | null;
   /** The health of the cluster, evaluated from this node's status only. */
   readonly health: HealthVerdict;
 }
 
-/** One value of a metric, with its labels. */
 export interface Sample<Kind = number> {
   readonly labels: Readonly<Record<string, string>>;
   readonly value: Kind;
 }
 
-/** The documentation of a metric. */
 interface Explanation {
   /** A one-sentence description, used as the Prometheus help text. */
   readonly help: string;
@@ -46,21 +43,19 @@ interface Explanation {
   readonly worry: string;
 }
 
-/** A gauge or a counter. */
 export interface ValueMetric extends Explanation {
   readonly type: "gauge" | "counter";
   readonly name: string;
   readonly labels: readonly string[];
-  /** Returns the current samples. The list is empty if the metric does not apply. */
+  /** Empty if the metric does not apply. */
   readonly read: (readings: MetricReadings) => readonly Sample[];
 }
 
-/** A histogram of durations. */
 export interface HistogramMetric extends Explanation {
   readonly type: "histogram";
   readonly name: string;
   readonly labels: readonly string[];
-  /** Returns the current histograms. The list is empty if the metric does not apply. */
+  /** Empty if the metric does not apply. */
   readonly read: (readings: MetricReadings) => readonly Sample<DurationReadings>[];
 }
 
@@ -71,7 +66,6 @@ type Value = number | boolean | null;
 /** A condition that requires action by an operator. */
 export interface Alarm {
   readonly name: string;
-  /** A description of the problem. */
   readonly help: string;
   readonly isRaised: (readings: NodeReadings, raft: RaftReadings) => boolean;
 }
@@ -176,7 +170,6 @@ function samples(value: Value): Sample[] {
   return value === null ? [] : [{ labels: {}, value: Number(value) }];
 }
 
-/** The documentation of a metric and the function that computes its value. */
 interface Reader<Parts extends readonly unknown[]> extends Explanation {
   readonly value: (...parts: Parts) => Value;
 }
@@ -222,7 +215,6 @@ function ofPeers(
   return { type: "gauge", name, ...words, labels: ["peer"], read };
 }
 
-/** The label names of the gRPC call metrics. */
 export const CALL_LABELS: readonly string[] = ["grpc_type", "grpc_service", "grpc_method"];
 
 /** The names of the gRPC status codes, indexed by code. */
@@ -232,7 +224,6 @@ const CALL_CODES = [
   ...["OutOfRange", "Unimplemented", "Internal", "Unavailable", "DataLoss", "Unauthenticated"],
 ];
 
-/** Returns the metric labels for a gRPC method. */
 export function labelsOf(
   { service, method, isStream }: CallReadings,
 ): Readonly<Record<string, string>> {

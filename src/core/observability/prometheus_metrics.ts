@@ -1,6 +1,5 @@
 /**
- * Renders metrics in the Prometheus text format with prom-client. This module keeps no counters.
- * All values are read from the node on each scrape.
+ * Renders metrics in the Prometheus text format. All values are read from the node on each scrape.
  *
  * @module
  */
@@ -14,22 +13,16 @@ import {
 import type { DurationReadings } from "./node_readings.ts";
 
 export interface PrometheusMetrics {
-  /** The HTTP content type of the text. */
   readonly contentType: string;
-  /** Renders the current metrics in the Prometheus text format. */
   text(): Promise<string>;
 }
 
-/**
- * Loads prom-client and registers every metric. `read` is called once per scrape. `more` lists
- * metrics to register in addition to the catalogue.
- */
+/** `read` is called once per scrape. The metrics in `more` are added to the catalogue. */
 export async function loadPrometheusMetrics(
   read: () => MetricReadings,
   more: readonly Metric[] = [],
 ): Promise<PrometheusMetrics> {
-  // prom-client is a CommonJS module. Some runtimes expose named exports, and others only a default
-  // export.
+  // prom-client is a CommonJS module, so some runtimes expose only a default export.
   const module: object = await import("prom-client");
   const client = ("default" in module ? module.default : module) as typeof PrometheusClient;
   const registry = new client.Registry();
@@ -43,8 +36,7 @@ export async function loadPrometheusMetrics(
       aggregator: "sum",
       values: values(metric, latest),
     });
-    // The registry needs only a metric's `name` and `get`. The library's metric classes are not
-    // used, because they keep their own counters and the node already has the values.
+    // prom-client's metric classes keep their own counters, but the node already has the values.
     registry.registerMetric({ name, get } as unknown as PrometheusClient.Metric);
   }
   return {
@@ -56,7 +48,6 @@ export async function loadPrometheusMetrics(
   };
 }
 
-/** One line of the output. `metricName` defaults to the name of the metric. */
 interface Line extends Sample {
   readonly metricName?: string;
 }

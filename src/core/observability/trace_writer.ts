@@ -8,19 +8,16 @@ import type { Tracer, Transition } from "../consensus/tracing.ts";
 import type { Clock, File, Runtime } from "../../base/runtime/runtime.ts";
 import type { Logger } from "./logger.ts";
 
-/**
- * Lines are buffered until the next event loop iteration, or until they reach this many characters.
- */
+/** Lines are buffered until the next event loop iteration, up to this many characters. */
 const PENDING_CHARACTERS_MAX = 1024 * 1024;
 
 const utf8 = new TextEncoder();
 
-/** Positions are zero-padded to this many digits, which is enough for any file size. */
 const POSITION_DIGITS = 16;
 
 /**
- * Formats one trace line, without a newline. `position` defines the order of the lines, because
- * etcd's validate.sh sorts them by the text after the second colon.
+ * `position` orders the lines, because etcd's validate.sh sorts them by the text after the second
+ * colon.
  */
 function traceLine(transition: Transition, position: number): string {
   const ts = String(position).padStart(POSITION_DIGITS, "0");
@@ -43,31 +40,20 @@ export class TraceWriter {
     this.#logger = options.logger;
   }
 
-  /**
-   * Opens `path` and appends to its existing content.
-   *
-   * @throws {FileError} If the file cannot be opened.
-   */
+  /** Opens `path` for appending. */
   static async open(runtime: Runtime, path: string, logger: Logger): Promise<TraceWriter> {
     const file = await runtime.files.open(path, "write");
     return new TraceWriter(file, await file.size(), { clock: runtime.clock, logger });
   }
 
-  /**
-   * Opens `path` for a new trace, and discards its existing content.
-   *
-   * @throws {FileError} If the file cannot be opened.
-   */
+  /** Opens `path` and discards its content. */
   static async create(runtime: Runtime, path: string, logger: Logger): Promise<TraceWriter> {
     const file = await runtime.files.open(path, "write");
     await file.truncate(0);
     return new TraceWriter(file, 0, { clock: runtime.clock, logger });
   }
 
-  /**
-   * Records a transition. Several cores may share this tracer, which puts their transitions into
-   * one order.
-   */
+  /** Several cores may share this tracer, which puts their transitions into one order. */
   readonly tracer: Tracer = (transition) => {
     if (this.#failed) return;
     // The trace is pure ASCII, so string lengths equal byte offsets.
@@ -81,14 +67,13 @@ export class TraceWriter {
     });
   };
 
-  /** Flushes the buffered lines and closes the file. */
   async close(): Promise<void> {
     this.#flush();
     this.#failed = true;
     await this.#file.close();
   }
 
-  /** Writes the buffered lines. A write error only disables tracing, and the node keeps running. */
+  /** A write error only disables tracing. The node keeps running. */
   #flush(): void {
     if (this.#failed || this.#pending === "") return;
     const bytes = utf8.encode(this.#pending);
