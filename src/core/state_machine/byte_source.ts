@@ -4,18 +4,15 @@
  * @module
  */
 
-/** A buffered reader for a stream of chunks. Concurrent reads are not supported. */
+/** Concurrent reads are not supported. */
 export class ByteSource implements AsyncIterable<Uint8Array> {
   readonly #iterator: AsyncIterator<Uint8Array>;
   #chunk: Uint8Array = new Uint8Array(0);
   #offset = 0;
-  /**
-   * The error that the stream threw. Later reads throw it again, so that they do not mistake the
-   * failure for the end of the stream.
-   */
+  /** Later reads rethrow the stream's error, so that it is not mistaken for the end. */
   #failure: { readonly error: unknown } | null = null;
 
-  /** Takes ownership of `chunks`. The caller must not iterate over it afterwards. */
+  /** Takes ownership of `chunks`. */
   constructor(chunks: AsyncIterable<Uint8Array>) {
     this.#iterator = chunks[Symbol.asyncIterator]();
   }
@@ -40,20 +37,16 @@ export class ByteSource implements AsyncIterable<Uint8Array> {
     return !await this.#advance();
   }
 
-  /**
-   * Reads and discards the rest of the stream, because the stream may report corruption only at its
-   * end.
-   */
+  /** Discards the rest of the stream, which may report corruption only at its end. */
   async finish(): Promise<void> {
     while (await this.#advance()) this.#offset = this.#chunk.length;
   }
 
-  /** Closes the underlying iterator, so that the producer can release its resources. */
   async close(): Promise<void> {
     await this.#iterator.return?.();
   }
 
-  /** Yields the remaining bytes in chunks. Leaving the loop early does not close this reader. */
+  /** Leaving the loop early does not close this reader. */
   async *[Symbol.asyncIterator](): AsyncGenerator<Uint8Array, void> {
     while (await this.#advance()) yield this.#take(this.#chunk.length - this.#offset);
   }
@@ -64,10 +57,7 @@ export class ByteSource implements AsyncIterable<Uint8Array> {
     return this.#chunk.subarray(start, this.#offset);
   }
 
-  /**
-   * Fetches chunks until the current chunk has unread bytes. Returns false at the end of the
-   * stream.
-   */
+  /** Fetches chunks until one has unread bytes. Returns false at the end of the stream. */
   async #advance(): Promise<boolean> {
     while (this.#offset === this.#chunk.length) {
       if (this.#failure !== null) throw this.#failure.error;

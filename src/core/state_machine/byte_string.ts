@@ -24,15 +24,11 @@ export function fromByteString(text: string): Bytes {
   return bytes;
 }
 
-/**
- * Returns an exclusive upper bound for the byte strings that start with `prefix`. The bound sorts
- * after all of them, and before every greater byte string.
- */
+/** Returns an exclusive upper bound for the byte strings that start with `prefix`. */
 export function endOfPrefix(prefix: string): string {
   return `${prefix}\u0100`;
 }
 
-/** True if `one` sorts before `other` in bytewise order. */
 export function comesBefore(one: Uint8Array, other: Uint8Array): boolean {
   const length = Math.min(one.length, other.length);
   for (let i = 0; i < length; i += 1) if (one[i] !== other[i]) return one[i]! < other[i]!;

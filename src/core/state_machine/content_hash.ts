@@ -1,18 +1,12 @@
 /**
  * Hash functions for detecting divergence between replicas.
  *
- * Each item of the state (a key, a lease, a cached result) has its own hash, and the state hash is
- * the sum of these hashes. This has three advantages:
+ * The state hash is the sum of the hashes of all items (keys, leases, cached results). It does not
+ * depend on insertion order, so it survives a snapshot restore, and an update hashes only one item.
+ * A rolling hash over the log would be cheaper, but could not verify the contents of a snapshot.
  *
- * - The state hash does not depend on insertion order.
- * - An update only has to hash the changed item.
- * - A state restored from a snapshot has the same hash as the original state.
- *
- * A rolling hash over log entries and results would be cheaper. But it would have to be stored in
- * snapshots, so it could not verify their contents.
- *
- * All arithmetic uses 32-bit integers and gives the same result on every runtime. The hash detects
- * accidental faults, such as bugs and memory errors. It is not cryptographic.
+ * All arithmetic uses 32-bit integers and gives the same result on every runtime. The hash is not
+ * cryptographic.
  *
  * @module
  */
@@ -25,10 +19,8 @@ const LARGE_BYTES = 2048;
 const FIRST_FACTOR = 0x85ebca6b;
 const SECOND_FACTOR = 0xc2b2ae35;
 
-/** The initial value of every hash. */
 export const HASH_SEED = 0x52414654;
 
-/** Mixes the bytes from `start` to `end` into `hash`, and returns the new hash. */
 export function hashBytes(
   hash: number,
   bytes: Uint8Array,
@@ -36,8 +28,7 @@ export function hashBytes(
   end: number = bytes.length,
 ): number {
   if (end - start >= LARGE_BYTES) return hashLarge(hash, bytes.subarray(start, end));
-  // Hash two independent lanes of four bytes. This is twice as fast as one lane, in which each
-  // multiplication must wait for the previous one.
+  // Two independent lanes are twice as fast as one, because their multiplications overlap.
   let one = hash;
   let other = hash ^ SECOND_FACTOR;
   const paired = end - ((end - start) & 7);
@@ -60,10 +51,8 @@ export function hashBytes(
 }
 
 /**
- * Computes the same hash as `hashBytes` while copying the bytes into `to`. One pass for both is
- * little slower than hashing or copying alone.
- *
- * `toWord` is the destination offset in 4-byte words. The last word is padded with zeros.
+ * Computes `hashBytes` and copies the bytes into `to` in a single pass. `toWord` is an offset in
+ * 4-byte words. The last word is padded with zeros.
  */
 export function copyAndHashBytes(
   hash: number,
@@ -118,7 +107,6 @@ function hashLarge(hash: number, bytes: Uint8Array): number {
   return hashInteger(hashInteger(hash, crc32(bytes)), bytes.length);
 }
 
-/** Mixes a byte string (see byte_string.ts) into `hash`, and returns the new hash. */
 export function hashByteString(hash: number, text: string): number {
   let sum = hash;
   for (let at = 0; at < text.length; at += 1) {
@@ -128,7 +116,7 @@ export function hashByteString(hash: number, text: string): number {
   return hashInteger(sum, text.length);
 }
 
-/** Returns the same hash as `hashByteString`, but takes the bytes as an array. */
+/** Equivalent to `hashByteString`, but takes an array. */
 export function hashKey(
   hash: number,
   bytes: Uint8Array,
@@ -143,7 +131,7 @@ export function hashKey(
   return hashInteger(sum, end - start);
 }
 
-/** Mixes an integer into `hash`, and returns the new hash. The integer may exceed 32 bits. */
+/** The integer may exceed 32 bits. */
 export function hashInteger(hash: number, integer: number): number {
   const low = integer | 0;
   let sum = Math.imul(hash ^ low, FIRST_FACTOR);
@@ -152,10 +140,7 @@ export function hashInteger(hash: number, integer: number): number {
   return Math.imul(sum ^ Math.floor(integer / 4294967296), SECOND_FACTOR);
 }
 
-/**
- * Finalizes the hash of an item by mixing its bits. Item hashes are summed, so they must be evenly
- * distributed.
- */
+/** Mixes the bits, because item hashes are summed and must be evenly distributed. */
 export function finishHash(hash: number): number {
   let mixed = hash ^ (hash >>> 16);
   mixed = Math.imul(mixed, FIRST_FACTOR);
@@ -164,12 +149,12 @@ export function finishHash(hash: number): number {
   return mixed ^ (mixed >>> 16);
 }
 
-/** Returns the digest of a command's raw bytes, without parsing them. The digest is never 0. */
+/** Hashes a command without parsing it. Never returns 0. */
 export function digestOfBytes(bytes: Uint8Array, start = 0, end: number = bytes.length): number {
   return toDigest(hashBytes(HASH_SEED, bytes, start, end));
 }
 
-/** Converts a hash to a digest. Never returns 0, because 0 means "no digest". */
+/** Never returns 0, because 0 means "no digest". */
 export function toDigest(hash: number): number {
   return finishHash(hash) || 1;
 }

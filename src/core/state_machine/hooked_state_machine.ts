@@ -1,8 +1,7 @@
 /**
- * Optional hooks that a state machine can implement in addition to the `StateMachine` interface for
- * applications. `CommandGate` calls them. The hooks reduce allocations and latency per command, and
+ * Optional state machine hooks that `CommandGate` calls. They reduce allocations and latency, and
  * let the state machine follow changes of the cluster format. The key-value store implements all of
- * them, and other state machines may implement any subset.
+ * them.
  *
  * @module
  */
@@ -16,7 +15,6 @@ import type { MachineWatches } from "./machine_watches.ts";
 import type { SnapshotFrameMemory } from "./snapshot_frames.ts";
 import type { ApplyContext, CommandsAhead, QueryContext } from "./state_machine.ts";
 
-/** The maximum number of commands in one call of {@linkcode HookedStateMachine.prepare}. */
 export const COMMANDS_AHEAD_MAX = 32;
 
 /** See {@linkcode HookedStateMachine.takeSnapshotInParts}. */
@@ -33,27 +31,21 @@ export interface SnapshotParts {
  */
 export interface HookedStateMachine extends ToldMachine {
   /**
-   * Like `apply`, but takes the command as the range from `start` to `end` in `bytes`, which saves
-   * one allocation per command. The `context` object is reused between calls.
-   *
-   * If this method exists, it is called instead of `apply`. A subclass that overrides `apply` must
-   * therefore override this method too.
+   * Called instead of `apply`, with the command as a range in `bytes` to save an allocation.
+   * `context` is reused between calls. A subclass that overrides `apply` must override this method
+   * too.
    */
   applyAt?(bytes: Uint8Array, start: number, end: number, context: ApplyContext): Uint8Array;
 
-  /**
-   * True if commands must be applied with {@linkcode HookedStateMachine.applyPart}. The state
-   * machine must then implement that method.
-   */
+  /** True if commands must be applied with {@linkcode HookedStateMachine.applyPart}. */
   readonly appliesInParts?: boolean;
 
   /**
-   * Like `applyAt`, but may return null after a few milliseconds of work on a long command. The
-   * method is then called again with the same command, until it returns the result.
+   * Like `applyAt`, but may return null after a few milliseconds of work. The method is then called
+   * again with the same command, until it returns the result.
    *
-   * The event loop runs between these calls. The state is inconsistent during that time, so the
-   * state machine receives no other command, tick, query or snapshot request. A snapshot may be
-   * restored, which aborts the command.
+   * Between these calls, the state machine receives no other command, tick, query or snapshot
+   * request. A snapshot may be restored, which aborts the command.
    */
   applyPart?(
     bytes: Uint8Array,
@@ -66,23 +58,19 @@ export interface HookedStateMachine extends ToldMachine {
   readonly answersInParts?: boolean;
 
   /**
-   * Like `query`, but may return a generator that finishes a long query in steps of a few
-   * milliseconds. No entry is applied until the generator finishes, so the result is consistent.
-   * Other queries may run between the steps. Returns null to fall back to `query`.
+   * Like `query`, but may return a generator that works in steps of a few milliseconds. Other
+   * queries may run between the steps, but no entry is applied. Returns null to fall back to
+   * `query`.
    */
   beginQuery?(query: Uint8Array, context: QueryContext): Uint8Array | LongWork<Uint8Array> | null;
 
-  /**
-   * Receives the commands that will be applied next, so that the state machine can prefetch their
-   * data into the CPU cache. Independent memory reads overlap, so they are much faster than reading
-   * the data command by command. This method must not change the state.
-   */
+  /** Prefetches the data of the next commands into the CPU cache. Must not change the state. */
   prepare?(ahead: CommandsAhead): void;
 
   /**
-   * Returns a digest of a command's meaning, as a non-zero signed 32-bit integer. The digest must
-   * be the same for every encoding of the command, in every version. It is used to detect and
-   * reject a different command that reuses a request id. Default: a digest of the command's bytes.
+   * Returns a non-zero signed 32-bit digest, which detects a different command that reuses a
+   * request id. It must be the same for every encoding of the command, in every version. Default: a
+   * digest of the command's bytes.
    */
   digestOf?(command: Uint8Array): number;
 
@@ -90,41 +78,30 @@ export interface HookedStateMachine extends ToldMachine {
   readonly lastDigest?: number;
 
   /**
-   * Returns the cluster format that a command requires. Default: the first format.
-   *
-   * The leader calls this before appending a command, as long as the cluster's format is older than
-   * the newest format of this build. If the command requires a newer format, the leader rejects it
-   * and reports which nodes must be upgraded.
+   * Returns the cluster format that a command requires. The leader rejects the command while the
+   * cluster's format is older. Default: the first format.
    */
   formatOf?(command: Uint8Array): Format;
 
-  /**
-   * Returns the cluster format that a query requires. The node that serves the query calls this
-   * first.
-   */
+  /** Returns the cluster format that a query requires. */
   formatOfQuery?(query: Uint8Array): Format;
 
   /**
-   * Returns the same data as `takeSnapshot`, split into two parts. `restoreSnapshot` receives both
-   * as one stream, with `main` first. In a node's snapshot, `apart` is stored in frames that older
-   * clients skip, so those clients can still read `main`.
+   * Returns the data of `takeSnapshot` in two parts. `apart` is stored in frames that older clients
+   * skip. `restoreSnapshot` receives both as one stream, with `main` first.
    *
    * Chunks may be allocated from `memory`, and are returned to it after use. Returns null to fall
    * back to `takeSnapshot`.
    */
   takeSnapshotInParts?(memory?: SnapshotFrameMemory): SnapshotParts | null;
 
-  /**
-   * True if {@linkcode HookedStateMachine.dropState} must be called before a restore. The state
-   * machine must then implement that method.
-   */
+  /** True if {@linkcode HookedStateMachine.dropState} must be called before a restore. */
   readonly dropsState?: boolean;
 
   /**
-   * Called before a snapshot is restored. The state machine may discard its state, so that the node
-   * does not need memory for two states. Until the restore finishes, the node does not apply
-   * commands or ticks, run queries, request hashes or snapshots, or deliver watch events. If the
-   * restore fails, the node stops.
+   * Discards the state before a restore, so that the node does not need memory for two states.
+   * Until the restore finishes, the node requests no commands, ticks, queries, hashes, snapshots or
+   * watch events. If the restore fails, the node stops.
    */
   dropState?(): void;
 
@@ -132,24 +109,21 @@ export interface HookedStateMachine extends ToldMachine {
   readonly snapshotBytes?: number;
 
   /**
-   * Sets the cluster format for the following entries, or for the snapshot that is restored next.
-   * Before the first call, the state machine must assume the first format.
-   *
-   * Features of a newer format must not affect the state, its hash or its snapshots before this
-   * call. This ensures that all nodes switch at the same log entry.
+   * Sets the cluster format for the following entries or the next restore. The initial value is the
+   * first format. Until this call, features of a newer format must not affect the state, its hash
+   * or its snapshots.
    */
   useFormat?(format: Format): void;
 
   /**
-   * Changes the index of the last applied entry, after a restore or recovery has created a cluster
-   * that replaces another one. Only the first node of the new cluster receives this call. Nodes
-   * that join later receive the renumbered state.
+   * Changes the index of the last applied entry, after a restore or recovery has created a new
+   * cluster. Only the first node of that cluster receives this call.
    */
   renumber?(index: Index): void;
 
   /**
-   * Returns an error if the state machine has no capacity for the command's writes, or null
-   * otherwise. The leader calls this before appending the command.
+   * Returns an error if there is no capacity for the command's writes. The leader calls this before
+   * appending the command.
    */
   shortage?(command: Uint8Array): RefusedError | null;
 
@@ -158,17 +132,12 @@ export interface HookedStateMachine extends ToldMachine {
 
   hasLease?(id: Index): boolean;
 
-  /** Maps between lease ids and the ids that clients of the etcd API use for the same leases. */
+  /** Converts between native and etcd lease ids. */
   readonly leaseIds?: LeaseIds;
 
-  /**
-   * The state machine's access rules. If absent, only the client's role determines its permissions.
-   */
+  /** The access rules. If absent, only the client's role determines its permissions. */
   readonly access?: MachineAccess;
 
-  /**
-   * The watches that clients of this node have on the state machine. Absent if watches are not
-   * supported.
-   */
+  /** The watches on this node. Absent if watches are not supported. */
   readonly watches?: MachineWatches;
 }

@@ -1,7 +1,6 @@
 /**
  * A lease has two ids. Its native id is the index of the command that granted it. Clients of the
- * etcd API use a 64-bit id, which they may choose themselves. Their requests contain only that etcd
- * id.
+ * etcd API use a 64-bit id, which they may choose themselves.
  *
  * @module
  */
@@ -9,13 +8,8 @@ import type { Index } from "../../base/types.ts";
 
 /** Converts between native and etcd lease ids, based on the entries that this node has applied. */
 export interface LeaseIds {
-  /**
-   * Returns the native id of the lease with this etcd id, or null if the lease is unknown. A lease
-   * that was just granted may not have been applied on this node yet.
-   */
+  /** Returns the native id, or null if the lease is unknown or not yet applied on this node. */
   ours(etcdId: bigint): Index | null;
-  /**
-   * Returns the etcd id of a lease. This equals the native id if the client did not choose an id.
-   */
+  /** Returns the etcd id, which equals the native id unless the client chose one. */
   theirs(leaseId: Index): bigint;
 }

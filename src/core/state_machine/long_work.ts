@@ -8,7 +8,7 @@
 
 export type LongWork<Result> = Generator<void, Result, void>;
 
-/** Runs the work to completion without pausing, and returns its result. */
+/** Runs the work to completion without pausing. */
 export function finish<Result>(work: LongWork<Result>): Result {
   for (;;) {
     const step = work.next();

@@ -1,9 +1,8 @@
 /**
  * Tracks which state machine objects in this process are in use by a node.
  *
- * An application may restart its node with the same state machine object. The node then replays the
- * log from the beginning, which would apply every command a second time. To prevent this, the state
- * machine is first reset to its initial state.
+ * A restarted node replays its log. If it reuses a state machine object, that object is first reset
+ * to its initial state, so that no command is applied twice.
  *
  * @module
  */
@@ -16,19 +15,15 @@ import { versionsOf } from "./versioned_state_machine.ts";
 
 interface Service {
   isUnderWay: boolean;
-  /**
-   * A snapshot of the state before the first use. Null if the state is too large or the snapshot
-   * failed.
-   */
+  /** Null if the state is too large or the snapshot failed. */
   readonly firstState: readonly Uint8Array[] | null;
 }
 
 const services = new WeakMap<HookedStateMachine, Service>();
 
 /**
- * Marks a state machine as in use by a node. If it was used before, resets it to its initial state.
+ * Resets the state machine if it was used before. Returns a function that releases it.
  *
- * @returns A function that releases the state machine.
  * @throws {InvalidRequestError} If another node is using the state machine, or the reset fails.
  */
 export async function beginService(machine: HookedStateMachine): Promise<() => void> {
@@ -61,9 +56,8 @@ export async function beginService(machine: HookedStateMachine): Promise<() => v
 }
 
 /**
- * Takes a snapshot of the initial state, or returns null if that state is too large. A state
- * machine that persists its own state may start large, but it tracks the entries that it has
- * applied and needs no reset.
+ * Returns null if the state is too large. A state machine that persists its own state may start
+ * large, but it tracks its applied entries and needs no reset.
  */
 function stateOf(machine: HookedStateMachine): Uint8Array[] | null {
   const chunks: Uint8Array[] = [];
@@ -85,10 +79,6 @@ function stateOf(machine: HookedStateMachine): Uint8Array[] | null {
   }
 }
 
-/**
- * Returns the version argument for the initial state, which belongs to the oldest supported
- * version.
- */
 function firstVersion(machine: HookedStateMachine): ToldVersion {
   const versions = versionsOf(machine);
   return versions === null ? [] : [{ version: versions.oldest }];

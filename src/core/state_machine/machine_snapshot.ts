@@ -1,7 +1,6 @@
 /**
- * Helpers for the snapshots of application-defined state machines. With them, a state machine can
- * ignore the size of its chunks, the time at which the first chunk is read, and the chunk
- * boundaries on restore.
+ * Snapshot helpers that let an application's state machine ignore chunk sizes, chunk boundaries and
+ * the time at which the first chunk is read.
  *
  * @module
  */
@@ -41,16 +40,10 @@ export async function joinChunks(
   return joinBytes(parts);
 }
 
-/**
- * The trailing argument of a state machine call: the active version for a versioned state machine,
- * and no argument otherwise.
- */
+/** The trailing argument of a state machine call. It is empty unless versions are declared. */
 export type ToldVersion = readonly [] | readonly [VersionContext];
 
-/**
- * A state machine as the node calls it. The version argument is passed only if the state machine
- * declares versions.
- */
+/** A state machine as the node calls it, with the optional version argument. */
 export interface ToldMachine extends StateMachine {
   takeSnapshot(context?: VersionContext): Iterator<Uint8Array, void>;
   restoreSnapshot(chunks: AsyncIterable<Uint8Array>, context?: VersionContext): Promise<void>;
@@ -59,12 +52,11 @@ export interface ToldMachine extends StateMachine {
 }
 
 /**
- * Starts a snapshot of the current state. Reads and copies the first chunk immediately, before
- * another command can change the state. This is necessary because generators run lazily, and
- * because a chunk may share memory with the state. Large chunks are split to keep each call short.
+ * Starts a snapshot and copies the first chunk immediately, because generators run lazily and a
+ * chunk may share memory with the state. Splits large chunks to keep each call short.
  *
- * @throws {TypeError} If `takeSnapshot` does not return an iterator of Uint8Array. The `next`
- *   method of the returned iterator throws the same error for a later chunk.
+ * @throws {TypeError} If `takeSnapshot` does not return an iterator of Uint8Array. For a later
+ * chunk, `next` throws.
  */
 export function beginSnapshot(
   machine: ToldMachine,
@@ -100,7 +92,6 @@ export function beginSnapshot(
   };
 }
 
-/** Returns the next chunk, or null after the last chunk. */
 function draw(chunks: Iterator<Uint8Array, void>): Uint8Array | null {
   const next = chunks.next();
   if (next.done === true) return null;

@@ -28,7 +28,7 @@ import { crc32 } from "../../base/runtime/checksum.ts";
 import { INTEGER_MAX } from "../../base/types.ts";
 import type { ByteSource } from "./byte_source.ts";
 
-/** The maximum size of a frame, and so of one chunk from a snapshot iterator. */
+/** Also the maximum size of one chunk from a snapshot iterator. */
 export const SNAPSHOT_FRAME_BYTES_MAX = 64 * 1024;
 
 export const SNAPSHOT_FRAME_HEADER_BYTES = 16;
@@ -38,10 +38,8 @@ const SHORT_BYTES = 64;
 
 const BODY_BYTES_MAX = SNAPSHOT_FRAME_BYTES_MAX - SNAPSHOT_FRAME_HEADER_BYTES;
 
-/** The maximum size of a varint. */
 const INTEGER_BYTES_MAX = 8;
 
-/** Identifies the type of data in a snapshot's frames. */
 export interface SnapshotFormat {
   /** The name used in error messages, such as `key-value store`. */
   readonly name: string;
@@ -49,14 +47,10 @@ export interface SnapshotFormat {
   readonly kind: number;
   /** Incremented with each change of the format. Range: 1 to 65,535. */
   readonly version: number;
-  /**
-   * Advice to show first if the first frame is unreadable, as happens with a snapshot of a
-   * different state machine.
-   */
+  /** Advice for an unreadable first frame, which usually indicates a different state machine. */
   readonly firstFrameFix?: Words;
 }
 
-/** Returns the error for an unusable snapshot, with advice for the operator. */
 export function badSnapshot(format: SnapshotFormat, fault: string, firstFix?: Words): BadDataError {
   return new BadDataError(`Cannot restore the snapshot of the ${format.name}: ${fault}`, [
     ...firstFix === undefined ? [] : [firstFix],
@@ -64,15 +58,15 @@ export function badSnapshot(format: SnapshotFormat, fault: string, firstFix?: Wo
   ]);
 }
 
-/** An iterator over the chunks of a snapshot. Call `return` to stop early. */
+/** Call `return` to stop early. */
 export interface SnapshotChunks extends IterableIterator<Uint8Array, void> {
   next(): IteratorResult<Uint8Array, void>;
   return(): IteratorResult<Uint8Array, void>;
 }
 
 /**
- * Wraps `chunks` so that `ended` is called exactly once, after the last chunk or on `return`. A
- * `finally` block cannot do this, because it does not run in a generator that was never started.
+ * Calls `ended` exactly once, after the last chunk or on `return`. A `finally` block would not run
+ * in a generator that was never started.
  */
 export function withEnd(
   chunks: Generator<Uint8Array, void>,
@@ -96,25 +90,21 @@ export function withEnd(
   };
 }
 
-/**
- * The number of free frames kept for the next snapshot: enough for the snapshot parts that are
- * written at the same time.
- */
+/** Enough free frames for the snapshot parts that are written at the same time. */
 const KEPT_FRAMES_MAX = 3;
 
 /**
- * A pool of frame buffers. Returning a buffer is optional. Without reuse, a snapshot allocates as
- * much memory as it has bytes, and the allocation costs more than the rest of the work.
+ * A pool of frame buffers, because allocation would dominate the cost of a snapshot. Returning a
+ * buffer is optional.
  */
 export class SnapshotFrameMemory {
   readonly #free: Uint8Array[] = [];
   /**
-   * The buffers that the pool has handed out. Only these are recycled, because other chunks may be
-   * the state machine's own memory.
+   * Only these buffers are recycled, because other chunks may be the state machine's own memory.
    */
   readonly #lent = new WeakSet<ArrayBufferLike>();
 
-  /** Returns a buffer of the maximum frame size. The buffer is not zeroed. */
+  /** The buffer is not zeroed. */
   take(): Uint8Array {
     const frame = this.#free.pop() ?? new Uint8Array(SNAPSHOT_FRAME_BYTES_MAX);
     this.#lent.add(frame.buffer);
@@ -126,15 +116,13 @@ export class SnapshotFrameMemory {
     if (this.#lent.delete(buffer)) this.#free.push(new Uint8Array(buffer));
   }
 
-  /** Frees the extra buffers that were needed only for large values. Call it after a snapshot. */
+  /** Frees surplus buffers. Call it after a snapshot. */
   trim(): void {
     this.#free.length = Math.min(this.#free.length, KEPT_FRAMES_MAX);
   }
 }
 
-/**
- * The initial size of the first frame's buffer. It is small because most snapshot parts are short.
- */
+/** The first buffer starts small, because most snapshot parts are short. */
 const FIRST_FRAME_BYTES = 512;
 
 /** Packs records into frames. After each record, collect the completed frames with `takeReady`. */
@@ -166,7 +154,6 @@ export class SnapshotFrameWriter {
     this.putPart(bytes, 0, bytes.length);
   }
 
-  /** Appends the part of `bytes` from `start` to `end` (exclusive). */
   putPart(bytes: Uint8Array, start: number, end: number): void {
     for (let at = start; at < end;) {
       if (this.#end === this.#frame.length) this.#makeRoom();
@@ -181,17 +168,15 @@ export class SnapshotFrameWriter {
     }
   }
 
-  /** Appends one byte per character of `text`. All character codes must be below 256. */
+  /** All character codes must be below 256. */
   putByteString(text: string): void {
     for (let i = 0; i < text.length; i += 1) this.#putByte(text.charCodeAt(i));
   }
 
-  /** Ends the snapshot by sealing the current frame as the last frame. */
   finish(): void {
     this.#seal(true);
   }
 
-  /** Removes and returns the next completed frame, if there is one. */
   takeReady(): Uint8Array | undefined {
     return this.#ready.length === 0 ? undefined : this.#ready.shift();
   }
@@ -208,10 +193,7 @@ export class SnapshotFrameWriter {
     this.#end += 1;
   }
 
-  /**
-   * Starts the next frame if the current frame has the maximum size. Otherwise grows the first
-   * frame's small buffer to that size.
-   */
+  /** Starts the next frame, or grows the first frame's small buffer to the maximum size. */
   #makeRoom(): void {
     if (this.#end === SNAPSHOT_FRAME_BYTES_MAX) return this.#seal(false);
     const larger = this.#memory.take();
@@ -237,8 +219,7 @@ export class SnapshotFrameWriter {
 }
 
 /**
- * Reads and verifies the frames of one snapshot, up to its last frame. Yields the body of each
- * frame.
+ * Yields the verified body of each frame, up to the last frame of one snapshot.
  *
  * @throws {BadDataError} If a frame is truncated, corrupt, out of order or of another format.
  */
@@ -292,28 +273,24 @@ function headerFault(
   return null;
 }
 
-/** Parses records from frame bodies. Buffers the bytes that have not been consumed yet. */
+/** Buffers frame bodies and parses records from them. */
 export class SnapshotRecordReader {
   readonly #format: SnapshotFormat;
   readonly #integers: number[] = [];
   #bytes: Uint8Array = new Uint8Array(0);
   #start = 0;
   #end = 0;
-  /**
-   * The offset after the varints that were parsed last. The raw bytes of their record start here.
-   */
+  /** The offset after the last peeked varints, where the record's raw bytes start. */
   #integersEnd = 0;
 
   constructor(format: SnapshotFormat) {
     this.#format = format;
   }
 
-  /** True if all buffered bytes have been consumed. */
   get isEmpty(): boolean {
     return this.#start === this.#end;
   }
 
-  /** Appends the body of the next frame to the buffer. */
   push(body: Uint8Array): void {
     const held = this.#end - this.#start;
     if (this.#end + body.length > this.#bytes.length) {
@@ -329,9 +306,8 @@ export class SnapshotRecordReader {
   }
 
   /**
-   * Returns the integers of the next record, or null if they are not fully buffered yet. Consumes
-   * nothing: call {@linkcode takeBytes} next to consume the record. The next call reuses the
-   * returned array.
+   * Returns the integers of the next record, or null if they are not fully buffered. Call
+   * {@linkcode takeBytes} to consume the record. The next call reuses the returned array.
    *
    * @throws {BadDataError} If an integer is 2^53 or larger.
    */
@@ -347,9 +323,8 @@ export class SnapshotRecordReader {
   }
 
   /**
-   * Consumes the record whose integers were just peeked, and returns its raw bytes. The result is a
-   * view that is valid until the next `push`. Returns null and consumes nothing if the bytes are
-   * not fully buffered yet.
+   * Consumes the peeked record and returns its raw bytes, which are valid until the next `push`.
+   * Returns null and consumes nothing if they are not fully buffered.
    */
   takeBytes(length: number): Uint8Array | null {
     const start = this.#integersEnd;
@@ -359,10 +334,7 @@ export class SnapshotRecordReader {
     return this.#bytes.subarray(start, start + length);
   }
 
-  /**
-   * Consumes and returns all buffered bytes. The result is a view that is valid until the next
-   * `push`.
-   */
+  /** The returned bytes are valid until the next `push`. */
   takeRest(): Uint8Array {
     const rest = this.#bytes.subarray(this.#start, this.#end);
     this.#start = this.#end;

@@ -9,9 +9,7 @@ import type { Index, LogTimeMs, MachineVersion, Term } from "../../base/types.ts
 
 /** The position and time of a command in the log. */
 export interface ApplyContext {
-  /**
-   * The index of the log entry. It increases with every command, so you can use it as a revision.
-   */
+  /** The index of the log entry. It increases with every command, so it can serve as a revision. */
   readonly index: Index;
   /** The term of the log entry. */
   readonly term: Term;
@@ -24,18 +22,13 @@ export interface ApplyContext {
 
 /** The time at which a query runs. */
 export interface QueryContext {
-  /**
-   * The current log time on the node that serves the query. It is never earlier than the time of
-   * the last applied entry.
-   */
+  /** The current log time on this node. It is never earlier than that of the last applied entry. */
   readonly logTimeMs: LogTimeMs;
 }
 
 /** The state machine version to use for a call. Only a `VersionedStateMachine` receives it. */
 export interface VersionContext {
-  /**
-   * The active version. For a given entry, it is the same on every node and after every restart.
-   */
+  /** The active version. For a given entry, it is the same on every node. */
   readonly version: MachineVersion;
 }
 
@@ -132,9 +125,8 @@ export interface StateMachine {
   refusal?(command: Uint8Array, ...more: never[]): string | null;
 
   /**
-   * Returns the log time at which the next item expires, or null if nothing will expire. After that
-   * time, the leader appends a tick entry, which calls `tick`. Without this method, the state
-   * machine receives no ticks.
+   * Returns the log time at which the next item expires, or null. After that time, the leader
+   * appends an entry that calls `tick`. Without this method, there are no ticks.
    */
   nextDeadlineMs?(): LogTimeMs | null;
 
@@ -163,16 +155,13 @@ export interface StateMachine {
    */
   applyAt?(bytes: Uint8Array, start: number, end: number, context: ApplyContext): Uint8Array;
 
-  /**
-   * @deprecated A hook of the built-in key-value store, which receives the commands that will be
-   *   applied next.
-   */
+  /** @deprecated A hook of the built-in key-value store. */
   prepare?(ahead: CommandsAhead): void;
 }
 
 /**
- * Returns the error for an entry that this build cannot apply. The node must stop, because skipping
- * the entry would make it diverge from the replicas that support the entry.
+ * Returns the error for an entry that this build cannot apply. The node must stop, because it would
+ * diverge if it skipped the entry.
  *
  * @param what The unsupported content, such as `a command of another form`.
  */

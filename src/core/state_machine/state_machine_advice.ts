@@ -3,7 +3,6 @@ import type { Words } from "../../base/advice.ts";
 import { counted, isOrAre, namedNodes } from "../../base/counted.ts";
 import type { NodeId } from "../../base/types.ts";
 
-/** Advice for a snapshot that the state machine cannot read. */
 export const BAD_SNAPSHOT_FIX: Words = {
   program: "keep this node stopped, keep its data directory, and repair it from the other " +
     "members, with the command line: raft recover rejoin --data DIR",
@@ -17,16 +16,13 @@ export const CUSTOM_MACHINE_FIX: Words = {
   command: "if the cluster uses a custom state machine, start the node with --state-machine FILE",
 };
 
-/** Advice for a release that is too old for the active state machine version. */
+/** Advice for a release that is too old for the active version. */
 export const NEWER_MACHINE_FIX: readonly Words[] = [
   "start the node with the release that the other nodes run: the active state machine " +
   "version cannot be downgraded",
 ];
 
-/**
- * Advice for a release that dropped an older state machine version too early. `where` names the
- * nodes that still have data of that version.
- */
+/** Advice for a release that dropped a version of which the nodes in `where` still have data. */
 export function olderRulesFix(where: string): Words[] {
   return [
     "run a release that still supports the older state machine version",
@@ -39,7 +35,6 @@ export function olderRulesFix(where: string): Words[] {
   ];
 }
 
-/** The progress of the other members relative to the entry at which a node is stuck. */
 export interface PastEntry {
   /** The members that have applied the entry. */
   readonly passed: readonly NodeId[];
@@ -47,18 +42,13 @@ export interface PastEntry {
   readonly unknown: readonly NodeId[];
 }
 
-/**
- * Returns the advice for a stuck node, which depends on whether any other node has applied the
- * entry.
- */
 export function stuckAdvice({ passed, unknown }: PastEntry): string {
   const have = (ids: readonly NodeId[]): string => ids.length === 1 ? "has" : "have";
   if (passed.length > 0) {
     const advice = `${namedNodes(passed, "Node")} ${have(passed)} got past that entry, and its ` +
       "result may have been returned to a client: restart each stuck node with code that " +
       "applies the entry in the same way";
-    // If all nodes that applied the entry are stuck too, no node can send its state to a rejoining
-    // node. Do not suggest a rejoin in that case.
+    // A rejoin needs a node that has applied the entry and is not stuck itself.
     if (!passed.some((id) => unknown.includes(id))) return advice;
     return `${advice}. If a node is still stuck with that code, stop it and repair it, with the ` +
       "command line: raft recover rejoin --force --keep-nothing --data DIR";
@@ -73,7 +63,6 @@ export function stuckAdvice({ passed, unknown }: PastEntry): string {
     "release of your code, the new code must produce the same result";
 }
 
-/** Returns the alarm message for nodes that are stuck at the same entry. */
 export function stuckMessage(
   ids: readonly NodeId[],
   { reason, ...past }: PastEntry & { readonly reason: string },
@@ -81,7 +70,6 @@ export function stuckMessage(
   return `${namedNodes(ids, "Node")} ${isOrAre(ids.length)} stuck. ${reason}. ${stuckAdvice(past)}`;
 }
 
-/** Describes the size of the store and its quota, in the same unit. */
 export function quotaUse(usedBytes: number, quotaBytes: number): string {
   const [unit, name] = quotaBytes < 10 * 2 ** 10
     ? [1, "bytes"]
@@ -92,14 +80,10 @@ export function quotaUse(usedBytes: number, quotaBytes: number): string {
   return `the store has ${used} ${name}, and its quota is ${quota} ${name}`;
 }
 
-/** Returns the status note for a store that is full or nearly full. */
 export function quotaNote(state: string, use: string): string {
   return `${state}: ${use}; delete unused keys, or raise the quota: raft quota set SIZE`;
 }
 
-/**
- * Advice for a full store. `bytesToFree` is the amount to delete before writes are accepted again.
- */
 export function quotaFix(bytesToFree: number): Words[] {
   const more = "if the nodes have enough memory, raise the quota";
   const bytes = `${counted(bytesToFree, "byte")}`;

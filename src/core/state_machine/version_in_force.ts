@@ -1,9 +1,6 @@
 /**
- * Tracks the active version of one state machine as the log is applied, and passes that version to
- * a versioned state machine. Ensures that a state machine never receives an entry or a snapshot of
- * a version that it does not support.
- *
- * @module
+ * Tracks the active version of a state machine as the log is applied. Ensures that the state
+ * machine never receives an entry or a snapshot of a version that it does not support.
  */
 import { NEWER_MACHINE_FIX, olderRulesFix } from "./state_machine_advice.ts";
 import { assert } from "../../base/assert.ts";
@@ -26,9 +23,7 @@ import {
 } from "./versioned_state_machine.ts";
 
 export class VersionInForce {
-  /** True if the state machine declares its versions. */
   readonly isTold: boolean;
-  /** The versions that the state machine supports. */
   readonly versions: MachineVersions;
   readonly #machine: Partial<VersionedStateMachine>;
   #version: MachineVersion = MACHINE_VERSION_MIN;
@@ -52,9 +47,8 @@ export class VersionInForce {
   }
 
   /**
-   * True if the active version is older than the oldest supported version. This is normal in a new
-   * cluster, which has version 1 until the leader upgrades it. During that time the state machine
-   * keeps its initial state, which belongs to its oldest version.
+   * This is normal in a new cluster, which has version 1 until the leader upgrades it. Until then,
+   * the state machine keeps the initial state of its oldest version.
    */
   get isTooOld(): boolean {
     return this.#version < this.versions.oldest;
@@ -65,36 +59,22 @@ export class VersionInForce {
     return this.isTold ? [{ version: Math.max(this.#version, this.versions.oldest) }] : [];
   }
 
-  /** Returns the context of a query, with the version added if the state machine is versioned. */
   ofQuery(context: QueryContext): QueryContext {
     return this.isTold ? { ...context, ...this.told[0] } : context;
   }
 
-  /**
-   * Returns the context of an entry for a versioned state machine.
-   *
-   * @throws {BadDataError} If the state machine does not support the active version.
-   */
   ofEntry({ index, term, logTimeMs }: ApplyContext): Versioned<ApplyContext> {
     const version = this.#version;
     if (this.isTooOld) this.#check(`apply entry ${index}`, version);
     return { index, term, logTimeMs, version };
   }
 
-  /**
-   * Returns the version argument for taking a snapshot of the current state.
-   *
-   * @throws {BadDataError} If the state machine does not support the active version.
-   */
   ofSnapshot(): ToldVersion {
     this.#check("take a snapshot", this.#version);
     return this.told;
   }
 
-  /**
-   * Returns the version that a command requires. If `versionOf` throws, returns the lowest version
-   * and leaves it to `refusal` to reject the command.
-   */
+  /** If `versionOf` throws, returns the lowest version and leaves the rejection to `refusal`. */
   neededBy(command: Uint8Array): MachineVersion {
     try {
       return Number(this.#machine.versionOf?.(command)) || MACHINE_VERSION_MIN;
@@ -104,11 +84,9 @@ export class VersionInForce {
   }
 
   /**
-   * Applies the version in a configuration entry. See {@linkcode raise}.
-   *
-   * Rejects a state machine that does not support the version with which the other nodes started,
-   * even if no command was applied under that version. The state that `upgrade` produced on those
-   * nodes may differ from the initial state of this state machine.
+   * Applies the version in a configuration entry. The state machine must support the version with
+   * which the other nodes started, even if no command was applied under it. The state that
+   * `upgrade` produced on those nodes may differ from this state machine's initial state.
    */
   follow(configuration: Configuration, context: ApplyContext): void {
     const version = machineVersionOf(configuration);
@@ -121,11 +99,10 @@ export class VersionInForce {
   }
 
   /**
-   * Activates the version from a log entry, and calls `upgrade` for each version step. The version
-   * may equal the current version.
+   * Activates `version` and calls `upgrade` for each step.
    *
-   * @throws {BadDataError} If the version is newer than the state machine supports. Any other error
-   *   comes from the state machine.
+   * @throws {BadDataError} If the version is not supported. Other errors come from the state
+   * machine.
    */
   raise(version: MachineVersion, { index, term, logTimeMs }: ApplyContext): void {
     assert(version >= this.#version, () => `the version falls from ${this.#version} to ${version}`);
@@ -136,11 +113,6 @@ export class VersionInForce {
     this.#version = version;
   }
 
-  /**
-   * Activates the version of a snapshot that is about to be restored.
-   *
-   * @throws {BadDataError} If the state machine does not support that version.
-   */
   restore(version: MachineVersion): void {
     this.#check("restore the snapshot", version);
     this.#version = version;
@@ -151,12 +123,7 @@ export class VersionInForce {
   }
 }
 
-/**
- * Checks that the supported versions (`own`) include all `needed` versions.
- *
- * @param what The action for the error message, such as `apply entry 7`.
- * @throws {BadDataError} If a needed version is not supported.
- */
+/** Throws a BadDataError unless the supported versions (`own`) include all `needed` versions. */
 export function checkVersions(
   what: string,
   { needed, own }: { readonly needed: MachineVersions; readonly own: MachineVersions },

@@ -1,12 +1,8 @@
 /**
- * The interface for a state machine whose behavior changes between releases. It declares the
- * versions that it supports, and the node passes it the active version.
+ * The interface for a state machine whose behavior changes between releases.
  *
  * Unversioned state machines do not receive the version. They might copy a whole context object
- * into a result or into their state, and would then diverge from replicas that run an older release
- * of this library.
- *
- * @module
+ * into their state, and would then diverge from replicas that run an older release of this library.
  */
 import { checkNumber, checkObject } from "../../base/checks.ts";
 import { MACHINE_VERSION_MAX } from "../../base/limits.ts";
@@ -66,10 +62,7 @@ export interface VersionedStateMachine extends StateMachine {
    */
   readonly machineVersions: MachineVersions;
 
-  /**
-   * Like {@linkcode StateMachine.apply}. It must behave as `context.version`, the version that is
-   * active at this entry.
-   */
+  /** Like {@linkcode StateMachine.apply}. It must behave as `context.version`. */
   apply(command: Uint8Array, context: Versioned<ApplyContext>): Uint8Array;
 
   /** Like {@linkcode StateMachine.query}, with the active version in `context`. */
@@ -116,11 +109,7 @@ export interface VersionedStateMachine extends StateMachine {
   stateHash?(context: VersionContext): StateHash;
 }
 
-/**
- * Returns the versions that a state machine declares, or null if it declares none.
- *
- * @throws {InvalidRequestError} If the declaration is invalid.
- */
+/** Returns the declared versions, or null. Throws an InvalidRequestError if they are invalid. */
 export function versionsOf(machine: StateMachine | undefined): MachineVersions | null {
   const versions = (machine as Partial<VersionedStateMachine> | undefined)?.machineVersions;
   if (versions === undefined) return null;
@@ -132,7 +121,6 @@ export function versionsOf(machine: StateMachine | undefined): MachineVersions |
   return { oldest, newest };
 }
 
-/** Formats a version range, such as `version 2` or `versions 2 to 4`. */
 export function describeVersions({ oldest, newest }: MachineVersions): string {
   return oldest === newest ? `version ${oldest}` : `versions ${oldest} to ${newest}`;
 }

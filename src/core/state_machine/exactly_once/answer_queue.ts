@@ -1,11 +1,9 @@
 /**
- * Storage for the deduplication cache: a FIFO queue of command results, and an index that finds a
- * result by its request id. The queue grows and shrinks by pages, and allocates no object per
- * result.
+ * Storage for the deduplication cache: a paged FIFO queue of command results, and an index by
+ * request id. No object is allocated per result.
  *
- * A page has one 64-byte record per result, and a separate buffer for results that do not fit in
- * their record. Each command appends one record and evicts one record, and a record is one CPU
- * cache line. The record layout, by byte offset:
+ * A page has one 64-byte record (one CPU cache line) per result, and a separate buffer for long
+ * results. The record layout, by byte offset:
  *
  * ```
  *  0  request id
@@ -20,9 +18,8 @@
  *
  * The high 32 bits of the term are stored once per page. If they change, a new page starts.
  *
- * Pages are append-only, so a written slot never changes. A view of the queue (for a snapshot)
- * therefore only needs the list of pages and its start and end positions. Creating a view copies no
- * records, and later changes do not affect it. A page is not reused while a view refers to it.
+ * Pages are append-only and are not reused while a view refers to them. A view for a snapshot
+ * therefore copies no records.
  *
  * A position is `page number * PAGE_ANSWERS + slot`, modulo 2^32. Far fewer than 2^20 pages exist
  * at a time, so positions in the queue are unique.
@@ -35,23 +32,18 @@ import { finishHash, hashBytes, hashInteger } from "../content_hash.ts";
 import { requestIssueTimeMs } from "./command_id.ts";
 
 const PAGE_BITS = 12;
-/** The number of slots per page. */
 export const PAGE_ANSWERS = 1 << PAGE_BITS;
 const PLACE_MASK = PAGE_ANSWERS - 1;
 
-/** A page counts as full once its buffer for long results holds more than this many bytes. */
+/** A page is full once its long results exceed this size. */
 const PAGE_BYTES_FULL = 256 * 1024;
 const PAGE_BYTES_INITIAL = 4 * 1024;
 
-/** The maximum number of empty pages that are kept for reuse. */
 const SPARE_PAGES_MAX = 2;
 
 const RECORD_BYTES = 64;
 const SHORT_ANSWER_BYTES = 24;
-/**
- * The inline capacity for a result with a user-chosen id. It is smaller because such a record must
- * also store a timestamp.
- */
+/** The record of a user-chosen id has less space, because it also stores a timestamp. */
 const SHORT_ANSWER_OF_CHOSEN_BYTES = 16;
 const FORGOTTEN = -1;
 
@@ -66,27 +58,21 @@ const TWO_POW_32 = 4294967296;
 const ANSWER_WORD = 10;
 const ANSWER_BYTE = 4 * ANSWER_WORD;
 
-/** One page of the queue, with consecutive results. */
 export class AnswerPage {
-  /** The records, one 64-byte record per slot. Each record starts with the request id. */
   readonly bytes: Uint8Array = new Uint8Array(RECORD_BYTES * PAGE_ANSWERS);
   readonly words: Int32Array = new Int32Array(this.bytes.buffer);
   readonly numbers: Float64Array = new Float64Array(this.bytes.buffer);
-  /** Results that do not fit in their record. The buffer is reallocated when it is full. */
+  /** Results that do not fit in their record. */
   longBytes: Uint8Array = new Uint8Array(0);
   longEnd = 0;
   count = 0;
-  /** The high 32 bits of the term, shared by all records in this page. */
   termHigh = 0;
-  /** The number of unreleased views that refer to this page. */
   viewCount = 0;
 
-  /** Returns the offset of the slot's request id in `bytes`. */
   idStart(place: number): number {
     return RECORD_BYTES * place;
   }
 
-  /** Returns the log index at which the slot's command was applied. */
   index(place: number): Index {
     return this.numbers[8 * place + INDEX]!;
   }
@@ -95,12 +81,11 @@ export class AnswerPage {
     return this.termHigh * TWO_POW_32 + (this.words[16 * place + TERM_LOW]! >>> 0);
   }
 
-  /** Returns the digest of the slot's command, or 0 if it is unknown. */
+  /** Returns 0 if the digest is unknown. */
   digest(place: number): number {
     return this.words[16 * place + DIGEST]!;
   }
 
-  /** See {@linkcode RememberedAnswer.sinceMs}. */
   sinceMs(place: number): LogTimeMs {
     const issueTimeMs = requestIssueTimeMs(this.bytes, RECORD_BYTES * place);
     return issueTimeMs === 0 ? this.numbers[8 * place + SINCE_MS]! : issueTimeMs;
@@ -110,41 +95,38 @@ export class AnswerPage {
     return hashRequestId(this.bytes, RECORD_BYTES * place);
   }
 
-  /** Returns the hash of the slot's record. The hash of the queue is the sum of these hashes. */
   contentHash(place: number): number {
     return this.words[16 * place + CONTENT_HASH]!;
   }
 
-  /** Returns the length of the slot's result, or 0 if the result was too large to store. */
+  /** Returns 0 if the result was too large to store. */
   answerBytes(place: number): number {
     return Math.max(0, this.words[16 * place + LENGTH]!);
   }
 
-  /** True if the slot's result was too large to store. */
   isForgotten(place: number): boolean {
     return this.words[16 * place + LENGTH] === FORGOTTEN;
   }
 
-  /** Returns the slot's result without copying it, or null if it was too large to store. */
+  /** Returns the result without copying it, or null if it was too large to store. */
   answer(place: number): Uint8Array | null {
     if (this.isForgotten(place)) return null;
     const start = this.answerStart(place);
     return this.answerSource(place).subarray(start, start + this.answerBytes(place));
   }
 
-  /** Returns the buffer that contains the slot's result, at offset {@linkcode answerStart}. */
+  /** Returns the buffer that contains the result, at offset `answerStart`. */
   answerSource(place: number): Uint8Array {
     return this.#isLong(place, this.answerBytes(place)) ? this.longBytes : this.bytes;
   }
 
-  /** Returns the offset of the slot's result in the buffer that `answerSource` returns. */
   answerStart(place: number): number {
     return this.#isLong(place, this.answerBytes(place))
       ? this.words[16 * place + ANSWER_WORD]!
       : RECORD_BYTES * place + ANSWER_BYTE;
   }
 
-  /** Stores a result and its timestamp in a slot. The request id must already be in the slot. */
+  /** The request id must already be in the slot. */
   writeAnswer(place: number, answer: Uint8Array | null, sinceMs: LogTimeMs): void {
     const word = 16 * place;
     const length = answer === null ? FORGOTTEN : answer.length;
@@ -167,7 +149,6 @@ export class AnswerPage {
     return requestIssueTimeMs(this.bytes, RECORD_BYTES * place) === 0;
   }
 
-  /** Reserves `length` bytes in `longBytes`, and returns their offset. */
   #reserve(length: number): number {
     const start = this.longEnd;
     this.longEnd += length;
@@ -182,36 +163,25 @@ export class AnswerPage {
   }
 }
 
-/** The metadata that is cached with a result. */
 interface RememberedAnswer {
   /** The hash of the request id. */
   readonly hash: number;
   readonly index: Index;
   readonly term: Term;
-  /**
-   * The log time from which the result's age is measured. This is the timestamp in the request id
-   * or, for a user-chosen id, the time at which the command was applied.
-   */
+  /** The timestamp in the request id or, for a user-chosen id, the log time of the command. */
   readonly sinceMs: LogTimeMs;
-  /**
-   * A 32-bit digest of the command, or 0 if it is unknown. It detects a different command that
-   * reuses the request id.
-   */
+  /** The digest of the command, or 0 if it is unknown. */
   readonly digest: number;
 }
 
-/** A point-in-time view of the queue, used to write a snapshot. */
 export interface AnswerQueueView {
   readonly count: number;
   readonly pages: readonly AnswerPage[];
-  /** The number of used slots in each page when the view was created. */
+  /** The number of used slots in each page. */
   readonly pageCounts: readonly number[];
   /** The slot of the oldest result in the first page. */
   readonly firstPlace: number;
-  /**
-   * Allows the view's pages to be reused. Call it at most once. If it is never called, the only
-   * cost is that the pages are not reused.
-   */
+  /** Allows the view's pages to be reused. Call it at most once. */
   release(): void;
 }
 
@@ -224,7 +194,6 @@ export class AnswerQueue {
   #answerBytes = 0;
   #contentHash = 0;
 
-  /** The sum of the hashes of all records (see content_hash.ts). */
   get contentHash(): number {
     return this.#contentHash;
   }
@@ -237,32 +206,23 @@ export class AnswerQueue {
     return this.#answerBytes;
   }
 
-  /** The position of the oldest result. The queue must not be empty. */
+  /** Like `first`, but the queue must not be empty. */
   get head(): number {
     assert(this.#count > 0, "the queue of answers is empty");
     return this.first;
   }
 
-  /**
-   * The position of the oldest result or, if the queue is empty, the position after the last
-   * removed result.
-   */
+  /** The position of the oldest result or, in an empty queue, the end position. */
   get first(): number {
     return ((this.#firstPageNumber << PAGE_BITS) + this.#firstPlace) >>> 0;
   }
 
-  /**
-   * The distance from the oldest position to the end of the queue. It exceeds `count` if some pages
-   * ended with unused slots.
-   */
+  /** The distance from `first` to the end. It exceeds `count` if pages have unused slots. */
   get span(): number {
     const pages = this.#pages;
     return PAGE_ANSWERS * (pages.length - 1) + pages[pages.length - 1]!.count - this.#firstPlace;
   }
 
-  /**
-   * Returns the page that contains `position`. {@linkcode placeOf} returns the slot in that page.
-   */
   pageAt(position: number): AnswerPage {
     const number = position >>> PAGE_BITS;
     const first = this.#firstPageNumber & (0xffffffff >>> PAGE_BITS);
@@ -273,12 +233,7 @@ export class AnswerQueue {
     return page;
   }
 
-  /**
-   * Appends a result and returns its position.
-   *
-   * @param id A buffer that contains the request id at `offset`.
-   * @param options The metadata and the result. Pass a null result to store only the metadata.
-   */
+  /** Appends a result and returns its position. `id` contains the request id at `offset`. */
   push(
     id: Uint8Array,
     options: RememberedAnswer & { readonly answer: Uint8Array | null },
@@ -317,7 +272,6 @@ export class AnswerQueue {
     if (this.#firstPlace === page.count && this.#pages.length > 1) this.#releaseFirstPage();
   }
 
-  /** Returns a point-in-time view. Later changes to the queue do not affect the view. */
   view(): AnswerQueueView {
     const pages = this.#pages.slice();
     for (const page of pages) page.viewCount += 1;
@@ -342,8 +296,7 @@ export class AnswerQueue {
     const page = this.#spares.pop() ?? new AnswerPage();
     page.termHigh = termHigh;
     this.#pages.push(page);
-    // `shift` keeps the last page even if it is empty, so that it never has to allocate a page.
-    // Release that page here.
+    // `shift` keeps the last page even if it is empty, so release that page here.
     if (this.#firstPlace === this.#pages[0]!.count) this.#releaseFirstPage();
     return page;
   }
@@ -360,7 +313,6 @@ export class AnswerQueue {
   }
 }
 
-/** Returns the slot number, within its page, of a queue position. */
 export function placeOf(position: number): number {
   return position & PLACE_MASK;
 }
@@ -374,7 +326,7 @@ function hashOf(options: RememberedAnswer & { readonly answer: Uint8Array | null
   return finishHash(answer === null ? hash : hashBytes(hash, answer));
 }
 
-/** Copies `from` into `to`. Short arrays use a loop, which is faster than a native `set` call. */
+/** For short arrays, a loop is faster than `set`. */
 function copyBytes(from: Uint8Array, to: Uint8Array, start: number): void {
   if (from.length > 64) {
     to.set(from, start);
@@ -383,7 +335,7 @@ function copyBytes(from: Uint8Array, to: Uint8Array, start: number): void {
   for (let i = 0; i < from.length; i += 1) to[start + i] = from[i]!;
 }
 
-/** Hashes the 16-byte request id at `offset`. Returns a signed 32-bit integer that is never 0. */
+/** Returns a signed 32-bit integer that is never 0. */
 export function hashRequestId(bytes: Uint8Array, offset: number): number {
   let hash = 0x9e3779b9;
   for (let at = offset; at < offset + 16; at += 4) {
@@ -396,61 +348,48 @@ export function hashRequestId(bytes: Uint8Array, offset: number): number {
   return (hash ^ (hash >>> 16)) || 1;
 }
 
-/** The initial number of buckets, which use 64 KiB in total. */
 const BUCKETS_INITIAL = 1024;
 const BUCKET_PAIRS = 7;
 const BUCKET_BITS = 4;
 const BUCKET_WORDS = 1 << BUCKET_BITS;
 const BUCKET_MASK = BUCKET_WORDS - 1;
-/**
- * Word offsets in a bucket: the last position that overflowed into the next bucket, and a flag that
- * is set if any position did.
- */
+/** Word offsets of a bucket's last overflowed position and its overflow flag. */
 const OVERFLOW = 2 * BUCKET_PAIRS;
 const HAS_OVERFLOW = OVERFLOW + 1;
 
-/** The range of queue positions that are currently live. The values change with the queue. */
+/** The live queue positions. The values change with the queue. */
 interface PositionRange {
   readonly first: number;
-  /** The distance from `first` to the end of the range. */
   readonly span: number;
-  /** The number of results in the range. */
   readonly count: number;
 }
 
 /**
- * A hash table that maps request id hashes to queue positions. Several ids can have the same hash,
- * so the caller must compare the ids. The table is one typed array, and each bucket is one CPU
- * cache line.
+ * A hash table from request id hashes to queue positions. Each bucket is one CPU cache line:
  *
  * ```
  * bucket  | 7 pairs of hash (0 if free) and position | last overflowed position | overflow flag |
  * ```
  *
- * An id is stored in the bucket for its hash or, if that bucket is full, in the next bucket with a
- * free slot. Each bucket records the last position that overflowed from it. While that position is
- * still in the queue, a lookup continues in the next bucket.
+ * A full bucket overflows into the next bucket with a free slot. A lookup continues in the next
+ * bucket while the last overflowed position is still in the queue.
  *
- * **Evicting a result does not update this table.** An update would add a random memory access to
- * every command, and such accesses dominate the cost of a command. Results are evicted in position
- * order, so a pair is free if its position is outside the queue's current range. Positions wrap
- * around after 2^32, so the caller must check that the id at a returned position is the wanted id.
+ * **Evicting a result does not update this table**, which saves a random memory access per command.
+ * Instead, a pair is free if its position is outside the queue's range. Hashes collide and
+ * positions wrap around, so the caller must compare the id at a returned position.
  *
- * The table starts small, because hashes are scattered and each of the first ids would touch a
- * different memory page of a large table. When it is half full, it grows to its final size in one
- * step, so that no command ever has to rehash a large table. At the final size, the load factor is
- * at most 4/7.
+ * The table starts small, so that the first ids do not each touch a new memory page. When half
+ * full, it grows to its final size (load factor at most 4/7), so no command has to rehash a large
+ * table.
  *
  * The order of the pairs can differ between replicas, so replicated state must not depend on it.
  */
 export class RequestIdIndex {
   readonly #range: PositionRange;
   readonly #fullBuckets: number;
-  /** The buckets. The array is signed because hashes are signed (see key_value_table.ts). */
   #words: Int32Array;
   #bucketMask: number;
 
-  /** Creates an empty table for up to `countMax` ids whose positions are in `range`. */
   constructor(range: PositionRange, countMax: number, buckets: number = BUCKETS_INITIAL) {
     assert(
       buckets > 0 && (buckets & (buckets - 1)) === 0,
@@ -465,9 +404,8 @@ export class RequestIdIndex {
   }
 
   /**
-   * Prefetches the buckets for these hashes into the CPU cache (see
-   * {@linkcode HookedStateMachine.prepare}). The return value only prevents the compiler from
-   * optimizing the reads away.
+   * Prefetches buckets into the CPU cache. The return value only prevents the compiler from
+   * removing the reads.
    */
   touch(hashes: Int32Array, count: number): number {
     const words = this.#words;
@@ -477,40 +415,32 @@ export class RequestIdIndex {
     return sum;
   }
 
-  /** Returns the first slot with this hash, or -1 if there is none. */
+  /** Returns the first slot with this hash, or -1. */
   first(hash: number): number {
     return this.#scan((hash & this.#bucketMask) << BUCKET_BITS, hash);
   }
 
-  /** Returns the next slot with this hash after `place`, or -1 if there is none. */
+  /** Returns the next slot with this hash, or -1. */
   next(place: number, hash: number): number {
     return this.#scan(place + 2, hash);
   }
 
-  /** Returns the queue position that is stored in a slot. */
   positionAt(place: number): number {
     return this.#words[place + 1]! >>> 0;
   }
 
-  /**
-   * Adds an id by its hash. `position` must be in the live range, and the id must not be in the
-   * table yet.
-   */
+  /** `position` must be in the live range, and the id must not be in the table yet. */
   add(hash: number, position: number): void {
     const isHalfFull = 2 * this.#range.count > BUCKET_PAIRS * (this.#bucketMask + 1);
     if (isHalfFull && this.#bucketMask < this.#fullBuckets - 1) this.#grow();
     this.#put(hash, position);
   }
 
-  /** Removes an id from the table while its result is still in the queue. */
   remove(place: number): void {
     this.#words[place] = 0;
   }
 
-  /**
-   * Inserts a pair. Positions must be inserted in queue order, so that each bucket records its
-   * newest overflow.
-   */
+  /** Positions must be inserted in queue order, so that each bucket records its newest overflow. */
   #put(hash: number, position: number): void {
     const words = this.#words;
     const { first, span } = this.#range;
@@ -546,10 +476,6 @@ export class RequestIdIndex {
     for (const place of held) this.#put(outgrown[place]!, outgrown[place + 1]!);
   }
 
-  /**
-   * Searches for `hash`, starting at slot `from`. Stops after the first bucket from which no live
-   * position has overflowed.
-   */
   #scan(from: number, hash: number): number {
     const words = this.#words;
     const { first, span } = this.#range;

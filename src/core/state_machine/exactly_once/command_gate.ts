@@ -1,16 +1,13 @@
 /**
- * Applies commands from the log to the state machine exactly once.
- *
- * `CommandGate` reads the command id from a log entry and looks it up in the deduplication cache or
- * the session table. If the command is new, the gate applies it and caches the result. A snapshot
- * contains both tables and the state of the state machine.
+ * Applies commands from the log to the state machine exactly once, by looking up each command id in
+ * the deduplication cache or the session table.
  *
  * ```
  * payload of an EntryKind.command entry  | command id (16 bytes) | command |
  * snapshot  | session frames | deduplication cache frames | state machine snapshot |
  * ```
  *
- * The format version of a snapshot is the version in its first frame, which is a session frame.
+ * The format version of a snapshot is the version in its first frame.
  *
  * @module
  */
@@ -69,7 +66,7 @@ import { type SessionLimits, SessionTable } from "./session_table.ts";
 
 export { COMMAND_ID_BYTES };
 
-/** The estimated overhead of one cached result in a snapshot, in bytes. */
+/** The estimated overhead of one cached result in a snapshot. */
 const ANSWER_BYTES = 32;
 
 /** The first cluster format in which the deduplication cache stores command digests. */
@@ -79,10 +76,7 @@ function messageOf(error: unknown): string {
   return error instanceof Error ? error.message || error.name : describeValue(error);
 }
 
-/**
- * Describes an invalid return value for an error message. If the value is a promise, this also
- * prevents an unhandled rejection.
- */
+/** Describes an invalid return value. If it is a promise, also prevents an unhandled rejection. */
 function ignored(result: unknown): string {
   Promise.resolve(result).catch(() => {});
   return describeValue(result);
@@ -93,11 +87,9 @@ function queryError(cause: unknown): InvalidRequestError {
   return new InvalidRequestError(message, { cause });
 }
 
-/** The outcome of applying a command entry. */
 export type ApplyOutcome =
-  /** The command was new and has been applied. */
   | { readonly type: "applied"; readonly result: Uint8Array }
-  /** The command was already applied at `index`. `result` is the cached original result. */
+  /** The command was already applied at `index`. `result` comes from the cache. */
   | {
     readonly type: "duplicate";
     readonly result: Uint8Array;
@@ -108,17 +100,11 @@ export type ApplyOutcome =
   | { readonly type: "answerForgotten"; readonly index: Index; readonly term: Term }
   /** Not applied, because a different command with the same id was applied at `index`. */
   | { readonly type: "otherCommand"; readonly index: Index }
-  /**
-   * Not applied, because the id is too old. Retries will fail too, but an earlier attempt may have
-   * been applied.
-   */
+  /** Not applied, because the id is too old. An earlier attempt may have been applied. */
   | { readonly type: "expired" }
-  /**
-   * Not applied, because the session no longer exists. Retries will fail too, but an earlier
-   * attempt may have been applied.
-   */
+  /** Not applied, because the session has ended. An earlier attempt may have been applied. */
   | { readonly type: "sessionExpired" }
-  /** Not applied, because the session table has no capacity for another session or result. */
+  /** Not applied, because the session table is full. */
   | { readonly type: "overloaded"; readonly message: string }
   /** Not applied, because the command id or the session request is invalid. */
   | { readonly type: "invalid"; readonly message: string };
@@ -146,7 +132,6 @@ const TOO_MANY_SESSIONS: ApplyOutcome = {
   type: "overloaded",
   message: "Cannot open a session as there are too many: close some, or wait until they expire",
 };
-/** The outcome for each reason for which the session table can reject a command. */
 const SESSION_REFUSALS = {
   expired: SESSION_EXPIRED,
   answered: EXPIRED,
@@ -162,7 +147,6 @@ const OTHER_MACHINE_FIX = ["start the node with the state machine that took the 
 const UNKNOWN_OPEN = "a request to open a session in an unknown format";
 const UNKNOWN_CONTROL = "an unknown session control request";
 
-/** Hashes of all replicated state on one node. */
 interface GateHash {
   /** The hash of the deduplication cache and the session table, from 0 to 2^32 − 1. */
   readonly tables: number;
@@ -170,13 +154,11 @@ interface GateHash {
   readonly machine: StateHash | null;
 }
 
-/** Returns the outcome for a retry of a command that was already applied. */
 function repeated({ result, index, term }: FirstAnswer): ApplyOutcome {
   if (result === null) return { type: "answerForgotten", index, term };
   return { type: "duplicate", result, index, term };
 }
 
-/** Returns the payload of a log entry: the command id followed by the command. */
 export function encodeCommandPayload(id: Uint8Array, command: Uint8Array): Uint8Array {
   assert(id.length === COMMAND_ID_BYTES, () => `a command id has ${id.length} bytes, want 16`);
   const payload = new Uint8Array(COMMAND_ID_BYTES + command.length);
@@ -185,7 +167,7 @@ export function encodeCommandPayload(id: Uint8Array, command: Uint8Array): Uint8
   return payload;
 }
 
-/** A resource that a command can create, and that the client holds afterwards. */
+/** A resource that a command creates for a client. */
 export type Grant = "session" | "lease";
 
 interface CommandGateOptions {
@@ -196,14 +178,10 @@ interface CommandGateOptions {
 }
 
 export class CommandGate {
-  /** Tracks the state machine version that is currently active in the cluster. */
   readonly inForce: VersionInForce;
   readonly #machine: HookedStateMachine;
   #table: Deduplication;
-  /**
-   * The size of the deduplication cache before it was discarded to restore a snapshot. Null if the
-   * cache has not been discarded.
-   */
+  /** The size of the deduplication cache, if it was discarded for a restore. */
   #dropped: Pick<Deduplication, "count" | "answerBytes"> | null = null;
   #sessions: SessionTable;
   readonly #frameMemory = new SnapshotFrameMemory();
@@ -212,7 +190,6 @@ export class CommandGate {
   /** True while a long command is partially applied (see `applyPart`). */
   #isWithin = false;
 
-  /** Wraps `machine`. From then on, all commands must be applied through this gate. */
   constructor(machine: StateMachine, options: CommandGateOptions = {}) {
     this.#machine = machine;
     this.inForce = new VersionInForce(machine);
@@ -222,82 +199,64 @@ export class CommandGate {
   }
 
   /**
-   * The cluster format as of the last applied entry. All nodes have the same value at the same log
-   * index. Data that requires a newer format must not appear in tables, hashes or snapshots until
-   * that format is active.
+   * The cluster format as of the last applied entry. Data that requires a newer format must not
+   * appear in tables, hashes or snapshots.
    */
   get format(): Format {
     return this.#format;
   }
 
-  /** Switches to a new cluster format, which takes effect with the next entry. */
+  /** Takes effect with the next entry. */
   useFormat(format: Format): void {
     if (format === this.#format) return;
     this.#format = format;
     this.#machine.useFormat?.(format);
   }
 
-  /** Changes the index of the last applied entry. See {@linkcode HookedStateMachine.renumber}. */
   renumber(index: Index): void {
     this.#machine.renumber?.(index);
   }
 
-  /**
-   * Returns the cluster format that a command requires. See
-   * {@linkcode HookedStateMachine.formatOf}.
-   */
   formatOf(command: Uint8Array): Format {
     return this.#machine.formatOf?.(command) ?? FORMAT_MIN;
   }
 
-  /**
-   * Returns the state machine version that a command requires. Requests to open, renew or close a
-   * session only require the first version.
-   */
+  /** Returns the state machine version that a command requires. */
   versionOf(id: Uint8Array, command: Uint8Array): MachineVersion {
     const numbers = isSessionCommand(id) ? readSessionCommandId(id) : null;
     if (numbers !== null && numbers.session * numbers.sequence === 0) return MACHINE_VERSION_MIN;
     return this.inForce.neededBy(command);
   }
 
-  /** True if the query requires a newer cluster format than the current one. */
   isTooEarly(query: Uint8Array): boolean {
-    // At the newest format every query is allowed, so skip parsing the query.
+    // The newest format allows every query, so skip parsing it.
     return this.#format < FORMAT_MAX && this.#format < (this.#machine.formatOfQuery?.(query) ?? 0);
   }
 
-  /**
-   * True if the state machine splits long commands into steps. Otherwise one call can block for any
-   * length of time.
-   */
+  /** If false, one command can block the event loop for any length of time. */
   get appliesInParts(): boolean {
     return this.#appliesInParts;
   }
 
-  /**
-   * True if the state machine splits long queries into steps. Otherwise one call can block for any
-   * length of time.
-   */
+  /** If false, one query can block the event loop for any length of time. */
   get answersInParts(): boolean {
     return this.#machine.answersInParts === true;
   }
 
-  /** The state machine's access control, or null if it has none. */
   get access(): MachineAccess | null {
     return this.#machine.access ?? null;
   }
 
-  /** The state machine's watches, or null if it does not support watches. */
   get watches(): MachineWatches | null {
     return this.#machine.watches ?? null;
   }
 
-  /** The number of cached results, including those in the session table. */
+  /** Includes the results in the session table. */
   get answerCount(): number {
     return (this.#dropped ?? this.#table).count + this.#sessions.answerCount;
   }
 
-  /** The total size of the cached results, including those in the session table. */
+  /** Includes the results in the session table. */
   get answerBytes(): number {
     return (this.#dropped ?? this.#table).answerBytes + this.#sessions.answerBytes;
   }
@@ -307,13 +266,8 @@ export class CommandGate {
   }
 
   /**
-   * Applies the next log entry and returns the outcome. An invalid payload is reported in the
-   * outcome. An exception comes from the state machine and indicates a bug: the node must then stop
-   * using this gate.
-   *
-   * @param bytes A buffer with the payload of an EntryKind.command entry from `start` to `end`. It
-   *   is only read during the call.
-   * @param context The index, term and log time of the entry.
+   * Applies the EntryKind.command payload from `start` to `end`. `bytes` is only read during the
+   * call. An exception indicates a state machine bug: the node must then stop using this gate.
    */
   applyEntry(
     bytes: Uint8Array,
@@ -329,8 +283,7 @@ export class CommandGate {
 
   /**
    * Like `applyEntry`, but may apply only part of a long command and return null. The caller must
-   * then yield to the event loop and call this method again with the same entry. No other method of
-   * the gate may be called in between. See {@linkcode HookedStateMachine.applyPart}.
+   * then yield to the event loop and call again with the same entry, before any other method.
    */
   applyPart(
     bytes: Uint8Array,
@@ -365,9 +318,8 @@ export class CommandGate {
   }
 
   /**
-   * Prefetches data for the EntryKind.command payloads that will be applied next. Each payload must
-   * be at least as long as a command id. Modifies `ahead.starts`. See
-   * {@linkcode HookedStateMachine.prepare}.
+   * Prefetches data for the next payloads, each of which must be at least as long as a command id.
+   * Modifies `ahead.starts`.
    */
   prepare(ahead: CommandsAhead): void {
     this.#table.prepare(ahead);
@@ -398,10 +350,7 @@ export class CommandGate {
     return machine.digestOf === undefined ? digestOfBytes(command) : machine.digestOf(command) | 0;
   }
 
-  /**
-   * Validates a command before it is appended to the log. Returns the reason for rejecting it, or
-   * null if it is valid. See {@linkcode StateMachine.refusal}.
-   */
+  /** Validates a command before it is appended. Returns the reason for rejecting it, or null. */
   refusal(id: Uint8Array, command: Uint8Array): string | null {
     if (id.length !== COMMAND_ID_BYTES) return `The command id has ${id.length} bytes, expected 16`;
     if (isSessionCommand(id)) {
@@ -418,9 +367,8 @@ export class CommandGate {
   }
 
   /**
-   * Returns an error if the state machine has no capacity for the command's writes, or null
-   * otherwise. A retry of an applied command always passes, because it writes nothing and gets the
-   * cached result.
+   * Returns an error if the state machine has no capacity for the command. A retry of an applied
+   * command always passes, because it writes nothing.
    */
   shortage(id: Uint8Array, command: Uint8Array): RefusedError | null {
     const numbers = isSessionCommand(id) ? readSessionCommandId(id) : null;
@@ -431,15 +379,10 @@ export class CommandGate {
     return isKnown ? null : shortage;
   }
 
-  /** Returns the owner of a session. See {@linkcode SessionTable.ownerOf}. */
   sessionOwner(number: Index): number | null {
     return this.#sessions.ownerOf(number);
   }
 
-  /**
-   * Returns the kind of resource (session or lease) that a command would create, or null if it
-   * creates none.
-   */
   grantOf(id: Uint8Array, command: Uint8Array): Grant | null {
     if (isSessionCommand(id)) {
       const numbers = readSessionCommandId(id);
@@ -455,10 +398,7 @@ export class CommandGate {
     return this.#machine.hasLease?.(index) ?? false;
   }
 
-  /**
-   * Calls the state machine's `refusal` method. If that method throws or returns an invalid value,
-   * only this command is rejected and the node keeps running.
-   */
+  /** If the state machine's `refusal` method fails, only this command is rejected. */
   #refusalOf(command: Uint8Array): string | null {
     let refusal: unknown;
     try {
@@ -474,9 +414,8 @@ export class CommandGate {
   }
 
   /**
-   * Calls the application's `apply` method with copies of the command and the context. The
-   * application might keep the context, which is reused for later commands. It might also modify
-   * the bytes, which still have to be sent to followers.
+   * Passes copies, because the application might keep the reused context, or modify bytes that
+   * still have to be sent to followers.
    */
   #apply(command: Uint8Array, context: ApplyContext): Uint8Array {
     const { index, term, logTimeMs } = context;
@@ -487,10 +426,7 @@ export class CommandGate {
     throw new TypeError(`the state machine's apply returned ${found}, expected a Uint8Array`);
   }
 
-  /**
-   * Returns the earliest log time at which a session or an item in the state machine expires, or
-   * null if nothing expires.
-   */
+  /** Returns the next log time at which a session or an item in the state machine expires. */
   nextDeadlineMs(): LogTimeMs | null {
     if (this.inForce.isTooOld) return null;
     const ofMachine = this.#machine.nextDeadlineMs?.() ?? null;
@@ -505,7 +441,7 @@ export class CommandGate {
     return Math.min(ofMachine, ofSessions);
   }
 
-  /** Applies a tick entry, which expires everything whose deadline has passed in log time. */
+  /** Applies a tick entry. */
   tick(context: ApplyContext): void {
     if (this.inForce.isTold) context = this.inForce.ofEntry(context);
     this.#sessions.expire(context.logTimeMs);
@@ -517,11 +453,7 @@ export class CommandGate {
     return { tables, machine: this.#machine.stateHash?.(...this.inForce.told) ?? null };
   }
 
-  /**
-   * Runs a query. See {@linkcode StateMachine.query}.
-   *
-   * @throws {InvalidRequestError} If the state machine throws or does not return bytes.
-   */
+  /** @throws {InvalidRequestError} If the state machine throws or does not return bytes. */
   query(query: Uint8Array, context: QueryContext = NO_TIME): Uint8Array {
     let result: unknown;
     try {
@@ -535,10 +467,7 @@ export class CommandGate {
     );
   }
 
-  /**
-   * Like `query`, but may return a generator that finishes a long query in steps. See
-   * {@linkcode HookedStateMachine.beginQuery}.
-   */
+  /** Like `query`, but may return a generator that finishes a long query in steps. */
   beginQuery(query: Uint8Array, context: QueryContext): Uint8Array | LongWork<Uint8Array> {
     let answer: Uint8Array | LongWork<Uint8Array> | null;
     try {
@@ -550,9 +479,8 @@ export class CommandGate {
   }
 
   /**
-   * Returns the chunks of a point-in-time snapshot of both tables and the state machine. See
-   * {@linkcode StateMachine.takeSnapshot}. The caller may pass a chunk that it no longer needs to
-   * `giveBack`, so that its memory is reused.
+   * Returns a point-in-time snapshot of both tables and the state machine. The caller may recycle
+   * chunks with `giveBack`.
    */
   takeSnapshot(): Iterator<Uint8Array, void> & { giveBack(chunk: Uint8Array): void } {
     const told = this.inForce.ofSnapshot();
@@ -561,8 +489,7 @@ export class CommandGate {
     const machine = parts?.main ?? beginSnapshot(this.#machine, ...told);
     const sessions = encodeSessions(this.#sessions.view());
     const table = encodeDeduplication(this.#table.view(), parts?.apart, memory);
-    // This is not a generator, because a generator that was never started would not forward
-    // `return` to the inner iterators.
+    // A generator that was never started would not forward `return` to the inner iterators.
     return {
       next: () => {
         const first = sessions.next();
@@ -583,9 +510,7 @@ export class CommandGate {
     };
   }
 
-  /**
-   * The estimated size of a snapshot in bytes, or null if the state machine provides no estimate.
-   */
+  /** The estimated size of a snapshot, or null if the state machine provides no estimate. */
   get snapshotBytes(): number | null {
     const { snapshotBytes } = this.#machine;
     if (snapshotBytes === undefined) return null;
@@ -594,11 +519,10 @@ export class CommandGate {
   }
 
   /**
-   * Replaces both tables and the state of the state machine with a snapshot. See
-   * {@linkcode StateMachine.restoreSnapshot}. If the state machine discards its state before
-   * restoring, the deduplication cache is discarded too, and both are lost if the restore fails.
+   * Replaces both tables and the state machine's state. With `dropsState`, the old state and the
+   * deduplication cache are lost even if the restore fails.
    *
-   * @param taken The cluster format and state machine version with which the snapshot was taken.
+   * @param taken The cluster format and state machine version of the snapshot.
    * @throws {BadDataError} If the bytes are not a valid snapshot for this state machine.
    */
   async restoreSnapshot(
@@ -625,10 +549,7 @@ export class CommandGate {
     }
   }
 
-  /**
-   * Frees memory before a restore. Sessions are kept, because incoming requests are still checked
-   * against the session owners.
-   */
+  /** Keeps the sessions, because incoming requests are still checked against their owners. */
   #dropState(): void {
     const { count, answerBytes, limits } = this.#table;
     this.#dropped = { count, answerBytes };
@@ -637,8 +558,8 @@ export class CommandGate {
   }
 
   /**
-   * Restores the state machine, and then reads the stream to its end. A read error therefore fails
-   * the restore even if the state machine ignored the error or stopped reading early.
+   * Reads the stream to its end, so that a read error fails the restore even if the state machine
+   * ignored it or stopped early.
    */
   async #restoreMachine(source: ByteSource, apart: Uint8Array[]): Promise<void> {
     try {
@@ -675,7 +596,7 @@ export class CommandGate {
     return { type: "applied", result };
   }
 
-  /** Opens a session. The log index in the outcome is the session number. */
+  /** The log index in the outcome is the session number. */
   #openSession(nonce: string, command: Uint8Array, context: ApplyContext): ApplyOutcome {
     const { index, term, logTimeMs } = context;
     const timeoutMs = decodeOpenSession(command);
@@ -700,10 +621,7 @@ export class CommandGate {
   }
 }
 
-/**
- * Yields the chunks of `source`, followed by those of `behind`. Chunks are removed from `behind` as
- * they are yielded, so that their memory can be freed.
- */
+/** Removes each chunk from the array as it is yielded, so that its memory can be freed. */
 async function* inOne(source: ByteSource, behind: Uint8Array[]): AsyncGenerator<Uint8Array, void> {
   yield* source;
   behind.reverse();

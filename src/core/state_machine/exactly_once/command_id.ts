@@ -1,40 +1,32 @@
 /**
- * Command ids. Every command in the log starts with a unique 16-byte id, which lets the cluster
- * recognize a retry. The top bit of the first byte selects one of two forms. All integers are big
- * endian.
+ * Every command in the log starts with a unique 16-byte id, which lets the cluster recognize a
+ * retry. The top bit selects one of two forms. All integers are big endian.
  *
  * ```
  * request id  | 0 + 47 bits log time at creation | 80 bits random or digest                   |
  * session id  | 1 + 63 bits session number       | 40 bits sequence number | 24 bits distance |
  * ```
  *
- * A *request id* needs no handshake and no client state, and a user can retry a command by its id.
- * A client generates the id from the current log time (the cluster's clock, recorded in log
- * entries) and 10 random bytes. The timestamp makes it safe to evict ids from the deduplication
- * cache: an id that is too old to be cached is rejected, so it is never applied twice.
+ * A *request id* needs no handshake and no client state. It contains the log time (the cluster's
+ * clock, recorded in log entries). An id that is too old to be cached is rejected, so it is never
+ * applied twice.
  *
  * A *user-chosen id* is a request id with timestamp 0 and 10 bytes of the SHA-256 of the user's
- * text. It is only recognized within the deduplication window. A client that needs to retry for
- * longer than that window must open a session.
+ * text. It is only recognized within the deduplication window.
  *
- * A request id is printed as "raft-" followed by 32 hexadecimal digits. Any other text is treated
- * as a user-chosen id. This includes 32 digits without the prefix, such as a checksum, because
- * those digits must not be mistaken for a timestamp.
+ * A request id is printed as "raft-" followed by 32 hexadecimal digits. Any other text is a
+ * user-chosen id. The prefix prevents a checksum from being mistaken for a timestamp.
  *
- * A *session id* identifies a command by its client's session and a sequence number that starts at
- * 1. The session number is the index of the log entry that opened the session. The distance is the
- * sequence number minus the lowest sequence number for which the client still awaits a result. The
- * client will never request results below that number again. The distance is not part of the
- * command's identity, so it may differ between retries.
+ * A *session id* identifies a command by session number (see session_table.ts) and sequence number.
+ * The distance is the sequence number minus the lowest one that still awaits a result. It is not
+ * part of the command's identity, so it may differ between retries.
  *
  * Two values are special:
  *
  * - Session number 0 opens a session. The other 8 bytes are a random nonce, and retries with the
- *   same nonce open only one session. {@linkcode encodeOpenSession} encodes the command.
+ *   same nonce open only one session.
  * - Sequence number 0 renews or closes the session. The command is one {@linkcode SessionControl}
  *   byte.
- *
- * See session_table.ts for how session commands are handled.
  *
  * @module
  */
@@ -48,14 +40,13 @@ export const COMMAND_ID_BYTES = 16;
 
 const TWO_POW_32 = 4294967296;
 
-/** The number of random bytes in a generated request id. */
 export const REQUEST_ID_RANDOM_BYTES = 10;
 
-/** The maximum length of the text of a user-chosen id, in UTF-8 bytes. */
+/** Measured in UTF-8 bytes. */
 const REQUEST_ID_TEXT_BYTES_MAX = 128;
 
 const TIME_BYTES = 6;
-/** The timestamp has 47 bits, because the top bit is reserved to mark session ids. */
+/** The top bit is reserved to mark session ids. */
 const TIME_MS_MAX = 2 ** 47 - 1;
 const PRINTED_PREFIX = "raft-";
 const PRINTED_TEXT = /^raft-[0-7][0-9a-f]{31}$/;
@@ -94,10 +85,7 @@ export function makeRequestId(
   return id;
 }
 
-/**
- * Returns the log time at which the request id at `offset` was generated, or 0 for a user-chosen
- * id.
- */
+/** Returns 0 for a user-chosen id. */
 export function requestIssueTimeMs(bytes: Uint8Array, offset = 0): LogTimeMs {
   const high = bytes[offset]! * 256 + bytes[offset + 1]!;
   const low = ((bytes[offset + 2]! << 24) | (bytes[offset + 3]! << 16) |
@@ -105,7 +93,6 @@ export function requestIssueTimeMs(bytes: Uint8Array, offset = 0): LogTimeMs {
   return high * TWO_POW_32 + low;
 }
 
-/** Formats a request id as "raft-" followed by 32 lower-case hexadecimal digits. */
 export function formatRequestId(id: Uint8Array): string {
   assert(id.length === COMMAND_ID_BYTES, () => `a request id has ${id.length} bytes, want 16`);
   let text = PRINTED_PREFIX;
@@ -113,7 +100,7 @@ export function formatRequestId(id: Uint8Array): string {
   return text;
 }
 
-/** Parses the output of {@linkcode formatRequestId}. Returns null for any other text. */
+/** Returns null unless the text has the form that {@linkcode formatRequestId} produces. */
 export function parseRequestId(text: string): Uint8Array | null {
   if (!PRINTED_TEXT.test(text)) return null;
   const digits = text.slice(PRINTED_PREFIX.length);
@@ -125,9 +112,8 @@ export function parseRequestId(text: string): Uint8Array | null {
 }
 
 /**
- * Derives a request id from a user's text. The same text always gives the same id. Only clients may
- * call this function, because it awaits Web Crypto, which is not allowed in code that must replay
- * deterministically.
+ * Derives a request id from a user's text. Only clients may call this function, because awaiting
+ * Web Crypto breaks deterministic replay.
  *
  * @throws {InvalidRequestError} If the text is empty or too long.
  */
@@ -145,12 +131,7 @@ export async function userRequestId(text: string): Promise<Uint8Array> {
   return id;
 }
 
-/**
- * Converts user input to a request id. Text in the "raft-…" format is parsed, and any other text is
- * hashed into a user-chosen id.
- *
- * @throws {InvalidRequestError} If the text is empty or too long.
- */
+/** @throws {InvalidRequestError} If the text is empty or too long. */
 export async function requestIdFromText(text: string): Promise<Uint8Array> {
   return parseRequestId(text) ?? await userRequestId(text);
 }
@@ -159,44 +140,35 @@ export const SESSION_NONCE_BYTES = 8;
 
 export const SESSION_SEQUENCE_MAX = 2 ** 40 - 1;
 
-/**
- * The maximum difference between a command's sequence number and the lowest sequence number that
- * still awaits a result.
- */
 export const SESSION_DISTANCE_MAX = 2 ** 24 - 1;
 
-/** The session control commands, which are sent with sequence number 0. */
 export const SessionControl = {
-  /** Renews the session. Any ordinary command of the session also renews it. */
+  /** Any ordinary command also renews the session. */
   keepAlive: 1,
-  /** Closes the session and discards its cached results. */
   close: 2,
 } as const;
 
 export type SessionControl = (typeof SessionControl)[keyof typeof SessionControl];
 
-/** The format version in the first byte of the command that opens a session. */
+/** The format version of the command that opens a session. */
 const OPEN_FORM = 1;
 const OPEN_BYTES = 8;
 
 const SESSION_FLAG = 0x80;
 
-/** The decoded fields of a session command's id. */
 export interface SessionCommandId {
   /** The index of the log entry that opened the session, or 0 in a request to open a session. */
   readonly session: Index;
   /** The sequence number, starting at 1. 0 marks a {@linkcode SessionControl} command. */
   readonly sequence: number;
-  /** The lowest sequence number for which the client still awaits a result. At most `sequence`. */
+  /** The lowest sequence number that still awaits a result. At most `sequence`. */
   readonly lowestUnanswered: number;
 }
 
-/** True if the command id at `offset` is a session id, and false if it is a request id. */
 export function isSessionCommand(bytes: Uint8Array, offset = 0): boolean {
   return (bytes[offset]! & SESSION_FLAG) !== 0;
 }
 
-/** Encodes the id of a session command. Use sequence number 0 for a control command. */
 export function makeSessionCommandId(id: SessionCommandId): Uint8Array {
   const { session, sequence, lowestUnanswered } = id;
   assert(session >= 1 && session <= INTEGER_MAX, () => `session number ${session} is out of range`);
@@ -221,13 +193,7 @@ export function makeSessionCommandId(id: SessionCommandId): Uint8Array {
   return bytes;
 }
 
-/**
- * Decodes the session id at the start of `bytes`. If `session` is 0, then `sequence` and
- * `lowestUnanswered` are meaningless.
- *
- * @returns Null if the id is invalid: the session number exceeds 2^53 − 1, or the distance is too
- *   large for the sequence number.
- */
+/** Returns null if the id is invalid. If `session` is 0, the other fields are meaningless. */
 export function readSessionCommandId(bytes: Uint8Array): SessionCommandId | null {
   const session = (getUint32BigEndian(bytes, 0) & 0x7fffffff) * TWO_POW_32 +
     getUint32BigEndian(bytes, 4);
@@ -239,7 +205,6 @@ export function readSessionCommandId(bytes: Uint8Array): SessionCommandId | null
   return { session, sequence, lowestUnanswered: sequence - distance };
 }
 
-/** Encodes the id of a command that opens a session. */
 export function makeOpenSessionId(nonce: Uint8Array): Uint8Array {
   assert(nonce.length === SESSION_NONCE_BYTES, () => `a nonce has ${nonce.length} bytes, want 8`);
   const bytes = new Uint8Array(COMMAND_ID_BYTES);
@@ -248,7 +213,7 @@ export function makeOpenSessionId(nonce: Uint8Array): Uint8Array {
   return bytes;
 }
 
-/** Encodes the command that opens a session: one byte of format version and 7 bytes of timeout. */
+/** The command is one byte of format version and 7 bytes of timeout. */
 export function encodeOpenSession(timeoutMs: number): Uint8Array {
   assert(
     Number.isSafeInteger(timeoutMs) && timeoutMs >= 0,
@@ -261,43 +226,33 @@ export function encodeOpenSession(timeoutMs: number): Uint8Array {
   return bytes;
 }
 
-/**
- * Returns the timeout from a command that opens a session, or null if this build does not support
- * the command's format.
- */
+/** Returns the timeout, or null if this build does not support the command's format. */
 export function decodeOpenSession(command: Uint8Array): number | null {
   if (command.length !== OPEN_BYTES || command[0] !== OPEN_FORM) return null;
   return (getUint32BigEndian(command, 0) & 0xffffff) * TWO_POW_32 + getUint32BigEndian(command, 4);
 }
 
-/** Decodes a session control command. Returns null if this build does not support it. */
+/** Returns null if this build does not support the command. */
 export function decodeSessionControl(command: Uint8Array): SessionControl | null {
   if (command.length !== 1) return null;
   const [control] = command;
   return control === SessionControl.keepAlive || control === SessionControl.close ? control : null;
 }
 
-/** Describes a command id for log and error messages, such as "command 3 of session 17". */
 export function describeSender(id: Uint8Array): string {
   if (!isSessionCommand(id)) return `request ${formatRequestId(id)}`;
   const numbers = readSessionCommandId(id);
   return `command ${numbers?.sequence} of session ${numbers?.session}`;
 }
 
-/**
- * Random bytes are generated for this many ids at once, because the overhead per call dominates the
- * cost.
- */
+/** Random bytes are generated in batches, because the overhead per call dominates the cost. */
 const IDS_AT_ONCE = 256;
 
-/** Generates a unique request id for each command of one client. */
 export class RequestIds {
   readonly #random: Random;
   #pool: Uint8Array = new Uint8Array(0);
-  /** The number of bytes of `#pool` that have been used for ids. */
   #usedBytes = 0;
 
-  /** The random pool is filled lazily, when the first id is needed. */
   constructor(random: Random) {
     this.#random = random;
   }

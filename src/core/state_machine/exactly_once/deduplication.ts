@@ -1,37 +1,29 @@
 /**
- * The deduplication cache. A client retries a command if the response was lost. The cache
- * recognizes the retry by its request id and returns the original result, so the command is not
- * applied twice.
+ * The deduplication cache recognizes a retried command by its request id and returns the original
+ * result. The cache is replicated, so it uses no clock and no randomness.
  *
- * The cache is replicated. Every replica passes it the same commands, in the same order and with
- * the same log times, so all replicas make the same decisions. It uses no clock and no randomness.
+ * A user-chosen id has no timestamp (see command_id.ts), so the cache uses the time at which its
+ * command was applied. The rules, in order:
  *
- * A generated id contains a timestamp. A user-chosen id does not (see command_id.ts), so the cache
- * uses the time at which its command was applied. The rules, in order:
- *
- * 1. A result is *stale* if its time is more than `windowMs` ago. Each command first evicts the
- *    oldest stale results. It evicts only a few, so that the first command after a long idle period
- *    is not slow.
+ * 1. A result is *stale* if it is older than `windowMs`. Each command first evicts stale results,
+ *    but only a few, so that no command is slow.
  * 2. An id that is in the cache is a duplicate, except that a stale user-chosen id counts as new.
- *    The cached digest, if there is one, shows whether it is really the same command.
  * 3. An id whose timestamp is more than `windowMs` in the future is invalid.
- * 4. An id is expired if its timestamp is older than the window, or at or below the *floor*. Such a
- *    command may have been applied and evicted already. The floor is the highest timestamp of any
- *    id that was evicted before it became stale. An id with a timestamp is therefore never applied
- *    twice, whatever has been evicted.
+ * 4. An id is expired if its timestamp is older than the window, or at or below the *floor*. The
+ *    floor is the highest timestamp of any id that was evicted before it became stale. An id with a
+ *    timestamp is therefore never applied twice.
  * 5. Any other id is new. After its command is applied, the oldest results are evicted until the
  *    cache is within its count and size limits.
  *
  * Evicting a result under rule 5 would be harmful in two cases:
  *
- * - Its id has a timestamp in the future, because the client's estimate ran ahead while no leader
- *   advanced the log time. The eviction would raise the floor above the ids of all other clients.
- * - Its id is user-chosen and not yet stale. The id has no timestamp, so rule 4 could not reject a
- *   retry.
+ * - Its timestamp is in the future, because the client's estimate ran ahead while there was no
+ *   leader. The eviction would raise the floor above the ids of all other clients.
+ * - Its id is user-chosen and not yet stale, so rule 4 could not reject a retry.
  *
- * Such results are *carried* instead: they move to the back of the queue. Each new command adds two
- * carries to a budget, which has a maximum. This bounds the work per command, and a flood of such
- * ids can occupy at most two thirds of the cache.
+ * Such results are *carried* to the back of the queue instead. Each new command adds two carries to
+ * a capped budget. This bounds the work per command, and limits such ids to two thirds of the
+ * cache.
  *
  * @module
  */
@@ -55,7 +47,6 @@ import {
 } from "./answer_queue.ts";
 import { requestIssueTimeMs } from "./command_id.ts";
 
-/** The maximum number of results older than the window that one command evicts. */
 export const DROPS_PER_COMMAND_MAX = 16;
 
 /**
@@ -67,22 +58,17 @@ export const CARRIES_PER_COMMAND = 2;
 /** The cap on the carry budget: how many results can be requeued instead of evicted in a row. */
 export const CARRIES_SAVED_MAX = 4096;
 
-/** The limits of the deduplication cache. They must be the same on all replicas. */
+/** These limits must be the same on all replicas. */
 export interface DeduplicationLimits {
   /** The maximum number of cached request ids. Default: {@linkcode REQUEST_IDS_MAX}. */
   readonly idsMax: number;
-  /** The maximum total size of the cached results. */
   readonly answerBytesMax: number;
-  /**
-   * The maximum size of one cached result. For a larger result, only its id and metadata are
-   * cached.
-   */
+  /** For a larger result, only the id and metadata are cached. */
   readonly answerKeptBytesMax: number;
-  /** How long a result is cached, in log time, unless the other limits evict it earlier. */
+  /** The retention period, in log time. */
   readonly windowMs: number;
 }
 
-/** The limits that are used in production. */
 export const DEDUPLICATION_LIMITS: DeduplicationLimits = {
   idsMax: REQUEST_IDS_MAX,
   answerBytesMax: REQUEST_ANSWER_BYTES_MAX,
@@ -90,10 +76,9 @@ export const DEDUPLICATION_LIMITS: DeduplicationLimits = {
   windowMs: REQUEST_WINDOW_MS,
 };
 
-/** The cache's decision about a command. See the rules at the top of this file. */
 export type Admission = "new" | "duplicate" | "expired" | "invalid";
 
-/** The original result of a command, and the log position at which the command was applied. */
+/** The result of a command, and the log position at which it was applied. */
 export interface FirstAnswer {
   readonly index: Index;
   readonly term: Term;
@@ -101,13 +86,11 @@ export interface FirstAnswer {
   readonly result: Uint8Array | null;
 }
 
-/** A cached result together with the digest of its command. */
 interface AnsweredCommand extends FirstAnswer {
   /** The digest of the command, or 0 if it is unknown. */
   readonly digest: number;
 }
 
-/** The state of the cache other than its queue of results. */
 interface DeduplicationCounters {
   /** The highest log time that the cache has seen. */
   readonly nowMs: LogTimeMs;
@@ -115,7 +98,6 @@ interface DeduplicationCounters {
   readonly carriesSaved: number;
 }
 
-/** A point-in-time view of the cache, used to write a snapshot. */
 export interface DeduplicationView extends DeduplicationCounters {
   readonly queue: AnswerQueueView;
 }
@@ -127,13 +109,12 @@ export class Deduplication {
   #nowMs: LogTimeMs = 0;
   #floorMs: LogTimeMs = 0;
   #carriesSaved = 0;
-  /** The hash and timestamp of the id in the last `admit` call, saved for `remember`. */
+  /** Saved by `admit` for `remember`. */
   #hash = 0;
   #issueTimeMs: LogTimeMs = 0;
-  /** A scratch buffer for the hashes of the ids that `prepare` prefetches. */
   readonly #hashesAhead = new Int32Array(COMMANDS_AHEAD_MAX);
   #touched = 0;
-  /** The queue position of the cached result, if the last `admit` call found a duplicate. */
+  /** The queue position of the duplicate that the last `admit` call found. */
   #duplicateAt = 0;
 
   constructor(limits: DeduplicationLimits = DEDUPLICATION_LIMITS) {
@@ -146,7 +127,6 @@ export class Deduplication {
     return this.#queue.count;
   }
 
-  /** A hash of the whole state of the cache (see content_hash.ts). */
   get hash(): number {
     let hash = hashInteger(HASH_SEED, this.#nowMs);
     hash = hashInteger(hash, this.#floorMs);
@@ -159,18 +139,13 @@ export class Deduplication {
     return this.#queue.answerBytes;
   }
 
-  /** True if this request id is in the cache, which means that its command was applied. */
   knows(id: Uint8Array): boolean {
     return this.#find(id, hashRequestId(id, 0), 0) >= 0;
   }
 
   /**
-   * Decides how to handle the command of the next log entry. If it is new, the caller must apply it
-   * and call {@linkcode remember}. If it is a duplicate, {@linkcode firstAnswer} returns the
-   * original result.
-   *
-   * @param id A buffer that contains the request id at `offset`.
-   * @param logTimeMs The log time of the entry.
+   * Classifies the next command. The caller must apply a new command and call {@linkcode remember}.
+   * For a duplicate, `cachedResult` returns the result. `id` contains the request id at `offset`.
    */
   admit(id: Uint8Array, logTimeMs: LogTimeMs, offset = 0): Admission {
     const nowMs = this.#nowMs = Math.max(this.#nowMs, logTimeMs);
@@ -194,18 +169,13 @@ export class Deduplication {
     return issueTimeMs <= this.#floorMs ? "expired" : "new";
   }
 
-  /**
-   * Caches the result of the command that the last `admit` call reported as new.
-   *
-   * @param id A buffer that contains the request id at `offset`.
-   */
+  /** Caches the result of the command that the last `admit` call reported as new. */
   remember(
     id: Uint8Array,
     answer: {
       readonly index: Index;
       readonly term: Term;
       readonly result: Uint8Array;
-      /** The digest of the command, or 0 if there is none. See {@linkcode RememberedAnswer}. */
       readonly digest: number;
     },
     offset = 0,
@@ -225,18 +195,13 @@ export class Deduplication {
     }
   }
 
-  /**
-   * Prefetches the index buckets that {@linkcode admit} will read for these ids into the CPU cache.
-   */
   prepare({ bytes, starts, count }: CommandsAhead): void {
     const hashes = this.#hashesAhead;
     for (let at = 0; at < count; at += 1) hashes[at] = hashRequestId(bytes, starts[at]!);
     this.#touched = this.#index.touch(hashes, count);
   }
 
-  /**
-   * Returns the original result of the command that the last `admit` call reported as a duplicate.
-   */
+  /** Returns the result of the duplicate that the last `admit` call found. */
   firstAnswer(): AnsweredCommand {
     const page = this.#queue.pageAt(this.#duplicateAt);
     const place = placeOf(this.#duplicateAt);
@@ -248,7 +213,6 @@ export class Deduplication {
     };
   }
 
-  /** Returns a point-in-time view. Later changes to the cache do not affect the view. */
   view(): DeduplicationView {
     return {
       nowMs: this.#nowMs,
@@ -258,7 +222,7 @@ export class Deduplication {
     };
   }
 
-  /** Sets the counters from a snapshot. The cache must still be empty. */
+  /** The cache must still be empty. */
   restoreCounters(counters: DeduplicationCounters): void {
     assert(this.#queue.count === 0, () => `the table holds ${this.#queue.count} answers already`);
     this.#nowMs = counters.nowMs;
@@ -266,7 +230,7 @@ export class Deduplication {
     this.#carriesSaved = counters.carriesSaved;
   }
 
-  /** Appends a result from a snapshot. Results must be restored oldest first. */
+  /** Results must be restored oldest first. */
   restoreAnswer(
     id: Uint8Array,
     answer: AnsweredCommand & { readonly sinceMs: LogTimeMs },
@@ -274,8 +238,7 @@ export class Deduplication {
     assert(this.#queue.count < this.limits.idsMax, () => `the table is full: ${this.#queue.count}`);
     const { index, term, sinceMs, result, digest } = answer;
     const hash = hashRequestId(id, 0);
-    // A user-chosen id appears twice if it was reused after the window ended. The later result
-    // wins.
+    // A user-chosen id appears twice if it was reused after the window. The later result wins.
     const place = this.#find(id, hash);
     if (place >= 0) this.#index.remove(place);
     const position = this.#queue.push(id, { hash, index, term, sinceMs, digest, answer: result });
@@ -293,8 +256,7 @@ export class Deduplication {
   #isIdAt(position: number, id: Uint8Array, offset: number): boolean {
     const page = this.#queue.pageAt(position);
     const place = placeOf(position);
-    // Positions wrap around after 2^32, so an old index entry can point to a slot that this page
-    // never filled.
+    // Positions wrap around, so an old index entry can point to an unused slot.
     if (place >= page.count) return false;
     const start = page.idStart(place);
     for (let i = 0; i < 16; i += 1) {
@@ -315,10 +277,7 @@ export class Deduplication {
     }
   }
 
-  /**
-   * Evicts the oldest result and raises the floor, or carries the result to the back of the queue.
-   * See rule 5 at the top of this file.
-   */
+  /** Evicts or carries the oldest result. See rule 5 at the top of this file. */
   #dropForBounds(): void {
     const position = this.#queue.head;
     const page = this.#queue.pageAt(position);

@@ -58,10 +58,8 @@ const FLAGS_MAX = 15;
 const DIGEST_BYTES = 4;
 
 /**
- * Encodes the cache as snapshot chunks. Equal caches give identical bytes. The view is released
- * when the iteration ends, even if it ends early.
- *
- * @param apart Extra state machine data to write after the results, or null if there is none.
+ * Equal caches give identical bytes. The view is released when the iteration ends. `apart` is extra
+ * state machine data to write after the results.
  */
 export function encodeDeduplication(
   view: DeduplicationView,
@@ -92,8 +90,7 @@ function* encodeFrames(
     for (let place = number === 0 ? view.queue.firstPlace : 0; place < count; place += 1) {
       const indexStep = page.index(place) - index;
       const termStep = page.term(place) - term;
-      // Use offsets instead of allocating a subarray, because a snapshot has hundreds of thousands
-      // of results.
+      // Avoid a subarray per result, because there are hundreds of thousands.
       const answerBytes = page.answerBytes(place);
       const digest = page.digest(place);
       writer.putInteger(
@@ -128,9 +125,9 @@ function* encodeFrames(
 }
 
 /**
- * Restores the cache from a snapshot. Reads `source` up to the end of the cache's frames.
+ * Reads `source` up to the end of the cache's frames. `apart` receives the extra data after the
+ * results, in chunks that it may keep.
  *
- * @param apart Receives the extra data after the results, in chunks that it may keep.
  * @throws {BadDataError} If the bytes are not a valid cache, or exceed `limits`.
  */
 export async function restoreDeduplication(
@@ -143,11 +140,10 @@ export async function restoreDeduplication(
   return restorer.finish();
 }
 
-/** Rebuilds the cache incrementally from snapshot frames. */
 class Restorer {
   readonly #table: Deduplication;
   readonly #reader = new SnapshotRecordReader(ANSWERS_FORMAT);
-  /** The expected number of results, or -1 until the first record has been read. */
+  /** The expected number of results, or -1 before the header. */
   #count = -1;
   #index = 0;
   #term = 0;

@@ -39,7 +39,7 @@ import {
 
 export const SESSIONS_FORMAT: SnapshotFormat = { name: "client sessions", kind: 3, version: 1 };
 
-/** Encodes the session table as snapshot chunks. Equal tables give identical bytes. */
+/** Equal tables give identical bytes. */
 export function* encodeSessions(view: SessionTableView): Generator<Uint8Array, void> {
   const writer = new SnapshotFrameWriter(SESSIONS_FORMAT);
   writer.putInteger(view.nowMs);
@@ -71,7 +71,7 @@ function putSession(writer: SnapshotFrameWriter, session: SessionView): void {
 }
 
 /**
- * Restores the session table from a snapshot. Reads `source` up to the end of the table's frames.
+ * Reads `source` up to the end of the table's frames.
  *
  * @throws {BadDataError} If the bytes are not a valid table, or exceed `limits`.
  */
@@ -84,14 +84,13 @@ export async function restoreSessions(
   return restorer.finish();
 }
 
-/** Rebuilds the session table incrementally from snapshot frames. */
 class Restorer {
   readonly #table: SessionTable;
   readonly #reader = new SnapshotRecordReader(SESSIONS_FORMAT);
-  /** The expected number of sessions, or -1 until the header has been read. */
+  /** The expected number of sessions, or -1 before the header. */
   #count = -1;
   #nowMs = 0;
-  /** These three fields describe the session whose results are currently being read. */
+  /** These three fields describe the session that is being read. */
   #number = 0;
   #lowestUnanswered = 0;
   #answersLeft = 0;

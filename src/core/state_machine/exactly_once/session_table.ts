@@ -2,29 +2,25 @@
  * The replicated session table. Within a session, a client can retry a command for any length of
  * time, and the command is still applied only once.
  *
- * A log entry opens a session with a timeout in log time. The index of that entry is the session
- * number. The client numbers its commands from 1. With each command it also sends the lowest
- * sequence number for which it still awaits a result. The table caches all results from that number
- * on, so the client can retry any command whose result it has not received.
+ * The session number is the index of the log entry that opened the session. The client numbers its
+ * commands from 1, and sends with each the lowest sequence number that still awaits a result. The
+ * table caches all results from that number on.
  *
- * The table reads no clock, so all replicas make the same decisions. The rules, in order:
+ * The table uses log time, so all replicas make the same decisions. The rules, in order:
  *
- * 1. Sessions that have been idle for their timeout, as of this entry's log time, are removed
- *    together with their results.
+ * 1. Sessions that have been idle for their timeout are removed with their results.
  * 2. A command for an unknown session is rejected as *expired*. An earlier attempt may have been
- *    applied, but this attempt and later ones are not. Such a command never opens a session.
+ *    applied.
  * 3. Any other command renews its session, even if the command is then rejected.
- * 4. A sequence number below the lowest awaited number is rejected as *answered*, because the
- *    client already has the result or has abandoned the command. A long-delayed duplicate is
- *    therefore harmless.
+ * 4. A sequence number below the lowest awaited number is rejected as *answered*, so a long-delayed
+ *    duplicate is harmless.
  * 5. A command that was already applied is a *duplicate*. The client receives the original result,
  *    or an error if that result was too large to cache.
  * 6. A command is rejected as *tooMany* if its session has too many outstanding commands, or as
  *    *full* if all sessions together have too many cached results.
  * 7. Any other command is *new*.
  *
- * The table limits the number of sessions, and the number and size of results, both per session and
- * in total. No limit makes the table forget that a command was applied.
+ * No limit makes the table forget that a command was applied.
  *
  * @module
  */
@@ -44,20 +40,17 @@ import type { SessionCommandId } from "./command_id.ts";
 import type { FirstAnswer } from "./deduplication.ts";
 import { ownerIn } from "./session_owner.ts";
 
-/** The limits of the session table. They must be the same on all replicas. */
+/** These limits must be the same on all replicas. */
 export interface SessionLimits {
   readonly sessionsMax: number;
   /** The maximum number of cached results per session. */
   readonly answersMax: number;
-  /** The maximum number of cached results across all sessions. */
   readonly answersTotalMax: number;
-  /** The maximum total size of the cached results of one session. */
+  /** The maximum total size of the cached results per session. */
   readonly answerBytesMax: number;
-  /** The maximum total size of the cached results across all sessions. */
   readonly answerBytesTotalMax: number;
 }
 
-/** The limits that are used in production. */
 export const SESSION_LIMITS: SessionLimits = {
   sessionsMax: SESSIONS_MAX,
   answersMax: SESSION_ANSWERS_MAX,
@@ -66,35 +59,29 @@ export const SESSION_LIMITS: SessionLimits = {
   answerBytesTotalMax: SESSION_ANSWER_BYTES_TOTAL_MAX,
 };
 
-/** The table's decision about a session command. See the rules at the top of this file. */
 export type SessionAdmission = "new" | "duplicate" | "expired" | "answered" | "tooMany" | "full";
 
-/** The state of a session, without its cached results. */
 interface SessionFields {
-  /** The session number, which is the index of the log entry that opened the session. */
+  /** The index of the log entry that opened the session. */
   readonly number: Index;
-  /** The term of the log entry that opened the session. */
   readonly term: Term;
-  /** The nonce from the request that opened the session, as a byte string. */
+  /** A byte string. */
   readonly nonce: string;
-  /** How long the session may be idle before it expires, in log time. */
+  /** The idle timeout, in log time. */
   readonly timeoutMs: number;
-  /** The log time at which the session expires unless it is renewed. */
   readonly deadlineMs: LogTimeMs;
-  /** The lowest sequence number that the client may still retry. Results below it are discarded. */
+  /** The lowest sequence number that the client may still retry. */
   readonly lowestUnanswered: number;
 }
 
-/** A point-in-time copy of a session. */
 export interface SessionView extends SessionFields {
   readonly answers: readonly (readonly [sequence: number, answer: FirstAnswer])[];
 }
 
-/** A point-in-time copy of the session table, used to write a snapshot. */
 export interface SessionTableView {
   /** The highest log time that the table has seen. */
   readonly nowMs: LogTimeMs;
-  /** The sessions, in ascending order of session number. */
+  /** In ascending order of session number. */
   readonly sessions: readonly SessionView[];
 }
 
@@ -104,22 +91,20 @@ interface Session extends SessionFields, QueuedDeadline {
   answerBytes: number;
   /** The sum of the hashes of the session's cached results. */
   answersHash: number;
-  /** The cached results by sequence number. They are immutable, so views can share them. */
+  /** Keyed by sequence number. The results are immutable, so views can share them. */
   readonly answers: Map<number, FirstAnswer>;
 }
 
 export class SessionTable {
   readonly limits: SessionLimits;
-  /**
-   * The sessions by number. Session numbers only increase, so the map iterates in ascending order.
-   */
+  /** Session numbers only increase, so the map iterates in ascending order. */
   readonly #sessions = new Map<Index, Session>();
   readonly #byNonce = new Map<string, Session>();
   readonly #queue = new DeadlineQueue<Session>((a, b) => a.number < b.number);
   #nowMs: LogTimeMs = 0;
   #answerCount = 0;
   #answerBytes = 0;
-  /** The command in the last `admit` call, saved for `remember` and `firstAnswer`. */
+  /** Saved by `admit` for `remember` and `firstAnswer`. */
   #admitted: { readonly session: Session; readonly sequence: number } | null = null;
 
   constructor(limits: SessionLimits = SESSION_LIMITS) {
@@ -131,29 +116,25 @@ export class SessionTable {
     return this.#sessions.size;
   }
 
-  /** A hash of the whole table (see content_hash.ts). Computing it iterates over all sessions. */
+  /** Computing the hash iterates over all sessions. */
   get hash(): number {
     let sum = 0;
     for (const session of this.#sessions.values()) sum = (sum + hashOfSession(session)) | 0;
     return hashInteger(hashInteger(hashInteger(HASH_SEED, this.#nowMs), this.count), sum);
   }
 
-  /** The number of cached results across all sessions. */
   get answerCount(): number {
     return this.#answerCount;
   }
 
-  /** The total size of the cached results across all sessions. */
   get answerBytes(): number {
     return this.#answerBytes;
   }
 
-  /** The earliest deadline of any session, or null if there are no sessions. */
   get nextDeadlineMs(): LogTimeMs | null {
     return this.#queue.first()?.deadlineMs ?? null;
   }
 
-  /** Advances the table's log time and removes the sessions that have expired. */
   expire(logTimeMs: LogTimeMs): void {
     this.#nowMs = Math.max(this.#nowMs, logTimeMs);
     for (;;) {
@@ -164,11 +145,8 @@ export class SessionTable {
   }
 
   /**
-   * Opens a session. If a session with this nonce already exists, renews and returns that session.
-   * Returns null if the table has too many sessions.
-   *
-   * @param nonce The nonce as a byte string.
-   * @param open The requested timeout, and the index, term and log time of the entry.
+   * Opens a session, or renews the existing session with this nonce (a byte string). Returns null
+   * if the table is full.
    */
   open(
     nonce: string,
@@ -198,7 +176,7 @@ export class SessionTable {
     });
   }
 
-  /** Renews a session. Returns false if the session does not exist. */
+  /** Returns false if the session does not exist. */
   keepAlive(number: Index, logTimeMs: LogTimeMs): boolean {
     this.expire(logTimeMs);
     const session = this.#sessions.get(number);
@@ -207,15 +185,11 @@ export class SessionTable {
     return true;
   }
 
-  /** True if the session exists as of the last applied entry. */
   has(number: Index): boolean {
     return this.#sessions.has(number);
   }
 
-  /**
-   * Returns the owner id from the session's nonce (see session_owner.ts), or null if the session
-   * does not exist.
-   */
+  /** Returns the owner id (see session_owner.ts), or null if the session does not exist. */
   ownerOf(number: Index): number | null {
     const session = this.#sessions.get(number);
     return session === undefined ? null : ownerIn(fromByteString(session.nonce));
@@ -226,7 +200,7 @@ export class SessionTable {
     return this.#sessions.get(session)?.answers.has(sequence) ?? false;
   }
 
-  /** Removes a session. Returns false if the session does not exist. */
+  /** Returns false if the session does not exist. */
   close(number: Index, logTimeMs: LogTimeMs): boolean {
     this.expire(logTimeMs);
     const session = this.#sessions.get(number);
@@ -236,9 +210,8 @@ export class SessionTable {
   }
 
   /**
-   * Decides how to handle the command of the next log entry. If it is new, the caller must apply it
-   * and call {@linkcode remember}. If it is a duplicate, {@linkcode firstAnswer} returns the
-   * original result.
+   * Classifies the next command. The caller must apply a new command and call {@linkcode remember}.
+   * For a duplicate, `cachedResult` returns the result.
    */
   admit(id: SessionCommandId, logTimeMs: LogTimeMs): SessionAdmission {
     assert(id.sequence >= 1, () => `sequence number ${id.sequence} is no command`);
@@ -272,16 +245,13 @@ export class SessionTable {
     );
   }
 
-  /**
-   * Returns the original result of the command that the last `admit` call reported as a duplicate.
-   */
+  /** Returns the result of the duplicate that the last `admit` call found. */
   firstAnswer(): FirstAnswer {
     assert(this.#admitted !== null, "the answer is asked of a command that was not admitted");
     const { session, sequence } = this.#admitted;
     return session.answers.get(sequence)!;
   }
 
-  /** Returns a point-in-time view. Later changes to the table do not affect the view. */
   view(): SessionTableView {
     const sessions = Array.from(this.#sessions.values(), (session): SessionView => {
       const { number, term, nonce, timeoutMs, deadlineMs, lowestUnanswered } = session;
@@ -291,7 +261,7 @@ export class SessionTable {
     return { nowMs: this.#nowMs, sessions };
   }
 
-  /** Sets the log time from a snapshot. The table must still be empty. */
+  /** The table must still be empty. */
   restoreNow(nowMs: LogTimeMs): void {
     assert(
       this.#sessions.size === 0,
@@ -300,18 +270,12 @@ export class SessionTable {
     this.#nowMs = nowMs;
   }
 
-  /**
-   * Adds a session from a snapshot, without its results. Sessions must be restored in ascending
-   * order of session number.
-   */
+  /** Sessions must be restored in ascending order of session number. */
   restoreSession(fields: SessionFields): void {
     this.#insert(fields);
   }
 
-  /**
-   * Adds a result from a snapshot. Returns false if the session already has a result with this
-   * sequence number.
-   */
+  /** Returns false if the session already has a result with this sequence number. */
   restoreAnswer(number: Index, sequence: number, answer: FirstAnswer): boolean {
     const session = this.#sessions.get(number);
     assert(session !== undefined, () => `session ${number} is not there to have an answer`);
@@ -355,14 +319,12 @@ export class SessionTable {
     this.#answerCount += answers;
   }
 
-  /** Discards the results below sequence number `lowest`, which the client has acknowledged. */
   #dropAnswered(session: Session, lowest: number): void {
     const { answers } = session;
     const before = session.lowestUnanswered;
     if (lowest <= before) return;
     session.lowestUnanswered = lowest;
-    // Iterate over the acknowledged sequence numbers or over the cached results, whichever are
-    // fewer.
+    // Iterate over the acknowledged numbers or the cached results, whichever are fewer.
     if (lowest - before <= answers.size) {
       for (let sequence = before; sequence < lowest; sequence += 1) this.#drop(session, sequence);
       return;

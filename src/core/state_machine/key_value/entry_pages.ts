@@ -1,11 +1,9 @@
 /**
- * A slab allocator for the entries of the key-value store. An entry is a key with its value and
- * metadata. Entries are stored in large pages and not as objects, so the garbage collector does not
- * have to scan millions of keys, and the overhead per key is small.
+ * A slab allocator for the entries (key, value and metadata) of the key-value store. Entries are
+ * not objects, so the garbage collector does not have to scan millions of keys.
  *
  * Each page holds slots of one size class. An entry gets a *dedicated page* if it is larger than
- * the largest slot, or if no page numbers are left for slot pages. Dedicated pages have a separate
- * and much larger range of numbers. An entry is identified by a non-zero 32-bit integer:
+ * the largest slot, or if no slot page numbers are left. An entry id is a non-zero 32-bit integer:
  *
  * ```
  * id in a slot page       | page number: 18 bits, top 6 not all ones | offset / 16: 14 bits |
@@ -17,12 +15,10 @@
  *         48  key, then the value at the next multiple of 4
  * ```
  *
- * The history and snapshot views make copies of entries. Copies are temporary and are freed in
- * roughly the order of their creation. They are therefore appended to *copy pages*, regardless of
- * size. A copy page is reused after all of its copies have been freed.
+ * The history and snapshot views copy entries. Copies are freed roughly in order of creation, so
+ * they are appended to *copy pages*, which are reused once they are empty.
  *
- * While a view or iterator has pinned the pages, freed memory is not reused, so the ids that the
- * reader holds stay readable.
+ * While a reader has pinned the pages, freed memory is not reused, so its ids stay readable.
  *
  * @module
  */
@@ -31,43 +27,32 @@ import type { Bytes, Index } from "../../../base/types.ts";
 import { copyAndHashBytes } from "../content_hash.ts";
 import type { KeyAttachment } from "./key_value_leases.ts";
 
-/** The location of an entry, encoded as an integer. 0 means no entry. */
+/** The location of an entry. 0 means no entry. */
 export type EntryId = number;
 
 export const NO_ENTRY: EntryId = 0;
 
-/** A key with its value and metadata. It is only valid until the table changes. */
+/** Only valid until the table changes. */
 export interface KeyValueEntry {
   readonly key: Bytes;
   readonly value: Bytes;
-  /** The revision at which the key was created. */
   readonly createRevision: Index;
-  /** The revision at which the key was last written. */
   readonly revision: Index;
-  /** The number of writes since the key was created, starting at 1. */
   readonly version: number;
-  /** The id of the key's lease, or 0 if it has none. */
+  /** 0 if the key has no lease. */
   readonly leaseId: Index;
-  /** The key's lease or TTL (see key_value_leases.ts), or null if the key never expires. */
+  /** The key's lease or TTL, or null if the key never expires. */
   readonly attachment: KeyAttachment | null;
 }
 
-/** Every slot size is a multiple of this many bytes. */
 const UNIT_BYTES = 16;
 const SLOT_BYTES_MAX = 16 * 1024;
 
-/** The smallest slot: the entry header plus 16 bytes for the key and value. */
 const SLOT_BYTES_MIN = 64;
-/**
- * Up to this size, slot sizes increase in steps of `UNIT_BYTES`. Above it, each size is one eighth
- * larger than the previous size.
- */
+/** Slot sizes grow by `UNIT_BYTES` up to this size, and by one eighth above it. */
 const FINE_BYTES_MAX = 512;
 
-/**
- * The slot size of each size class, in ascending order. The steps are smallest for small entries,
- * which are the most common, so that little space is wasted.
- */
+/** The slot size of each size class, in ascending order. */
 const SLOT_SIZES: readonly number[] = slotSizes();
 
 /** Maps a size, in multiples of `UNIT_BYTES`, to the smallest size class that can hold it. */
@@ -78,27 +63,19 @@ const PLACE_MASK = (1 << PLACE_BITS) - 1;
 const PAGE_BYTES = UNIT_BYTES << PLACE_BITS;
 const OWN_BITS = 26;
 const OWN_MASK = (1 << OWN_BITS) - 1;
-/** The maximum number of dedicated pages. For values of 16 KiB or more, this is at least 1 TiB. */
+/** For values of 16 KiB or more, these pages hold at least 1 TiB. */
 const OWN_PAGES_MAX = 1 << OWN_BITS;
-/**
- * The maximum number of slot pages, which hold about 63 GiB. An id with this page number or a
- * higher one refers to a dedicated page.
- */
+/** These slot pages hold about 63 GiB. Higher page numbers mark dedicated pages. */
 const PAGES_MAX = 2 ** (32 - PLACE_BITS) - 2 ** (OWN_BITS - PLACE_BITS);
 const HEADER_BYTES = 48;
 /** The offset of the value if the key were empty, in 4-byte words. */
 const VALUE_WORD = HEADER_BYTES / 4;
 
-/**
- * The maximum number of deferred frees that each allocation performs. Frees are deferred while the
- * pages are pinned.
- */
+/** The number of deferred frees per allocation, limited so that no command is slow. */
 const RELEASES_PER_ENTRY = 16;
-/** The size class of a dedicated page, which holds a single entry. */
 const OWN = -1;
-/** The size class of a copy page, which holds entries of any size. */
 const COPIES = -2;
-/** Page numbers start at 1, so 0 means no page. */
+/** Page numbers start at 1. */
 const NO_PAGE = 0;
 const NO_PLACE = 0xffffffff;
 
@@ -108,7 +85,6 @@ const DEAD = 1;
 const ATTACHED = 2;
 /** Flag: the key was deleted, and only the history still uses the entry. */
 const GONE = 4;
-/** The bit position of the change number in the flags word. */
 const CHANGE_SHIFT = 3;
 
 // Field offsets within an entry, in elements of the typed array that reads the field.
@@ -127,17 +103,15 @@ interface Page {
   readonly words: Uint32Array;
   readonly numbers: Float64Array;
   readonly sizeNumber: number;
-  /** The number of slots in use. */
   used: number;
-  /** The byte offset at which the never-used part of the page starts. */
+  /** The byte offset of the never-used part of the page. */
   freshAt: number;
-  /** The head of the page's free list. Each free slot stores the offset of the next free slot. */
+  /** The head of the free list. Each free slot stores the offset of the next one. */
   freePlace: number;
   /** True if the page is in its size class's list of pages with free slots. */
   isListed: boolean;
 }
 
-/** The byte ranges of an entry's key and value within a buffer. */
 interface EntryPlace {
   readonly bytes: Uint8Array;
   readonly keyStart: number;
@@ -146,39 +120,34 @@ interface EntryPlace {
   readonly valueEnd: number;
 }
 
-/** The metadata of an entry. */
 interface EntryFields {
   readonly createRevision: Index;
   readonly revision: Index;
   readonly version: number;
   readonly generation: number;
-  /** The key's lease or TTL, or null if the key never expires. */
   readonly attachment: KeyAttachment | null;
-  /** The number of the history change that wrote the entry. Only the low 29 bits are stored. */
+  /** The number of the history change that wrote the entry. */
   readonly change: number;
 }
 
-/** A placeholder copy page that appears full, so that the first copy allocates a real page. */
+/** A placeholder that appears full, so that the first copy allocates a real page. */
 const NO_ROOM: Page = { ...makePage(0, COPIES), freshAt: PAGE_BYTES };
 
 export class EntryPages {
-  /** The slot pages and copy pages, indexed by page number. Index 0 is unused. */
+  /** The slot pages and copy pages, by page number. */
   readonly #pages: (Page | null)[] = [null];
   readonly #freeNumbers: number[] = [];
-  /** The dedicated pages, indexed by their own numbers, which start at 0. */
   readonly #ownPages: (Page | null)[] = [];
   readonly #freeOwnNumbers: number[] = [];
   readonly #pagesMax: number;
   /** For each size class, the numbers of the pages that have free slots. */
   readonly #withRoom: number[][] = SLOT_SIZES.map(() => []);
-  /** The page to which copies are currently appended, and its number. */
+  /** The page to which copies are appended. */
   #copies = NO_ROOM;
   #copiesNumber = NO_PAGE;
-  /** An empty page that is kept for reuse as the next copy page. */
   #spareCopies: Page | null = null;
-  /** The lease or TTL of each entry that has one. Most entries have none. */
   readonly #attachments = new Map<EntryId, KeyAttachment>();
-  /** Entries that were released while the pages were pinned, and are still waiting to be freed. */
+  /** Entries whose free was deferred because the pages were pinned. */
   readonly #released: EntryId[] = [];
   #holds = 0;
   #bytes = 0;
@@ -188,28 +157,21 @@ export class EntryPages {
     this.#pagesMax = pagesMax;
   }
 
-  /** The total size of all pages, including unused space. */
   get bytes(): number {
     return this.#bytes;
   }
 
-  /**
-   * Pins the pages until {@linkcode EntryPages.letGo} is called. Memory is not reused in that time,
-   * so removed entries stay readable.
-   */
+  /** Pins the pages until {@linkcode EntryPages.letGo} is called. */
   hold(): void {
     this.#holds += 1;
   }
 
-  /** Undoes one call of {@linkcode EntryPages.hold}. */
   letGo(): void {
     assert(this.#holds > 0, "pages are let go that nobody holds");
     this.#holds -= 1;
   }
 
-  /**
-   * Allocates an entry and stores its key and value lengths. All other fields are uninitialized.
-   */
+  /** Initializes only the key and value lengths. */
   allocate(keyBytes: number, valueBytes: number): EntryId {
     if (this.#released.length > 0 && this.#holds === 0) this.#releaseSome();
     const size = HEADER_BYTES + align4(keyBytes) + align4(valueBytes);
@@ -227,7 +189,6 @@ export class EntryPages {
     else this.#release(id);
   }
 
-  /** Copies an entry, including its metadata, and returns the id of the copy. */
   copy(id: EntryId): EntryId {
     if (this.#released.length > 0 && this.#holds === 0) this.#releaseSome();
     const { words } = this.#pageOf(id);
@@ -260,9 +221,7 @@ export class EntryPages {
     this.#released.push(copy);
   }
 
-  /**
-   * Frees a copy immediately, even if the pages are pinned. No reader may still hold the copy's id.
-   */
+  /** Frees a copy even if the pages are pinned. No reader may still hold its id. */
   discard(copy: EntryId): void {
     if (this.#attachments.size > 0) this.#attachments.delete(copy);
     const number = copy >>> PLACE_BITS;
@@ -283,10 +242,7 @@ export class EntryPages {
     this.#freeNumbers.push(number);
   }
 
-  /**
-   * True if a value of this length can overwrite the entry in place, without changing its size
-   * class.
-   */
+  /** True if a value of this length can overwrite the entry in place. */
   fits(id: EntryId, valueBytes: number): boolean {
     const { words, sizeNumber } = this.#pageOf(id);
     const size = HEADER_BYTES + align4(words[wordOf(id) + KEY_BYTES]!) + align4(valueBytes);
@@ -294,9 +250,6 @@ export class EntryPages {
     return size <= SLOT_BYTES_MAX && sizeNumberOf(size) === sizeNumber;
   }
 
-  /**
-   * Writes the key and key hash of a newly allocated entry. The key starts at `start` in `bytes`.
-   */
   writeKey(id: EntryId, keyHash: number, bytes: Uint8Array, start = 0): void {
     const page = this.#pageOf(id);
     const word = wordOf(id);
@@ -308,8 +261,8 @@ export class EntryPages {
   }
 
   /**
-   * Prefetches the first three cache lines of each entry into the CPU cache. The return value only
-   * prevents the compiler from optimizing the reads away.
+   * Prefetches three cache lines per entry. The return value only prevents the compiler from
+   * removing the reads.
    */
   touch(ids: Int32Array, count: number): number {
     let sum = 0;
@@ -323,11 +276,7 @@ export class EntryPages {
     return sum;
   }
 
-  /**
-   * Writes the bytes from `start` to `end` as the entry's value. The value must fit in the entry.
-   *
-   * @returns The combined hash of the key and the value.
-   */
+  /** Returns the combined hash of the key and the value. The value must fit in the entry. */
   writeValue(
     id: EntryId,
     bytes: Uint8Array,
@@ -341,7 +290,6 @@ export class EntryPages {
     return copyAndHashBytes(words[word + KEY_HASH]! | 0, { bytes, start, end, to: words, toWord });
   }
 
-  /** Writes the entry's metadata, except for its hash. */
   writeFields(id: EntryId, fields: EntryFields): void {
     const page = this.#pageOf(id);
     const word = wordOf(id);
@@ -357,20 +305,16 @@ export class EntryPages {
     page.words[word + FLAGS] = flags | (fields.change << CHANGE_SHIFT);
   }
 
-  /** Marks an entry as removed. It stays readable until it is released. */
+  /** The entry stays readable until it is released. */
   markDead(id: EntryId): void {
     const { words } = this.#pageOf(id);
     const word = wordOf(id) + FLAGS;
-    // Keep the attachment while the pages are pinned, because a reader may still need it.
+    // A reader that has pinned the pages may still need the attachment.
     if (this.#holds === 0 && (words[word]! & ATTACHED) !== 0) this.#detach(id);
     words[word]! |= DEAD;
   }
 
-  /**
-   * Marks the entry of a deleted key as used only by the history.
-   *
-   * @param change The number of the history change that deleted the key.
-   */
+  /** Marks a key as deleted by history change number `change`. */
   markGone(id: EntryId, change: number): void {
     const { words } = this.#pageOf(id);
     words[wordOf(id) + FLAGS]! |= GONE;
@@ -381,7 +325,6 @@ export class EntryPages {
     return (this.#pageOf(id).words[wordOf(id) + FLAGS]! & DEAD) !== 0;
   }
 
-  /** True if the key was deleted and only the history still uses the entry. */
   isGone(id: EntryId): boolean {
     return (this.#pageOf(id).words[wordOf(id) + FLAGS]! & GONE) !== 0;
   }
@@ -391,12 +334,10 @@ export class EntryPages {
     return (this.#pageOf(id).words[wordOf(id) + FLAGS]! & (DEAD | GONE)) === 0;
   }
 
-  /** True if the key has a lease or a TTL. */
   isAttached(id: EntryId): boolean {
     return (this.#pageOf(id).words[wordOf(id) + FLAGS]! & ATTACHED) !== 0;
   }
 
-  /** Returns the key's lease or TTL, or null if the key never expires. */
   attachmentOf(id: EntryId): KeyAttachment | null {
     return this.isAttached(id) ? this.#attachments.get(id)! : null;
   }
@@ -416,7 +357,6 @@ export class EntryPages {
     return this.#pageOf(id).words[wordOf(id) + KEY_HASH]! | 0;
   }
 
-  /** Returns the entry's hash. The hash of the table is the sum of these hashes. */
   hash(id: EntryId): number {
     return this.#pageOf(id).words[wordOf(id) + HASH]! | 0;
   }
@@ -438,24 +378,21 @@ export class EntryPages {
   }
 
   /**
-   * Returns the number of snapshot views that were created before the entry was last written. After
-   * `markGone`, returns the number of the change that deleted the key instead.
+   * Returns the number of snapshot views created before the entry was last written. After
+   * `markGone`, returns the number of the deleting change instead.
    */
   generation(id: EntryId): number {
     return this.#pageOf(id).words[wordOf(id) + GENERATION]!;
   }
 
-  /** Returns the key without copying it. The bytes are valid until the entry is released. */
+  /** Does not copy. The bytes are valid until the entry is released. */
   key(id: EntryId): Bytes {
     const { bytes, words } = this.#pageOf(id);
     const start = 4 * wordOf(id) + HEADER_BYTES;
     return bytes.subarray(start, start + words[wordOf(id) + KEY_BYTES]!);
   }
 
-  /**
-   * Returns the value without copying it. The bytes are valid until the entry is overwritten or
-   * released.
-   */
+  /** Does not copy. The bytes are valid until the entry is overwritten or released. */
   value(id: EntryId): Bytes {
     const { bytes, words } = this.#pageOf(id);
     const word = wordOf(id);
@@ -463,10 +400,7 @@ export class EntryPages {
     return bytes.subarray(start, start + words[word + VALUE_BYTES]!);
   }
 
-  /**
-   * Returns the entry as an object. The key and value are not copied, so they are only valid until
-   * the entry is overwritten or released.
-   */
+  /** The key and value are only valid until the entry is overwritten or released. */
   entry(id: EntryId): KeyValueEntry {
     const attachment = this.attachmentOf(id);
     return {
@@ -484,17 +418,13 @@ export class EntryPages {
     return this.#pageOf(id).words[wordOf(id) + VALUE_BYTES]!;
   }
 
-  /** Returns the combined length of the key and the value. */
   contentBytes(id: EntryId): number {
     const { words } = this.#pageOf(id);
     const word = wordOf(id);
     return words[word + KEY_BYTES]! + words[word + VALUE_BYTES]!;
   }
 
-  /**
-   * Returns the byte ranges of the key and the value. They are valid until the entry is overwritten
-   * or released.
-   */
+  /** The byte ranges are only valid until the entry is overwritten or released. */
   place(id: EntryId): EntryPlace {
     const { bytes, words } = this.#pageOf(id);
     const word = wordOf(id);
@@ -505,7 +435,6 @@ export class EntryPages {
     return { bytes, keyStart, keyEnd, valueStart, valueEnd };
   }
 
-  /** True if the entry's key equals the bytes from `start` to `end` in `other`. */
   hasKey(id: EntryId, other: Uint8Array, start: number, end: number): boolean {
     const { bytes, words } = this.#pageOf(id);
     const word = wordOf(id);
@@ -524,20 +453,13 @@ export class EntryPages {
     return true;
   }
 
-  /**
-   * Returns four bytes of the key at `offset` as a big-endian integer, padded with zeros after the
-   * end of the key.
-   */
+  /** Applies `bigEndianWord` to the key at `offset`. */
   keyWord(id: EntryId, offset: number): number {
     const { bytes, words } = this.#pageOf(id);
     const start = 4 * wordOf(id) + HEADER_BYTES;
     return bigEndianWord(bytes, start + offset, start + words[wordOf(id) + KEY_BYTES]!);
   }
 
-  /**
-   * Compares the keys of two entries bytewise. Returns a negative number if the key of `one` sorts
-   * first, 0 if the keys are equal, and a positive number otherwise.
-   */
   compareKeys(one: EntryId, other: EntryId): number {
     const first = this.#pageOf(one);
     const second = this.#pageOf(other);
@@ -553,7 +475,6 @@ export class EntryPages {
     return firstBytes - secondBytes;
   }
 
-  /** Like `compareKeys`, but compares an entry's key with `key`. */
   compareTo(id: EntryId, key: Uint8Array): number {
     const { bytes, words } = this.#pageOf(id);
     const keyBytes = words[wordOf(id) + KEY_BYTES]!;
@@ -576,10 +497,6 @@ export class EntryPages {
     return number < PAGES_MAX ? this.#pages[number]! : this.#ownPages[id & OWN_MASK]!;
   }
 
-  /**
-   * Performs a limited number of deferred frees, so that a large backlog does not delay one
-   * command.
-   */
   #releaseSome(): void {
     const countMin = Math.max(0, this.#released.length - RELEASES_PER_ENTRY);
     while (this.#released.length > countMin) this.#release(this.#released.pop()!);
@@ -648,7 +565,7 @@ export class EntryPages {
     this.#freeOwnNumbers.push(number);
   }
 
-  /** Allocates a slot page and returns its number, or `NO_PAGE` if no page numbers are left. */
+  /** Returns `NO_PAGE` if no page numbers are left. */
   #newPage(sizeNumber: number): number {
     const number = this.#freeNumbers.pop() ?? this.#pages.length;
     if (number >= this.#pagesMax) return NO_PAGE;
@@ -668,8 +585,8 @@ export class EntryPages {
     const { isListed, sizeNumber } = this.#pages[number]!;
     if (isListed) {
       const listed = this.#withRoom[sizeNumber]!;
-      // Keep the last available page of a size class. Otherwise a store with a single key would
-      // repeatedly allocate and free that page.
+      // Keep the last available page, so that a single key does not repeatedly allocate and free
+      // it.
       if (listed.length === 1) return;
       listed.splice(listed.indexOf(number), 1);
     }
@@ -679,10 +596,7 @@ export class EntryPages {
   }
 }
 
-/**
- * Reads four bytes as a big-endian integer, so that integer order matches byte order. Bytes at or
- * after `end` count as zero.
- */
+/** Reads four bytes, padded with zeros from `end` on. Integer order matches byte order. */
 export function bigEndianWord(bytes: Uint8Array, at: number, end: number): number {
   if (at + 4 <= end) {
     return ((bytes[at]! << 24) | (bytes[at + 1]! << 16) | (bytes[at + 2]! << 8) |
@@ -725,7 +639,6 @@ function wordOf(id: EntryId): number {
   return id >>> PLACE_BITS < PAGES_MAX ? (id & PLACE_MASK) << 2 : 0;
 }
 
-/** Returns the smallest size class that can hold this many bytes. */
 function sizeNumberOf(bytes: number): number {
   return SIZE_NUMBERS[(bytes + UNIT_BYTES - 1) >>> 4]!;
 }

@@ -1,9 +1,6 @@
 /**
- * Exports the keys from a snapshot without restoring a store. The keys are streamed one frame at a
- * time, so memory use does not grow with their number.
- *
- * Unlike a paginated list, an export returns all keys as of a single log index. It always reads the
- * whole snapshot, even if only a few keys are needed.
+ * Streams the keys from a snapshot without restoring a store, so memory use does not grow with
+ * their number. Unlike a paginated list, an export returns all keys as of a single log index.
  *
  * @module
  */
@@ -23,31 +20,21 @@ import {
 } from "./key_value_snapshot.ts";
 import { restoreSettings, SETTINGS_FORMAT } from "./key_value_settings.ts";
 
-/**
- * An upper bound for the size of the store's settings in a snapshot, including an etcd id for every
- * lease.
- */
+/** An upper bound for the settings in a snapshot, including an etcd id for every lease. */
 const SETTINGS_BYTES_MAX = 32 * 1024 * 1024;
 
-/** An exported key with its value and metadata. */
 export interface ExportedItem {
   readonly key: Uint8Array;
   readonly value: Uint8Array;
   readonly revision: Index;
   readonly createRevision: Index;
   readonly version: number;
-  /** The id of the key's lease, or null if it has none. */
   readonly leaseId: Index | null;
-  /**
-   * The TTL of the key's lease, which restarts at each keep-alive. Null if the key has no lease.
-   */
+  /** Null if the key has no lease. */
   readonly leaseTtlMs: number | null;
-  /** The id that an etcd API client chose for the key's lease, or null if there is none. */
+  /** The lease id that an etcd API client chose, if any. */
   readonly etcdId: bigint | null;
-  /**
-   * The time until the key expires, at least 1, assuming that its lease is not renewed. Null if the
-   * key never expires.
-   */
+  /** The time until the key expires, at least 1. Null if the key never expires. */
   readonly remainingMs: number | null;
 }
 
@@ -82,16 +69,13 @@ export async function* exportKeyValues(
   }
 }
 
-/**
- * Returns the ids that etcd API clients chose for leases. These ids are part of the store's
- * settings, which follow the deduplication cache in the snapshot.
- */
+/** The etcd ids of leases are in the store's settings, which follow the deduplication cache. */
 async function readEtcdIds(source: ByteSource): Promise<ReadonlyMap<Index, bigint>> {
   const ids = new Map<Index, bigint>();
   const settings: Uint8Array[] = [];
   let bytes = 0;
   await restoreDeduplication(source, DEDUPLICATION_LIMITS, (piece) => {
-    // Limit the buffering, because the settings are followed by the history, which can be large.
+    // Limit the buffering, because a large history may follow the settings.
     if (bytes < SETTINGS_BYTES_MAX) settings.push(piece);
     bytes += piece.length;
   });
@@ -105,7 +89,6 @@ async function readEtcdIds(source: ByteSource): Promise<ReadonlyMap<Index, bigin
   return ids;
 }
 
-/** Collects the keys of one snapshot frame. */
 class Batch implements KeyValueRecordSink {
   readonly #etcdIds: ReadonlyMap<Index, bigint>;
   readonly #leases = new Map<Index, Pick<KeyLeaseView, "ttlMs" | "deadlineMs">>();

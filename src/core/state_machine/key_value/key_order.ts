@@ -1,46 +1,33 @@
 /**
- * Keeps the keys in sorted order, as sorted runs of entry ids, like a log-structured merge tree.
+ * Keeps the keys in order, as sorted runs of entry ids, like a log-structured merge tree.
  *
- * New keys go into an unsorted buffer of a few thousand keys. When the buffer is full, it is sorted
- * into a run. Two runs of similar length are merged into one run of the next level. Each key is
- * therefore moved once per doubling of the key count, with sequential memory access. This costs
- * about a tenth as much as inserting it into a tree of a million keys.
+ * New keys go into a buffer, which is sorted into a run when it is full. Two runs of similar length
+ * are merged into one run of the next level. Memory access is sequential, so this costs about a
+ * tenth as much as inserting into a tree of a million keys.
  *
- * Merging is incremental. Each new run advances the merges on all levels by one step, so no single
- * command has to merge millions of keys. A reader merges the runs on the fly with a `KeyCursor`.
+ * Each new run advances the merges on all levels by one step, so no command has to merge millions
+ * of keys. A reader merges the runs on the fly with a `KeyCursor`.
  *
- * A removed entry is only marked, and is dropped when its run is next merged. If more than half of
- * the entries are marked, single runs are also rewritten to drop them.
+ * A removed entry is only marked, and is dropped by the next merge of its run. If more than half of
+ * the entries are marked, single runs are also rewritten.
  *
  * @module
  */
 import { assert } from "../../../base/assert.ts";
 import { bigEndianWord, type EntryId, type EntryPages, NO_ENTRY } from "./entry_pages.ts";
 
-/** The maximum number of new keys that are buffered before they are sorted into a run. */
 const UNSORTED_MAX = 4096;
-/**
- * Up to this many buffered keys, a reader sorts a temporary copy and leaves the buffer unchanged.
- */
+/** Up to this many buffered keys, a reader sorts a copy and leaves the buffer unchanged. */
 const UNSORTED_FEW = 64;
-/** The number of ids per batch in `KeyCursor.rest`. */
 const AT_ONCE = 64;
-/**
- * The number of entries that each level merges per new run. This is twice the size of a new run, so
- * that merging keeps up with insertions.
- */
+/** The entries that each level merges per new run: enough to keep up with insertions. */
 const STEP = 2 * UNSORTED_MAX;
 
-/** One level of the merge tree, with runs of similar length. */
 interface Level {
   /** The completed runs, oldest first. */
   runs: KeyRun[];
-  /**
-   * The merge in progress, or null. It either combines the first two runs, or drops the removed
-   * entries from the first run.
-   */
+  /** Combines the first two runs, or drops the removed entries from the first run. */
   merge: RunMerge | null;
-  /** The number of input runs of `merge`: 1 or 2. */
   merging: number;
 }
 
@@ -48,16 +35,10 @@ export class KeyOrder {
   readonly #pages: EntryPages;
   /** Level n holds runs of about 2^n * `UNSORTED_MAX` keys. */
   readonly #levels: Level[] = [];
-  /**
-   * Buffered keys that were sorted early because a reader needed them. Together with `#unsorted`,
-   * there are fewer than `UNSORTED_MAX`.
-   */
+  /** Buffered keys that were sorted early because a reader needed them. */
   #young: KeyRun = EMPTY_RUN;
   #unsorted: EntryId[] = [];
-  /**
-   * The number of listed entries, including removed entries. `#deadCount` counts only the removed
-   * entries.
-   */
+  /** Includes removed entries. */
   #count = 0;
   #deadCount = 0;
   #removedSinceWork = 0;
@@ -71,7 +52,7 @@ export class KeyOrder {
     this.#count += 1;
     if (this.#unsorted.length + this.#young.count < UNSORTED_MAX) return;
     this.#sort();
-    // Keep a small run in the buffer. It can be small because sorting drops removed entries.
+    // Sorting drops removed entries, so the run may be small. Keep a small run in the buffer.
     if (this.#young.count >= UNSORTED_MAX / 2) {
       this.#addRun(0, this.#young);
       this.#young = EMPTY_RUN;
@@ -79,7 +60,7 @@ export class KeyOrder {
     this.#work();
   }
 
-  /** Marks an entry as removed. Its memory is freed after a merge has dropped it from its run. */
+  /** The entry's memory is freed after a merge has dropped it. */
   remove(id: EntryId): void {
     this.#pages.markDead(id);
     this.#deadCount += 1;
@@ -87,16 +68,13 @@ export class KeyOrder {
     if (this.#removedSinceWork >= UNSORTED_MAX) this.#work();
   }
 
-  /**
-   * Returns the current runs. Together they contain every entry, and possibly some removed entries.
-   */
+  /** The runs may still contain removed entries. */
   runs(): KeyRun[] {
     if (this.#unsorted.length > UNSORTED_FEW) this.#sort();
     const last = sortedRun(this.#pages, this.#unsorted);
     return [...this.#levels.flatMap(({ runs }) => runs), this.#young, last];
   }
 
-  /** Sorts the buffered keys and merges them into `#young`. */
   #sort(): void {
     const sorted = sortedRun(this.#pages, this.#unsorted);
     this.#unsorted = [];
@@ -119,7 +97,6 @@ export class KeyOrder {
     if (run.count > 0) this.#levels[level]!.runs.push(run);
   }
 
-  /** Advances the merge on every level by one step, and starts new merges if they are due. */
   #work(): void {
     this.#removedSinceWork = 0;
     const isHalfDead = 2 * this.#deadCount > this.#count;
@@ -150,26 +127,19 @@ export class KeyOrder {
   }
 }
 
-/** A cursor's position in one run. */
 interface Walked {
   readonly run: KeyRun;
   place: number;
-  /** The position after the last key that the cursor should return. */
   readonly end: number;
 }
 
 /** Iterates over several runs in key order. It also returns removed entries. */
 export class KeyCursor {
   readonly #pages: EntryPages;
-  /**
-   * The unfinished runs, sorted by their next key. Most keys are in the longest run, so the order
-   * rarely changes much.
-   */
+  /** The unfinished runs, sorted by their next key. */
   readonly #walked: Walked[] = [];
 
-  /**
-   * Iterates from `from` (inclusive) to `until` (exclusive). A null `until` means no upper bound.
-   */
+  /** `until` is exclusive. Null means no upper bound. */
   constructor(
     pages: EntryPages,
     runs: readonly KeyRun[],
@@ -206,7 +176,6 @@ export class KeyCursor {
     }
   }
 
-  /** Moves the first run to its sorted position, according to its next key. */
   #putInOrder(): void {
     const walked = this.#walked;
     const moved = walked[0]!;
@@ -221,9 +190,8 @@ export class KeyCursor {
 }
 
 /**
- * Entry ids sorted by key. A run is immutable once it is built. It also stores the first eight
- * bytes of each key, so that most comparisons read memory sequentially. The full keys are only read
- * if those bytes are equal.
+ * An immutable list of entry ids, sorted by key. It caches the first eight bytes of each key, so
+ * that most comparisons read memory sequentially.
  */
 export interface KeyRun {
   readonly ids: Uint32Array;
@@ -235,7 +203,7 @@ export interface KeyRun {
 
 const EMPTY_RUN: KeyRun = createRun(0);
 
-/** Returns a new run with the entries in `ids`, sorted by key. Does not modify or keep `ids`. */
+/** Does not modify or keep `ids`. */
 function sortedRun(pages: EntryPages, ids: readonly EntryId[]): KeyRun {
   const count = ids.length;
   const unsorted = createRun(count);
@@ -256,10 +224,6 @@ function sortedRun(pages: EntryPages, ids: readonly EntryId[]): KeyRun {
   return sorted;
 }
 
-/**
- * Compares the keys at two run positions. Returns a negative number if the first key sorts first, 0
- * if the keys are equal, and a positive number otherwise.
- */
 function compareAt(
   pages: EntryPages,
   one: KeyRun,
@@ -273,7 +237,7 @@ function compareAt(
   return low === 0 ? pages.compareKeys(one.ids[at]!, other.ids[otherAt]!) : low;
 }
 
-/** Returns the position of the first key in the run that is greater than or equal to `key`. */
+/** Returns the position of the first key that is at least `key`. */
 function placeInRun(pages: EntryPages, run: KeyRun, key: Uint8Array): number {
   const high = bigEndianWord(key, 0, key.length);
   const low = bigEndianWord(key, 4, key.length);
@@ -291,21 +255,16 @@ function placeInRun(pages: EntryPages, run: KeyRun, key: Uint8Array): number {
 }
 
 /**
- * An incremental merge of two runs that drops removed entries. The input runs are not modified, and
- * readers keep using them until the merge is done. The dropped entries must not be freed before
- * then.
+ * An incremental merge of two runs that drops removed entries. Readers use the input runs until the
+ * merge is done, so the dropped entries must not be freed before then.
  */
 class RunMerge {
-  /** The removed entries that were left out of the merged run. */
   readonly dropped: EntryId[] = [];
   readonly #pages: EntryPages;
   readonly #one: KeyRun;
   readonly #other: KeyRun;
   readonly #merged: KeyRun;
-  /**
-   * True if every key of the second run sorts after all keys of the first run. This is the case if
-   * keys are inserted in ascending order.
-   */
+  /** True if every key of the second run sorts after all keys of the first run. */
   readonly #isInOrder: boolean;
   #at = 0;
   #otherAt = 0;
@@ -324,11 +283,7 @@ class RunMerge {
     return this.#at === this.#one.count && this.#otherAt === this.#other.count;
   }
 
-  /**
-   * Merges up to `countMax` more entries.
-   *
-   * @param hasDead False if no entry is marked as removed, so that the check can be skipped.
-   */
+  /** Merges up to `countMax` entries. `hasDead` is false if no entry is marked as removed. */
   step(countMax: number, hasDead: boolean): void {
     const one = this.#one;
     const other = this.#other;
@@ -350,7 +305,7 @@ class RunMerge {
     }
   }
 
-  /** Copies up to `countMax` entries without comparing keys, because the runs do not overlap. */
+  /** Skips the comparisons, because the runs do not overlap. */
   #copy(countMax: number): void {
     const count = Math.min(countMax, this.#one.count - this.#at);
     copyRange(this.#one, this.#at, this.#merged, { toAt: this.#count, count });
@@ -363,7 +318,6 @@ class RunMerge {
     this.#count += otherCount;
   }
 
-  /** Returns the merged run. The merge must be done. */
   take(): KeyRun {
     assert(this.isDone, "a merge is taken that is not done");
     const { ids, high, low } = this.#merged;
@@ -404,10 +358,7 @@ function copyRange(
   to.low.set(from.low.subarray(at, at + count), toAt);
 }
 
-/**
- * Returns the integers from 0 to `count` − 1, sorted by `isInOrder`. The built-in sort is not used
- * because it would allocate the numbers on the heap.
- */
+/** Sorts the integers below `count`. The built-in sort would allocate them on the heap. */
 function mergeSort(count: number, isInOrder: (one: number, other: number) => boolean): Uint32Array {
   let from = Uint32Array.from({ length: count }, (_, at) => at);
   let to = new Uint32Array(count);

@@ -21,12 +21,11 @@ import { comesBefore } from "../byte_string.ts";
 const ONE_KEY = new Uint8Array(0);
 const NO_END = new Uint8Array(1);
 
-/** Returns the range that contains only `key`. */
 export function keyRange(key: Uint8Array): KvKeys {
   return { key, end: ONE_KEY };
 }
 
-/** Returns the range of all keys that start with `prefix`. An empty prefix matches every key. */
+/** An empty prefix matches every key. */
 export function prefixRange(prefix: Uint8Array): KvKeys {
   let length = prefix.length;
   while (length > 0 && prefix[length - 1] === 255) length -= 1;
@@ -36,7 +35,6 @@ export function prefixRange(prefix: Uint8Array): KvKeys {
   return { key: prefix, end };
 }
 
-/** Converts a list query to the equivalent range query. */
 export function rangeOfList({ prefix, after, limit, withValues }: KvList): KvRange {
   const key = comesBefore(after, prefix) ? prefix : endOfRange(keyRange(after))!;
   return { ...PLAIN_RANGE, keys: { key, end: prefixRange(prefix).end }, limit, withValues };
@@ -46,17 +44,15 @@ export function isOneKey({ end }: KvKeys): boolean {
   return end.length === 0;
 }
 
-/** True if the range has no upper bound. */
 export function isWithoutEnd({ end }: KvKeys): boolean {
   return end.length === 1 && end[0] === 0;
 }
 
-/** True if the range contains every possible key. */
 export function isEverything(range: KvKeys): boolean {
   return range.key.length === 0 && isWithoutEnd(range);
 }
 
-/** Returns the exclusive upper bound of a range, or null if it has no upper bound. */
+/** Returns the exclusive upper bound, or null if there is none. */
 export function endOfRange(range: KvKeys): Uint8Array | null {
   if (isWithoutEnd(range)) return null;
   if (!isOneKey(range)) return range.end;

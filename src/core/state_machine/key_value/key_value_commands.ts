@@ -61,18 +61,12 @@ import { applyTransaction } from "./key_value_transaction.ts";
 import { isFarAbove } from "./undone_revisions.ts";
 
 const NO_BYTES = new Uint8Array(0);
-/**
- * The format in which `increment` stores an integer: decimal, with no plus sign and no leading
- * zeros.
- */
 const DECIMAL_INTEGER = /^(?:0|-?[1-9][0-9]{0,15})$/;
 const DECIMAL_INTEGER_BYTES_MAX = 17;
 
 /**
- * Applies a command and returns its result. For a long command, returns a generator that produces
- * the result. No other command or query may run until that generator finishes.
- *
- * @param revision The revision of the command's writes.
+ * Returns the result, or a generator for a long command. No other command or query may run until
+ * that generator finishes.
  */
 export function applyKeyValueCommand(
   data: KeyValueData,
@@ -183,7 +177,7 @@ function applyIncrement(data: KeyValueData, command: KvIncrement, revision: Inde
   return { type: "increment", revision, value };
 }
 
-/** Parses a value as a decimal integer. Returns null if it is not a safe integer. */
+/** Returns null unless the value is a safe decimal integer. */
 function readInteger(value: Uint8Array): number | null {
   if (value.length > DECIMAL_INTEGER_BYTES_MAX) return null;
   const text = toByteString(value);
@@ -215,10 +209,7 @@ function conditionFailed(table: KeyValueTable, found: EntryId): KvConditionFaile
   return { type: "conditionFailed", revision: entry.revision, current: itemOf(entry) };
 }
 
-/**
- * Converts an entry to a result item with a copy of the value. The key is left empty, because the
- * client already knows it.
- */
+/** Leaves the key empty, because the client already knows it. */
 function itemOf(entry: KeyValueEntry): KvItem {
   const { revision, createRevision, version } = entry;
   return { key: NO_BYTES, value: entry.value.slice(), revision, createRevision, version };
@@ -259,8 +250,8 @@ function applyLeaseGrant(
     return invalidResult(`There are ${leases.count} leases already: want at most ${LEASES_MAX}`);
   }
   const { etcdId, remainingSeconds = 0 } = command.type === "leaseGrant" ? { etcdId: 0n } : command;
-  // The lease id is the command's log index, not its revision, because nodes use that index to
-  // count each client's leases.
+  // The lease id is the log index, not the revision, because nodes count each client's leases by
+  // index.
   const id = revision - table.history.revisionOffset;
   for (const number of [etcdId, BigInt(id)]) {
     if (leases.ours(number) !== null) return { type: "leaseIdTaken", revision, etcdId: number };
@@ -310,8 +301,7 @@ function applyRaiseRevision(
     const raised = Math.max(revision, above + REVISION_LEAP);
     history.revisionOffset += raised - revision;
     history.leapTo(raised);
-    // Compact the history, because clients of the imported store know the earlier revision numbers
-    // with different contents.
+    // Clients of the imported store know the earlier revisions with different contents.
     history.compact(raised);
   }
   return describeHistory(table);

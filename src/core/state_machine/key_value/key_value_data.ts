@@ -20,36 +20,31 @@ export interface KeyValueData {
   readonly settings: KeyValueSettings;
 }
 
-/** Returns the result for an invalid command or query. */
 export function invalidResult(message: string): KvInvalid {
   return { type: "invalid", message };
 }
 
-/** Returns an error message if the key is invalid, or null otherwise. */
 export function keyFault(key: Uint8Array): string | null {
   if (key.length >= 1 && key.length <= KEY_BYTES_MAX) return null;
   return `The key has ${key.length} bytes: want 1 to ${KEY_BYTES_MAX}`;
 }
 
-/** Returns an error message if the key prefix is invalid, or null otherwise. */
 export function prefixFault(prefix: Uint8Array): string | null {
   if (prefix.length <= KEY_BYTES_MAX) return null;
   return `The prefix has ${prefix.length} bytes: want at most ${KEY_BYTES_MAX}`;
 }
 
-/** Returns an error message if the value is invalid, or null otherwise. */
 export function valueFault(value: Uint8Array): string | null {
   if (value.length <= VALUE_BYTES_MAX) return null;
   return `The value has ${value.length} bytes: want at most ${VALUE_BYTES_MAX}`;
 }
 
-/** Returns an error message if the TTL is invalid, or null otherwise. */
 export function ttlFault(ttlMs: number): string | null {
   if (ttlMs >= 1 && ttlMs <= TTL_MS_MAX) return null;
   return `The time to live is ${ttlMs} ms: want 1 to ${TTL_MS_MAX}`;
 }
 
-/** Returns an error result if the TTL is invalid or the lease does not exist, or null otherwise. */
+/** Returns an error result if the TTL is invalid or the lease does not exist. */
 export function lifetimeRefusal(
   leases: KeyValueLeases,
   lifetime: KvLifetime,
@@ -63,10 +58,7 @@ export function lifetimeRefusal(
   return leases.get(leaseId) === undefined ? { type: "leaseNotFound", revision, leaseId } : null;
 }
 
-/**
- * Creates the expiry record for a key that is written now with this lease or TTL. Returns null if
- * the key should never expire.
- */
+/** Returns null if the key should never expire. */
 export function attachmentOf(
   leases: KeyValueLeases,
   key: Uint8Array,
@@ -78,7 +70,6 @@ export function attachmentOf(
   return createAttachment(name, { deadlineMs: leases.nowMs + lifetime.ttlMs });
 }
 
-/** Sets a key and updates its lease or TTL. See {@linkcode KeyValueTable.put}. */
 export function putKey(
   { table, leases }: KeyValueData,
   key: Uint8Array,
@@ -90,7 +81,6 @@ export function putKey(
   if (before !== attachment) leases.replace(before, attachment);
 }
 
-/** Deletes an existing key and detaches it from its lease or TTL. */
 export function deleteKey({ table, leases }: KeyValueData, found: EntryId, revision: Index): void {
   const attachment = table.attachmentOf(found);
   table.delete(found, { op: "delete", revision });
@@ -107,7 +97,6 @@ export function* countKeys({ table }: KeyValueData, keys: KvKeys): LongWork<numb
   return count;
 }
 
-/** Deletes the keys in a range, and returns how many were deleted. */
 export function* deleteKeys(
   data: KeyValueData,
   keys: KvKeys,

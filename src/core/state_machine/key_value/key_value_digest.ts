@@ -1,13 +1,10 @@
 /**
- * Computes digests of key-value commands. The deduplication cache uses them to distinguish a retry
- * from a different command that reuses the request id.
+ * Digests of key-value commands, which distinguish a retry from a different command that reuses the
+ * request id.
  *
  * Digests are stored in snapshots, so they must be the same in all releases. If a command type gets
- * a new field, commands that do not use the field must keep their digest.
- *
- * A digest covers only the effect of a command. It excludes options that only change the response,
- * such as returning the previous value. It also excludes default values that older releases
- * omitted.
+ * a new field, commands that do not use the field must keep their digest. Options that only change
+ * the response are excluded.
  *
  * @module
  */
@@ -25,8 +22,7 @@ import type {
 import { halvesOf } from "../../wire/messages/etcd_id.ts";
 import { HASH_SEED, hashBytes, hashInteger, hashKey, toDigest } from "../content_hash.ts";
 
-// A plain put has no tag, so that its digest can reuse the hash of key and value that the table
-// already computes.
+// A plain put has no tag, so that its digest can reuse the table's hash of the key and value.
 const TAGS = {
   delete: 1,
   deletePrefix: 2,
@@ -63,7 +59,6 @@ const TAGS = {
 
 const UTF_8 = new TextEncoder();
 
-/** Returns the digest of a command, which is never 0. */
 export function digestOfCommand(command: KvCommand): number {
   return toDigest(hashCommand(command));
 }
@@ -106,7 +101,6 @@ function hashCommand(command: KvCommand): number {
   }
 }
 
-/** Mixes access rules into `hash`, and returns the new hash. */
 export function hashRules(hash: number, rules: readonly KvAccessRule[]): number {
   let sum = hashInteger(hash, rules.length);
   for (const { name, may, prefix } of rules) {
@@ -133,10 +127,7 @@ function withLifetime(hash: number, lifetime: KvLifetime | undefined): number {
   return hashInteger(sum, lifetime.type === "ttl" ? lifetime.ttlMs : lifetime.leaseId);
 }
 
-/**
- * Hashes a tag for each step and the length of each list, so that transactions with a different
- * structure get different hashes.
- */
+/** Includes step tags and list lengths, so that the hash depends on the structure. */
 function withTransaction(hash: number, transaction: KvTransaction): number {
   let sum = hashInteger(hash, TAGS.transaction);
   sum = hashInteger(sum, transaction.compares.length);
@@ -180,7 +171,6 @@ function withKeys(hash: number, { key, end }: KvKeys): number {
   return hashBytes(hashKey(hash, key), end);
 }
 
-/** Hashes the tag of a command type, followed by the integer fields of the command. */
 function hashFields(type: keyof typeof TAGS, ...fields: readonly number[]): number {
   return fields.reduce(hashInteger, hashInteger(HASH_SEED, TAGS[type]));
 }

@@ -1,10 +1,9 @@
 /**
- * The history of the key-value store: its most recent changes, in order. The history feeds watches
- * and allows reads at an earlier revision.
+ * The most recent changes of the key-value store, for watches and reads at an earlier revision.
  *
  * **Storage.** A change records its revision, the entry that it wrote, and the key's previous
- * entry. The newest entry of a key is the entry in the table. An older entry is a copy, which was
- * made when the entry was overwritten and is owned by the overwriting change:
+ * entry. The newest entry of a key is in the table. An older entry is a copy, owned by the change
+ * that overwrote it:
  *
  * ```
  * change 7: previous –        written ─┐   key a, put
@@ -12,19 +11,16 @@
  * change 9: previous a at 8 ◄───────────────────────┘   key a, deleted; written –
  * ```
  *
- * Each entry also stores the number of the change that wrote it, so the versions of a key form a
- * chain from newest to oldest. The entry of a deleted key stays in `KeyOrder` until its change is
- * compacted. A read at an earlier revision therefore iterates over the same key order, and follows
- * the chain back from each entry.
+ * Each entry stores the number of the change that wrote it, so the versions of a key form a chain.
+ * A deleted key stays in `KeyOrder` until its change is compacted. A read at an earlier revision
+ * iterates over that order and follows each chain back.
  *
  * **One change per key and revision.** If a log entry expires a key and then writes it, the history
- * records a single write, at the position of the expiry. There is no revision at which the key was
- * absent.
+ * records a single write, at the position of the expiry.
  *
- * **Limits.** If the history exceeds its count or size limit, the oldest changes are compacted, one
- * whole revision at a time. The latest revision is retained regardless of its size until the next
- * revision needs the space, so an up-to-date watcher receives every change. Retention depends only
- * on the log, so it is the same on every node.
+ * **Limits.** The oldest changes are compacted one whole revision at a time. The latest revision is
+ * retained regardless of its size, so an up-to-date watcher receives every change. Retention
+ * depends only on the log, so it is the same on every node.
  *
  * @module
  */
@@ -36,21 +32,18 @@ import type { LongWork } from "../long_work.ts";
 import { type EntryId, type EntryPages, type KeyValueEntry, NO_ENTRY } from "./entry_pages.ts";
 import type { KeyOrder } from "./key_order.ts";
 
-/**
- * The overhead that each change counts towards the size limit, in addition to the key and value of
- * its previous entry.
- */
+/** Each change counts this overhead, plus its previous key and value, towards the size limit. */
 export const CHANGE_BYTES = 80;
 
-/** The maximum number of compacted changes whose memory is freed for each new change. */
+/** The maximum number of compacted changes that each new change frees. */
 const RELEASES_PER_CHANGE = 32;
 
-/** The initial capacity of the ring buffer of changes. Must be a power of two. */
+/** Must be a power of two. */
 const ROOM_FIRST = 256;
 
 /**
- * The kinds of change, indexed by their code in snapshots. Code 3 is a put that follows an expiry
- * of the same key in the same revision. Its previous entry belongs to the expired key.
+ * Indexed by the code in snapshots. Code 3 is a put that follows an expiry of the same key in the
+ * same revision.
  */
 const OPS = ["put", "delete", "expire", "put"] as const;
 export type ChangeOp = typeof OPS[number];
@@ -58,55 +51,42 @@ const PUT = 0;
 const DELETE = 1;
 const PUT_ANEW = 3;
 
-/** One change of a key. It is only valid until the next command. */
+/** Only valid until the next command. */
 export interface Change {
   readonly op: ChangeOp;
   readonly key: Bytes;
   readonly revision: Index;
-  /** The key's entry after the change, or null if the key was deleted or expired. */
+  /** Null if the key was deleted or expired. */
   readonly entry: KeyValueEntry | null;
-  /** The key's entry before the change, or null if the key did not exist. */
+  /** Null if the key did not exist. */
   readonly previous: KeyValueEntry | null;
 }
 
-/** The retention limits of the history. */
 export interface HistoryBounds {
   readonly changesMax: number;
-  /** The size limit. Each change counts as its previous key and value, plus a fixed overhead. */
   readonly bytesMax: number;
 }
 
-/**
- * A point-in-time view of the history, used to write a snapshot. Each array has one element per
- * change, oldest first.
- */
+/** A point-in-time view for a snapshot. Each array has one element per change, oldest first. */
 export interface HistoryView {
   readonly pages: EntryPages;
   readonly revisions: Float64Array;
-  /** The id of each change's previous entry, or `NO_ENTRY` if the key did not exist. */
+  /** `NO_ENTRY` if the key did not exist. */
   readonly previous: Uint32Array;
-  /**
-   * The id of the entry that each change wrote. Only read the keys of these entries, because their
-   * values may have been overwritten since the view was created.
-   */
+  /** Read only the keys of these entries, because their values may have been overwritten. */
   readonly written: Uint32Array;
   readonly ops: Uint8Array;
-  /** The number that the next change will get. */
   readonly end: number;
   readonly keptFrom: Index;
   readonly lastRevision: Index;
   readonly revisionOffset: number;
   readonly bounds: HistoryBounds;
-  /**
-   * The number of changes that the reader has finished with. The reader increments it, so that
-   * their memory can be freed early.
-   */
+  /** The reader increments this after each change, so that memory can be freed early. */
   drawnCount: number;
-  /** Releases the view. Must be called exactly once. */
+  /** Must be called exactly once. */
   readonly close: () => void;
 }
 
-/** The table's entry storage and key order, which the history shares. */
 interface EntryPlaces {
   readonly pages: EntryPages;
   readonly order: KeyOrder;
@@ -114,21 +94,18 @@ interface EntryPlaces {
 
 export class KeyValueHistory {
   /**
-   * The number of the first change that this node's watches may still need.
-   * {@linkcode KeyValueHistory.beforeForget} is called before compacting a revision that starts at
-   * or after this change. This field is not replicated.
+   * The first change that this node's watches may still need. Compacting from there on calls
+   * {@linkcode KeyValueHistory.beforeForget} first. This field is not replicated.
    */
   watchedFrom = Infinity;
   /**
-   * Lets watches read changes before they are compacted. The callback must read everything it needs
-   * from the changes below `end`, and set {@linkcode KeyValueHistory.watchedFrom} to `end`. Changes
-   * from `end` on belong to the log entry that is still being applied. The callback runs in the
-   * middle of that entry, so it must not modify the store.
+   * Lets watches read the changes below `end` before they are compacted. The callback must set
+   * {@linkcode KeyValueHistory.watchedFrom} to `end`. It runs in the middle of a log entry, so it
+   * must not modify the store.
    */
   beforeForget: ((end: number) => void) | null = null;
   /**
-   * The difference between a log entry's revision and its index. It is 0 unless an import has
-   * raised the revisions, which requires cluster format 5.
+   * A log entry's revision minus its index. Only an import raises it above 0 (cluster format 5).
    */
   revisionOffset = 0;
 
@@ -140,9 +117,8 @@ export class KeyValueHistory {
   #start = 0;
   #end = 0;
   /**
-   * The number of the first change whose memory has not been freed. Freeing lags behind compaction,
-   * because one revision can have a million changes, which are compacted at once but freed
-   * gradually.
+   * The first change whose memory is not freed yet. Freeing is gradual, because one revision can
+   * have a million changes.
    */
   #heldFrom = 0;
   #keptFrom: Index = 0;
@@ -160,14 +136,11 @@ export class KeyValueHistory {
   #hashes = new Int32Array(ROOM_FIRST);
   #ops = new Uint8Array(ROOM_FIRST);
   /**
-   * `#link` has processed the changes before this number. If a later change overwrote an entry,
-   * `#written` still points to the entry and not to its copy. Writers do not update that pointer,
-   * because only readers need it.
+   * `#link` has processed the changes before this number. Links are updated lazily, because only
+   * readers need them.
    */
   #linkedTo = 0;
-  /** The number of bytes that each change counts towards the size limit. */
   #sizes = new Uint32Array(ROOM_FIRST);
-  /** The open views. */
   #views: HistoryView[] = [];
 
   /** The history records nothing until `begin` is called. */
@@ -186,18 +159,12 @@ export class KeyValueHistory {
     return this.#lastRevision;
   }
 
-  /**
-   * The first revision whose changes are retained. The changes of all later revisions are retained
-   * too.
-   */
+  /** The first revision whose changes are retained. */
   get keptFrom(): Index {
     return this.#keptFrom;
   }
 
-  /**
-   * The oldest revision at which keys can be read. All changes after it are retained, so its state
-   * can be reconstructed.
-   */
+  /** The oldest revision whose state can be reconstructed. */
   get readableFrom(): Index {
     return Math.max(0, this.#keptFrom - 1);
   }
@@ -207,15 +174,11 @@ export class KeyValueHistory {
     return this.#start;
   }
 
-  /**
-   * The number that the next change will get. Change numbers are never reused, and are the same on
-   * every node.
-   */
+  /** The next change number. Numbers are never reused, and are the same on every node. */
   get end(): number {
     return this.#end;
   }
 
-  /** The size of the retained changes, as counted towards the size limit. */
   get bytes(): number {
     return this.#bytes;
   }
@@ -224,7 +187,7 @@ export class KeyValueHistory {
     return { changesMax: this.#changesMax, bytesMax: this.#bytesMax };
   }
 
-  /** A hash of the history (see content_hash.ts), or 0 if recording has not started. */
+  /** 0 if recording has not started. */
   get hash(): number {
     if (!this.#isOn) return 0;
     let hash = hashInteger(this.#hash, this.#end);
@@ -247,7 +210,7 @@ export class KeyValueHistory {
     return start;
   }
 
-  /** Returns the change with this number. The result is only valid until the next command. */
+  /** The result is only valid until the next command. */
   change(number: number): Change {
     const place = this.#placeOf(number);
     this.#link();
@@ -267,12 +230,11 @@ export class KeyValueHistory {
     return this.#revisions[this.#placeOf(number)]!;
   }
 
-  /** Returns the key of a change without copying it. The bytes are valid until the next command. */
+  /** Does not copy. The bytes are valid until the next command. */
   keyOf(number: number): Bytes {
     return this.#pages.key(this.#entryAt(this.#placeOf(number)));
   }
 
-  /** Starts recording the changes after `revision`. */
   begin(revision: Index): void {
     assert(!this.#isOn, "the history begins twice");
     this.#isOn = true;
@@ -286,7 +248,6 @@ export class KeyValueHistory {
     this.#lastRevision = revision;
   }
 
-  /** Discards the changes before `revision`. */
   compact(revision: Index): void {
     // The current log entry changes no more keys, so watches may read all changes.
     this.#lastStart = this.#end;
@@ -296,9 +257,6 @@ export class KeyValueHistory {
     this.#keptFrom = Math.max(this.#keptFrom, revision);
   }
 
-  /**
-   * Sets the retention limits, and compacts the oldest changes until the history is within them.
-   */
   keep({ changesMax, bytesMax }: HistoryBounds): void {
     this.#changesMax = changesMax;
     this.#bytesMax = bytesMax;
@@ -306,16 +264,14 @@ export class KeyValueHistory {
     while (this.#isBeyond(0, 0)) this.#forgetRevision();
   }
 
-  /**
-   * Frees the memory of all compacted changes. Without this call, new changes free it gradually.
-   */
+  /** Frees all compacted changes now, instead of gradually. */
   *giveBack(): LongWork<void> {
     for (; this.#heldFrom < this.#start; yield) this.#release();
   }
 
   /**
-   * Returns the version of an entry that was current at `revision`, or `NO_ENTRY` if it did not
-   * exist then. `id` must come from `KeyOrder`, and `revision` must be at least `readableFrom`.
+   * Returns the version of an entry at `revision`, or `NO_ENTRY`. `id` must come from `KeyOrder`,
+   * and `revision` must be at least `readableFrom`.
    */
   versionOf(id: EntryId, revision: Index): EntryId {
     const pages = this.#pages;
@@ -342,8 +298,8 @@ export class KeyValueHistory {
   }
 
   /**
-   * Records that an entry is about to be overwritten, and returns the number of the change. If the
-   * new value moves the entry to another id, the caller must report that id with `wrote`.
+   * Call this before overwriting an entry. Returns the number of the change. If the entry moves,
+   * report its new id with `wrote`.
    */
   overwriting(id: EntryId, revision: Index): number {
     const pages = this.#pages;
@@ -354,16 +310,14 @@ export class KeyValueHistory {
     return this.#add(revision, { previous: pages.copy(id), written: id, op: PUT, bytes });
   }
 
-  /** Sets the id of the entry that a change wrote. Does nothing if the change is not retained. */
+  /** Sets the entry that a change wrote, if the change is retained. */
   wrote(number: number, id: EntryId): void {
     if (number < this.#start || number >= this.#end) return;
     this.#written[number & this.#mask] = id;
     this.#pages.setChange(id, number);
   }
 
-  /**
-   * Records that a key is about to be deleted or expired. The history takes ownership of its entry.
-   */
+  /** Call this before removing a key. The history takes ownership of its entry. */
   removing(id: EntryId, op: Exclude<ChangeOp, "put">, revision: Index): void {
     const pages = this.#pages;
     const before = pages.revision(id);
@@ -374,21 +328,14 @@ export class KeyValueHistory {
     pages.markGone(id, this.#add(revision, change));
   }
 
-  /**
-   * Switches to the new entry storage of a cleared table. Only allowed before recording has
-   * started.
-   */
+  /** Switches to the new storage of a cleared table. */
   moveTo({ pages, order }: EntryPlaces): void {
     assert(!this.#isOn, "the history loses its entries");
     this.#pages = pages;
     this.#order = order;
   }
 
-  /**
-   * Returns a point-in-time view. Later changes do not affect it. Until the view is closed, the
-   * memory of compacted changes is not reused, except for copies that the view has already read or
-   * does not contain.
-   */
+  /** Returns a point-in-time view, which pins the pages until it is closed. */
   view(): HistoryView {
     const pages = this.#pages;
     this.#link();
@@ -414,10 +361,7 @@ export class KeyValueHistory {
     return view;
   }
 
-  /**
-   * Makes this history a placeholder for `other`, with the same revisions, size and watch callback,
-   * but without any changes.
-   */
+  /** Makes this history a placeholder for `other`, with the same metadata but no changes. */
   standFor(other: KeyValueHistory): void {
     if (other.isOn) this.restoreBeginning(other);
     this.#bytes = other.bytes;
@@ -441,11 +385,11 @@ export class KeyValueHistory {
   }
 
   /**
-   * Appends a change from a snapshot, and returns its number. The caller must later report the
-   * entry that the change wrote with `wrote`.
+   * Appends a change from a snapshot, and returns its number. Report the entry that it wrote later
+   * with `wrote`.
    *
-   * @param op The code of the kind of change, an index into `OPS`.
-   * @param previous A newly allocated entry with the key's previous state, or `NO_ENTRY`.
+   * @param op An index into `OPS`.
+   * @param previous A newly allocated entry, or `NO_ENTRY`.
    */
   restore(revision: Index, op: number, previous: EntryId): number {
     const isNew = previous === NO_ENTRY;
@@ -457,7 +401,7 @@ export class KeyValueHistory {
     return this.#add(revision, { previous, written: NO_ENTRY, op, bytes });
   }
 
-  /** Copies the retained part of the ring buffer `from` into `to`, oldest change first. */
+  /** Copies the retained part of a ring buffer, oldest change first. */
   #inOrder<Numbers extends Float64Array | Uint32Array | Uint8Array>(
     from: Numbers,
     to: Numbers,
@@ -469,10 +413,7 @@ export class KeyValueHistory {
     return to;
   }
 
-  /**
-   * Updates `#written` for changes whose entry has since been overwritten, so that it points to the
-   * copy of that entry.
-   */
+  /** Points `#written` to the copies of entries that have since been overwritten. */
   #link(): void {
     const pages = this.#pages;
     for (let number = Math.max(this.#linkedTo, this.#start); number < this.#end; number += 1) {
@@ -499,18 +440,14 @@ export class KeyValueHistory {
     return number & this.#mask;
   }
 
-  /**
-   * Returns the number of the change that expired this entry's key in the current revision, or null
-   * if there is none.
-   */
+  /** Returns the change that expired this key in the current revision, if any. */
   #expiryOf(id: EntryId): number | null {
     const pages = this.#pages;
     const keyHash = pages.keyHash(id);
     for (let number = this.#lastStart; number < this.#end; number += 1) {
       const place = number & this.#mask;
       const op = this.#ops[place]!;
-      // Expiries come first in a revision, so stop here. A transaction may have added many deletes
-      // after them.
+      // Expiries come first in a revision, so stop here.
       if (op === PUT || op === DELETE) return null;
       if (this.#written[place] !== NO_ENTRY) continue;
       const previous = this.#previous[place]!;
@@ -559,8 +496,7 @@ export class KeyValueHistory {
     const previous = this.#previous[place]!;
     const before = previous === NO_ENTRY ? 0 : this.#pages.hash(previous);
     const op = this.#ops[place]!;
-    // A put's revision is already covered by the hash of the entry that it wrote. The factor is odd
-    // so that the multiplication loses no bits.
+    // The hash of the written entry already covers a put's revision. An odd factor loses no bits.
     const hash = Math.imul(
       op === PUT ? before : finishHash(hashInteger(before + op, this.#revisions[place]!)),
       2 * number + 1,
@@ -571,8 +507,7 @@ export class KeyValueHistory {
 
   #grow(): void {
     const to = this.#mask = 2 * this.#mask + 1;
-    // The new mask has one more bit, so each change moves to either half. Copy the old array into
-    // both.
+    // The new mask maps each change to either half, so copy the old array into both.
     const moved = <Numbers extends Float64Array | Uint32Array | Int32Array | Uint8Array>(
       old: Numbers,
       grown: Numbers,
@@ -594,10 +529,7 @@ export class KeyValueHistory {
       this.#bytes + bytes > this.#bytesMax;
   }
 
-  /**
-   * Compacts old revisions until another change fits. Changes of the current revision are never
-   * compacted.
-   */
+  /** Compacts earlier revisions until another change fits. */
   #makeRoom(revision: Index, bytes: number): void {
     if (revision !== this.#lastRevision) {
       this.#lastRevision = revision;
@@ -609,7 +541,6 @@ export class KeyValueHistory {
     }
   }
 
-  /** Frees the memory of the oldest compacted change. */
   #release(): void {
     const place = this.#heldFrom & this.#mask;
     const previous = this.#previous[place]!;
@@ -622,10 +553,7 @@ export class KeyValueHistory {
     this.#heldFrom += 1;
   }
 
-  /**
-   * True if an open view has not read this change yet. After that, the view does not need the
-   * change's copy, because only earlier changes read their key from it.
-   */
+  /** True if an open view has not read this change yet. Later changes do not need its copy. */
   #isToBeDrawn(number: number): boolean {
     for (let at = 0; at < this.#views.length; at += 1) {
       const { end, ops, drawnCount } = this.#views[at]!;
@@ -634,7 +562,6 @@ export class KeyValueHistory {
     return false;
   }
 
-  /** Compacts all changes of the oldest revision. */
   #forgetRevision(): void {
     const revision = this.#revisions[this.#start & this.#mask]!;
     if (this.#start >= this.watchedFrom) this.beforeForget?.(this.#lastStart);

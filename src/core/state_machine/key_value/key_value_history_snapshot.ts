@@ -40,7 +40,7 @@ export const HISTORY_FORMAT: SnapshotFormat = { name: "key history", kind: 4, ve
 const PUT = 0;
 const PUT_ANEW = 3;
 
-/** Encodes the history as snapshot chunks. Equal histories give identical bytes. */
+/** Equal histories give identical bytes. */
 export function* encodeHistory(
   view: HistoryView,
   memory?: SnapshotFrameMemory,
@@ -82,16 +82,15 @@ export function* encodeHistory(
   for (let frame = writer.takeReady(); frame; frame = writer.takeReady()) yield frame;
 }
 
-/** Restores the history from snapshot frames. The table's keys must already be restored. */
+/** The table's keys must already be restored. */
 export class HistoryRestorer {
   readonly #table: KeyValueTable;
-  /** The store's revision when the snapshot was taken. */
   readonly #revision: Index;
   readonly #reader = new SnapshotRecordReader(HISTORY_FORMAT);
-  /** The number of the latest change of each key, unless that change removed the key. */
+  /** The latest change of each key, unless that change removed the key. */
   readonly #lastOf = new Map<string, number>();
   #lastRevision: Index = 0;
-  /** The number of changes that remain to be read, or -1 until the header has been read. */
+  /** The number of unread changes, or -1 before the header. */
   #left = -1;
 
   constructor(table: KeyValueTable, revision: Index) {
@@ -99,22 +98,14 @@ export class HistoryRestorer {
     this.#revision = revision;
   }
 
-  /**
-   * Parses the body of the next frame.
-   *
-   * @throws {BadDataError} If the data is not a valid history.
-   */
+  /** @throws {BadDataError} If the frame body is invalid. */
   push(body: Uint8Array): void {
     this.#reader.push(body);
     if (this.#left < 0 && !this.#readBeginning()) return;
     while (this.#left > 0 && this.#readChange()) this.#left -= 1;
   }
 
-  /**
-   * Completes the restore after the last frame.
-   *
-   * @throws {BadDataError} If changes are missing or do not match the table's keys.
-   */
+  /** @throws {BadDataError} If changes are missing or do not match the table's keys. */
   finish(): void {
     if (this.#left === 0) this.#readOffset();
     if (this.#left !== 0 || !this.#reader.isEmpty) {

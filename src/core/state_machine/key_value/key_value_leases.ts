@@ -1,25 +1,20 @@
 /**
- * Key expiry in the key-value store. A key can belong to a lease, which many keys can share, or
- * have its own TTL. The rules:
+ * Key expiry in the key-value store. A key can belong to a shared lease or have its own TTL. An
+ * *attachment* records which of these applies. The rules:
  *
  * 1. All times are log time. "Now" is the log time of the last applied log entry.
  * 2. A lease or key has *expired* if its deadline is now or earlier. Every tick or command first
- *    removes expired keys and leases, at most {@linkcode EXPIRIES_PER_ENTRY_MAX} of them. If more
- *    remain, another log entry follows immediately and continues.
- * 3. An expired key stays visible to queries and conditions until it is removed.
- * 4. An expired lease becomes invisible immediately, and its keys are removed. If it has too many
- *    keys for one log entry, it is kept internally as an *ending* lease until its last key is
- *    removed.
+ *    removes up to {@linkcode EXPIRIES_PER_ENTRY_MAX} of them. If more remain, another log entry
+ *    follows immediately.
+ * 3. An expired key stays visible until it is removed.
+ * 4. An expired lease becomes invisible immediately. It is kept internally as an *ending* lease
+ *    until its last key is removed.
  *
  * The order of removal does not depend on insertion order, so a replica that was restored from a
- * snapshot behaves like the others. Leases are removed by deadline and id, the keys of ending
- * leases by lease id and key, and keys with a TTL by deadline and key.
+ * snapshot behaves like the others.
  *
  * An etcd API client can choose its own id for a lease (the *etcd id*). Native ids and etcd ids
  * share one namespace, because both kinds of client derive lock names from lease ids.
- *
- * An *attachment* records a key's lease or TTL. The table stores it with the key (see
- * key_value_table.ts). Most keys have no attachment and use no memory in this module.
  *
  * @module
  */
@@ -34,17 +29,10 @@ import { DeadlineQueue, type QueuedDeadline } from "../../../base/collections/de
 import type { LeaseIds } from "../lease_ids.ts";
 import type { LongWork } from "../long_work.ts";
 
-/**
- * Unwraps the default export of a CommonJS module. Type checkers, like runtimes, differ in whether
- * they wrap it once or twice.
- */
+/** Type checkers and runtimes wrap a CommonJS default export either once or twice. */
 type Unwrapped<Module> = Module extends { default: infer Inner } ? Inner : Module;
 type BTreeClass = Unwrapped<typeof sortedBtree.default>;
 
-/**
- * Returns the `BTree` class. Some runtimes wrap the default export of a CommonJS module in an extra
- * `default` property.
- */
 function unwrapClass(): BTreeClass {
   const exported = sortedBtree.default as unknown as { readonly default?: unknown };
   return (exported.default ?? exported) as BTreeClass;
@@ -52,7 +40,6 @@ function unwrapClass(): BTreeClass {
 
 const BTree = unwrapClass();
 
-/** A map with string keys, sorted by UTF-16 code units. It is the B+ tree from `sorted-btree`. */
 type OrderedMap<Value> = InstanceType<typeof BTree<string, Value>>;
 
 function compareTexts(a: string, b: string): number {
@@ -63,15 +50,12 @@ function createOrderedMap<Value>(): OrderedMap<Value> {
   return new BTree<string, Value>(undefined, compareTexts);
 }
 
-/**
- * The lease or TTL of a key. An attachment is replaced instead of modified, so snapshot views can
- * share it.
- */
+/** The lease or TTL of a key. It is never modified, so snapshot views can share it. */
 export interface KeyAttachment extends QueuedDeadline {
   readonly key: string;
-  /** The id of the key's lease, or 0 if the key has its own TTL. */
+  /** 0 if the key has its own TTL. */
   readonly leaseId: Index;
-  /** The log time at which the key's own TTL ends, or 0 if the key belongs to a lease. */
+  /** 0 if the key belongs to a lease. */
   readonly deadlineMs: LogTimeMs;
 }
 
@@ -81,11 +65,10 @@ export interface KeyLease {
   readonly ttlMs: number;
   readonly deadlineMs: LogTimeMs;
   readonly keyCount: number;
-  /** The id that an etcd API client chose for the lease, or 0 if etcd clients use `id`. */
+  /** The id that an etcd API client chose, or 0. */
   readonly etcdId: bigint;
 }
 
-/** A point-in-time copy of a lease, as stored in snapshots. */
 export interface KeyLeaseView {
   readonly id: Index;
   readonly ttlMs: number;
@@ -99,21 +82,15 @@ interface OwnedLease extends KeyLease, QueuedDeadline {
   keyCount: number;
 }
 
-/** A callback that deletes a key from the table. The key's attachment has already been removed. */
+/** Deletes a key from the table. Its attachment has already been removed. */
 type RemoveKey = (key: string) => void;
 
-/** The number of keys that are looked up per batch when a lease is revoked. */
 const KEYS_AT_ONCE = 256;
 
-/**
- * The number of hexadecimal digits in 2^53 − 1. Ids are padded to this length, so that they sort in
- * numeric order as strings.
- */
+/** Ids are padded to the hexadecimal length of 2^53 − 1, so that they sort numerically. */
 const ID_DIGITS = 14;
 
-/**
- * Creates an attachment for a lease or a TTL. Register it with {@linkcode KeyValueLeases.replace}.
- */
+/** Register the result with {@linkcode KeyValueLeases.replace}. */
 export function createAttachment(
   key: string,
   until: { readonly leaseId: Index } | { readonly deadlineMs: LogTimeMs },
@@ -124,36 +101,25 @@ export function createAttachment(
 }
 
 export class KeyValueLeases implements LeaseIds {
-  /** The leases by id. Ids only increase, so the map iterates in ascending order. */
+  /** Ids only increase, so the map iterates in ascending order. */
   readonly #leases = new Map<Index, OwnedLease>();
-  /** Maps ids that etcd API clients chose to lease ids. */
   readonly #etcdIds = new Map<bigint, Index>();
-  /**
-   * The etcd ids of recently removed leases, because older versions of keys in the history still
-   * refer to those leases.
-   */
+  /** The etcd ids of recently removed leases, to which the history may still refer. */
   readonly #formerIds = new Map<Index, bigint>();
-  /** Expired or revoked leases that still have keys, keyed by {@linkcode idText} of their id. */
+  /** Expired or revoked leases that still have keys, keyed by `idText`. */
   #ending: OrderedMap<OwnedLease> = createOrderedMap();
-  /**
-   * The attachments of all keys that belong to a lease, keyed by `idText` of the lease id followed
-   * by the key.
-   */
+  /** Keyed by `idText` of the lease id followed by the key. */
   #leaseKeys: OrderedMap<KeyAttachment> = createOrderedMap();
   readonly #leaseQueue = new DeadlineQueue<OwnedLease>((a, b) => a.id < b.id);
   #keyQueue = createKeyQueue();
   #nowMs: LogTimeMs = 0;
-  /** The sum of {@linkcode hashOf} over all leases, including those in `#ending`. */
   #hash = 0;
 
-  /**
-   * A hash of all leases (see content_hash.ts). The table's hash covers which keys belong to them.
-   */
+  /** Covers only the leases. The table's hash covers which keys belong to them. */
   get hash(): number {
     return this.#hash;
   }
 
-  /** The log time of the last applied log entry. */
   get nowMs(): LogTimeMs {
     return this.#nowMs;
   }
@@ -162,15 +128,11 @@ export class KeyValueLeases implements LeaseIds {
     return this.#leases.size;
   }
 
-  /** The number of keys that have a lease or a TTL. */
   get attachmentCount(): number {
     return this.#keyQueue.count + this.#leaseKeys.size;
   }
 
-  /**
-   * The log time at which the next key or lease expires. It is 0 if an ended lease still has keys
-   * to remove, and infinity if nothing expires.
-   */
+  /** 0 if an ending lease still has keys, and infinity if nothing expires. */
   get nextDeadlineMs(): LogTimeMs {
     if (!this.#ending.isEmpty) return 0;
     const leaseMs = this.#leaseQueue.first()?.deadlineMs ?? Infinity;
@@ -178,16 +140,12 @@ export class KeyValueLeases implements LeaseIds {
     return Math.min(leaseMs, keyMs);
   }
 
-  /**
-   * Advances the clock to the log time of the next log entry. Returns true if a key or lease has
-   * expired, in which case the caller must run `expire` first.
-   */
+  /** Advances the clock. If this returns true, the caller must run `expire` first. */
   advance(logTimeMs: LogTimeMs): boolean {
     if (logTimeMs > this.#nowMs) this.#nowMs = logTimeMs;
     return this.nextDeadlineMs <= this.#nowMs;
   }
 
-  /** Removes expired leases and keys, up to the limit for one log entry. */
   *expire(removeKey: RemoveKey): LongWork<void> {
     let left = EXPIRIES_PER_ENTRY_MAX;
     for (; left > 0; left -= 1) {
@@ -211,30 +169,28 @@ export class KeyValueLeases implements LeaseIds {
     }
   }
 
-  /** Returns the lease, or undefined if it does not exist or has expired. */
+  /** Returns undefined if the lease does not exist or has expired. */
   get(id: Index): KeyLease | undefined {
     const lease = this.#leases.get(id);
     return lease === undefined || lease.deadlineMs <= this.#nowMs ? undefined : lease;
   }
 
-  /** Yields the leases that have not expired, in ascending order of id. */
+  /** Yields the unexpired leases in ascending order of id. */
   *values(): Generator<KeyLease, void> {
     for (const lease of this.#leases.values()) if (lease.deadlineMs > this.#nowMs) yield lease;
   }
 
-  /** See {@linkcode LeaseIds}. */
   ours(etcdId: bigint): Index | null {
     const chosen = this.get(this.#etcdIds.get(etcdId) ?? 0);
     return (chosen ?? this.get(Number(etcdId)))?.id ?? null;
   }
 
-  /** See {@linkcode LeaseIds}. */
   theirs(leaseId: Index): bigint {
     const etcdId = this.#leases.get(leaseId)?.etcdId ?? this.#formerIds.get(leaseId);
     return etcdId || BigInt(leaseId);
   }
 
-  /** Creates a lease. The caller must check that no other lease uses `id` or `etcdId`. */
+  /** The caller must check that no other lease uses `id` or `etcdId`. */
   grant(
     { id, ttlMs, etcdId, remainingMs }: Pick<KeyLease, "id" | "ttlMs" | "etcdId"> & {
       readonly remainingMs: number;
@@ -245,7 +201,6 @@ export class KeyValueLeases implements LeaseIds {
     return lease;
   }
 
-  /** Renews a lease for its full TTL, starting now. */
   keepAlive(id: Index): void {
     const lease = this.#leases.get(id);
     assert(lease !== undefined, () => `lease ${id} is not there to be kept alive`);
@@ -255,7 +210,6 @@ export class KeyValueLeases implements LeaseIds {
     this.#leaseQueue.moved(lease);
   }
 
-  /** Revokes a lease, deletes its keys, and returns how many keys were deleted. */
   *revoke(id: Index, removeKey: RemoveKey): LongWork<number> {
     const lease = this.#leases.get(id);
     assert(lease !== undefined, () => `lease ${id} is not there to be revoked`);
@@ -268,7 +222,6 @@ export class KeyValueLeases implements LeaseIds {
     return count;
   }
 
-  /** Records that a key's attachment changed from `before` to `after`. Null means no attachment. */
   replace(before: KeyAttachment | null, after: KeyAttachment | null): void {
     if (before !== null) this.#detach(before);
     if (after === null) return;
@@ -281,7 +234,7 @@ export class KeyValueLeases implements LeaseIds {
     this.#leaseKeys.set(idText(lease.id) + after.key, after);
   }
 
-  /** Removes all attachments, after all keys have been deleted from the table. */
+  /** Call this after all keys have been deleted from the table. */
   detachAll(): void {
     this.#keyQueue = createKeyQueue();
     this.#leaseKeys = createOrderedMap();
@@ -290,10 +243,7 @@ export class KeyValueLeases implements LeaseIds {
     for (const lease of this.#leases.values()) lease.keyCount = 0;
   }
 
-  /**
-   * Calls `visit` for each key of the lease that sorts after `after`, in order. Stops if `visit`
-   * returns false.
-   */
+  /** Visits the lease's keys after `after` in order, until `visit` returns false. */
   visitKeys(
     id: Index,
     options: { readonly after: string; readonly visit: (key: string) => boolean },
@@ -315,8 +265,7 @@ export class KeyValueLeases implements LeaseIds {
   }
 
   /**
-   * Returns a map from lease ids to etcd ids, including removed leases that the history may still
-   * refer to. Restore the ids in the same order, because it determines which id is evicted first.
+   * Includes removed leases. Restore the ids in the same order, which determines their eviction.
    */
   etcdIds(): ReadonlyMap<Index, bigint> {
     const ids = new Map(this.#formerIds);
@@ -326,14 +275,13 @@ export class KeyValueLeases implements LeaseIds {
     return ids;
   }
 
-  /** Sets the log time from a snapshot. */
   restoreNow(nowMs: LogTimeMs): void {
     this.#nowMs = nowMs;
   }
 
   /**
-   * Adds a lease from a snapshot. Leases must be restored in ascending order of id. Their keys are
-   * added afterwards with {@linkcode replace}, and their etcd ids last.
+   * Restore leases in ascending order of id, then their keys with {@linkcode replace}, and then
+   * their etcd ids.
    */
   restore(view: KeyLeaseView): void {
     const lease = this.#insert(view);
@@ -343,7 +291,7 @@ export class KeyValueLeases implements LeaseIds {
     this.#beginEnding(lease);
   }
 
-  /** Restores an etcd id from a snapshot, for either an existing lease or a removed lease. */
+  /** The lease may have been removed. */
   restoreEtcdId(id: Index, etcdId: bigint): void {
     const lease = this.#leases.get(id);
     if (lease !== undefined) return this.#giveEtcdId(lease, etcdId);
@@ -355,10 +303,7 @@ export class KeyValueLeases implements LeaseIds {
     this.#hash = (this.#hash + hashOf(ending, true)) | 0;
   }
 
-  /**
-   * True if keys may still belong to this lease: it exists, or it has ended and its keys are being
-   * removed.
-   */
+  /** True if the lease exists or is ending. */
   isKnown(id: Index): boolean {
     return this.#leases.has(id) || this.#ending.has(idText(id));
   }
@@ -385,7 +330,7 @@ export class KeyValueLeases implements LeaseIds {
     this.#subtract(lease, false);
     lease.etcdId = etcdId;
     this.#hash = (this.#hash + hashOf(lease, false)) | 0;
-    // This may take over the etcd id of a lease that has expired but has not been removed yet.
+    // This may take over the etcd id of an expired lease that is not removed yet.
     this.#etcdIds.set(etcdId, lease.id);
   }
 
@@ -408,7 +353,6 @@ export class KeyValueLeases implements LeaseIds {
     if (lease.keyCount === 0 && this.#ending.delete(id)) this.#subtract(lease, true);
   }
 
-  /** Removes an expired or revoked lease. If it still has keys, it moves to `#ending`. */
   #end(lease: OwnedLease): void {
     this.#leases.delete(lease.id);
     this.#leaseQueue.remove(lease);
@@ -425,7 +369,6 @@ export class KeyValueLeases implements LeaseIds {
     this.#formerIds.delete(oldest!);
   }
 
-  /** Keeps a removed lease in `#ending` until its last key has been deleted. */
   #beginEnding(lease: OwnedLease): void {
     this.#subtract(lease, false);
     this.#ending.set(idText(lease.id), lease);
@@ -436,7 +379,6 @@ export class KeyValueLeases implements LeaseIds {
     this.#hash = (this.#hash - hashOf(lease, isEnding)) | 0;
   }
 
-  /** Deletes the first `countMax` keys of an expired or revoked lease. */
   *#removeKeysOf(
     lease: OwnedLease,
     { countMax, removeKey }: { readonly countMax: number; readonly removeKey: RemoveKey },

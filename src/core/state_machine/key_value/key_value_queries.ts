@@ -40,15 +40,10 @@ import { keysFault } from "./transaction_fault.ts";
 import { revisionBehindUndone } from "./undone_revisions.ts";
 
 const NO_BYTES = new Uint8Array(0);
-/**
- * The result for queries that need {@linkcode KeyValueTable.history} before the cluster format
- * supports it.
- */
 const NO_HISTORY = invalidResult(
   "Transactions and history are unavailable until every node is upgraded: see the cluster status",
 );
 
-/** The revision and log time at which a query runs. */
 interface Moment {
   /** The revision of the last applied command or tick. */
   readonly revision: Index;
@@ -57,9 +52,8 @@ interface Moment {
 }
 
 /**
- * Runs a query and returns its result. For a long query, returns a generator that produces the
- * result. The result shares memory with the table, so the table must not change until the result
- * has been encoded.
+ * Returns the result, or a generator for a long query. The result shares memory with the table, so
+ * encode it before the table changes.
  */
 export function answerKeyValueQuery(
   data: KeyValueData,
@@ -100,16 +94,15 @@ function answerGet(table: KeyValueTable, query: KvGet): KvResult {
   return { type: "get", found: true, revision, createRevision, version, value };
 }
 
-/** A list is the older form of a range query. It also works in a store that has no history. */
+/** A list is the older form of a range query, and needs no history. */
 function* answerList(table: KeyValueTable, query: KvList, revision: Index): LongWork<KvResult> {
   const fault = prefixFault(query.prefix);
   if (fault !== null) return invalidResult(fault);
-  // The page size of a list counts only keys and values, with no overhead per entry.
+  // The page size of a list counts no overhead per entry.
   const { entries, more } = yield* answerRange(table, rangeOfList(query), { entryBytes: 0 });
   return { type: "list", revision, items: entries, more };
 }
 
-/** Runs the query types that are only available if the store has a history. */
 function answerLater(
   data: KeyValueData,
   query: KvRange | KvTransaction | KvHistoryQuery | KvAccessQuery | KvQuotaQuery | KvCopyQuery,
@@ -149,9 +142,8 @@ function* answerCopy(
 }
 
 /**
- * Rejects a query at a revision that was lost when the cluster was restored from a backup (see
- * undone_revisions.ts). Commands skip this check, because their results must be the same on every
- * node, including nodes that have not been upgraded yet.
+ * Rejects a query at a revision that a restore rolled back. Commands skip this check, because their
+ * results must be the same on nodes that have not been upgraded.
  */
 function undoneRefusal(
   { history }: KeyValueTable,
@@ -212,20 +204,17 @@ function countMaxOf({ limit }: { readonly limit: number }): number {
   return limit === 0 ? LIST_ITEMS_MAX : Math.min(limit, LIST_ITEMS_MAX);
 }
 
-/** Converts a lease to the form that is used in results. */
 export function describeLease(lease: KeyLease, nowMs: LogTimeMs): KvLease {
   const { id, ttlMs, deadlineMs, keyCount, etcdId } = lease;
   const described = { id, ttlMs, remainingMs: Math.max(0, deadlineMs - nowMs), keyCount };
   return etcdId === 0n ? described : { ...described, etcdId: formatEtcdId(etcdId) };
 }
 
-/** Returns the current size and the retention limits of the history. */
 export function describeHistory({ history }: KeyValueTable): KvResult {
   const { lastRevision: revision, bounds, start, end, bytes, keptFrom } = history;
   return { type: "history", revision, ...bounds, changes: end - start, bytes, keptFrom };
 }
 
-/** Returns the current size and the quota of the store. */
 export function describeQuota(data: KeyValueData, revision: Index): KvQuotaResult {
   const { usedBytes, quotaBytes, fullness } = quotaState(data);
   return { type: "quota", revision, usedBytes, quotaBytes, isFull: fullness === 2 };

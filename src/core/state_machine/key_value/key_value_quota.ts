@@ -1,16 +1,10 @@
 /**
- * The size and the storage quota of the key-value store. A full store rejects writes, but keys can
- * still be deleted and leases can still end.
+ * The storage quota of the key-value store. A full store rejects writes, but allows deletes.
  *
- * The size counts the current keys and values plus fixed overheads. It depends only on the current
- * contents, so it is the same on every node. The history is not counted, because it has its own
- * limits.
+ * The size counts the current keys and values plus fixed overheads, so it is the same on every
+ * node. The history has its own limits and is not counted.
  *
- * The store is *nearly full* from 90% of its quota, and *full* from 100%. Each state ends only at a
- * lower threshold, so that it does not flap with every write. The state is replicated.
- *
- * The quota is checked before a command is appended to the log. A command that is already in the
- * log is always applied.
+ * The quota is checked before a command is appended. A command in the log is always applied.
  *
  * @module
  */
@@ -28,41 +22,32 @@ const ROOMY = 0;
 const NEARLY_FULL = 1;
 const FULL = 2;
 
-/**
- * Hysteresis thresholds, as fractions of the quota. A state starts at `from` and ends below
- * `until`.
- */
+/** Fractions of the quota. A state starts at `from` and ends below `until`, so it does not flap. */
 const FULL_SHARE = { from: 1, until: 0.95 };
 const NEAR_SHARE = { from: 0.9, until: 0.85 };
 
-/**
- * The estimated memory overhead per key. `EXPIRY_BYTES` is the overhead per lease and per key that
- * expires.
- */
+/** The estimated overhead per key, and (`EXPIRY_BYTES`) per lease and per expiring key. */
 const KEY_BYTES = 64;
 const EXPIRY_BYTES = 256;
 
 /**
- * Until the store is full, a write may exceed the quota by this many bytes. Small commands
- * therefore pass without being decoded.
+ * Until the store is full, a write may exceed the quota by this much, so small commands need no
+ * decoding.
  */
 const LIGHT_BYTES = 64 * 1024;
 
-/** The size and the quota of the store. */
 export interface QuotaState {
   readonly usedBytes: number;
-  /** The quota, or 0 if the size is unlimited. */
+  /** 0 if the size is unlimited. */
   readonly quotaBytes: number;
   readonly fullness: Fullness;
 }
 
-/** Returns the size of the store as counted towards the quota. */
 export function storeBytes({ table, leases }: KeyValueData): number {
   return table.contentBytes + KEY_BYTES * table.count +
     EXPIRY_BYTES * (leases.count + leases.attachmentCount);
 }
 
-/** Computes the current quota state. The previous state selects the thresholds. */
 export function quotaState(data: KeyValueData): QuotaState {
   const { quotaBytes, fullness: before } = data.settings;
   const usedBytes = storeBytes(data);
@@ -74,10 +59,7 @@ export function quotaState(data: KeyValueData): QuotaState {
   return { usedBytes, quotaBytes, fullness };
 }
 
-/**
- * Returns an error if the quota does not allow this command to be appended to the log, or null
- * otherwise. The store must have a quota.
- */
+/** Returns an error if the command would exceed the quota. The store must have a quota. */
 export function quotaRefusal(data: KeyValueData, bytes: Uint8Array): RefusedError | null {
   const state = quotaState(data);
   const { usedBytes, quotaBytes, fullness } = state;
@@ -96,21 +78,17 @@ export function quotaRefusal(data: KeyValueData, bytes: Uint8Array): RefusedErro
   );
 }
 
-/** Returns how many bytes must be deleted before a full store accepts writes again. */
 function bytesToFree({ usedBytes, quotaBytes, fullness }: QuotaState): number {
   return fullness === FULL ? Math.ceil(usedBytes - FULL_SHARE.until * quotaBytes) + 1 : 0;
 }
 
-/**
- * Returns how many bytes of keys and values a command can add, or null if the quota does not apply
- * to it.
- */
+/** Returns how many bytes a command can add, or null if the quota does not apply to it. */
 function growthBy(data: KeyValueData, bytes: Uint8Array): number | null {
   let command: KvCommand;
   try {
     command = decodeKvCommand(bytes);
   } catch (error) {
-    // Let the command pass. The state machine will reject it as invalid when it is applied.
+    // The state machine will reject the command when it is applied.
     if (error instanceof ProtocolError) return null;
     throw error;
   }

@@ -20,10 +20,8 @@ import { type KeyValueEntry, type KeyValueTable, NO_ENTRY } from "./key_value_ta
 const NO_BYTES: Bytes = new Uint8Array(0);
 
 /**
- * Returns an error result if `revision` is in the future or has been compacted, or null if it can
- * be read.
- *
- * @param lastIndex The revision of the last applied log entry. Higher revisions are in the future.
+ * Returns an error result if `revision` has been compacted, or is above `lastIndex`, the revision
+ * of the last applied entry.
  */
 export function revisionRefusal(
   { history }: KeyValueTable,
@@ -31,37 +29,31 @@ export function revisionRefusal(
   lastIndex: Index,
 ): KvCompacted | KvFutureRevision | null {
   const { lastRevision, readableFrom, keptFrom } = history;
-  // Revision 1 is never in the future, because log entry 1 is the initial configuration and
-  // precedes every command.
+  // Revision 1 is never in the future, because log entry 1 precedes every command.
   if (revision > Math.max(1, lastIndex)) return { type: "futureRevision", revision: lastIndex };
   if (revision === 0 || revision >= Math.min(readableFrom, lastRevision)) return null;
   return { type: "compacted", revision: lastRevision, keptFrom };
 }
 
-/** The overhead of one entry in a response, in addition to its key and value. */
+/** The overhead per entry in a response. */
 const ENTRY_BYTES = 64;
 
-/** Returns the size of an entry in a response, including its overhead. */
 export function answerBytesOf(
   { key, value }: Readonly<Record<"key" | "value", Uint8Array>>,
 ): number {
   return key.length + value.length + ENTRY_BYTES;
 }
 
-/** Options that limit the size of a range response. */
 interface AnswerRoom {
-  /**
-   * A hard limit on the total size of the entries, which applies even to the first entry. Default:
-   * no limit.
-   */
+  /** A hard limit on the total size, which applies even to the first entry. */
   readonly bytesMax?: number;
   /** The overhead to count per entry, in addition to its key and value. Default: `ENTRY_BYTES`. */
   readonly entryBytes?: number;
 }
 
 /**
- * Runs a range query. The caller must have checked that the revision can be read. The returned
- * entries share memory with the table, and are only valid until it changes.
+ * The caller must check that the revision is readable. The returned entries are only valid until
+ * the table changes.
  */
 export function* answerRange(
   table: KeyValueTable,
@@ -118,7 +110,7 @@ export function* answerRange(
   };
 }
 
-/** Converts an entry to the form that is used in results, without copying the key or value. */
+/** Does not copy the key or value. */
 export function describeEntry(entry: KeyValueEntry, value: Bytes): KvEntry {
   const { key, revision, createRevision, version, leaseId } = entry;
   return { key, value, revision, createRevision, version, leaseId };
@@ -133,19 +125,15 @@ function isBetween(revision: Index, min: Index, max: Index): boolean {
   return revision >= min && (max === 0 || revision <= max);
 }
 
-/** The fields by which entries can be sorted. */
 type Sorted = Pick<KvEntry, KvOrder["by"]>;
 type Comparator = (one: Sorted, other: Sorted) => number;
 
-/**
- * Sorts `entries` and returns the first `count`. The sort is stable, so ties stay in ascending key
- * order.
- */
+/** The sort is stable, so ties stay in ascending key order. */
 function firstOf(entries: KeyValueEntry[], count: number, compare: Comparator): KeyValueEntry[] {
   return entries.sort(compare).slice(0, count);
 }
 
-/** Returns a comparator for a sort order. It does not break ties. */
+/** The comparator does not break ties. */
 export function comparatorOf({ by, descending }: KvOrder): Comparator {
   const sign = descending ? -1 : 1;
   if (by === "key" || by === "value") {
@@ -154,10 +142,6 @@ export function comparatorOf({ by, descending }: KvOrder): Comparator {
   return (one, other) => sign * (one[by] - other[by]);
 }
 
-/**
- * Compares two arrays bytewise. Returns -1 if `one` sorts first, 0 if they are equal, and 1
- * otherwise.
- */
 export function compareBytes(one: Uint8Array, other: Uint8Array): number {
   if (comesBefore(one, other)) return -1;
   return comesBefore(other, one) ? 1 : 0;

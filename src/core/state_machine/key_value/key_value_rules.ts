@@ -1,14 +1,12 @@
 /**
  * Access control for the key-value store.
  *
- * If there are no rules, only the role in the client's certificate counts: a reader can read all
- * keys, and other roles can also write them. If there are rules, both a rule and the role must
- * allow a request. A single rule must cover a whole range, because a filtered response would
- * silently omit keys.
+ * Without rules, only the role in the client's certificate counts. With rules, both a rule and the
+ * role must allow a request. A single rule must cover a whole range, because a filtered response
+ * would silently omit keys.
  *
- * Decisions depend on the names of keys and never on whether the keys exist, so a denial reveals
- * nothing about the data. The exception is a request for a lease, which is checked against the keys
- * that belong to the lease.
+ * Decisions never depend on whether keys exist, so a denial reveals nothing about the data. The
+ * exception is a request for a lease, which is checked against the lease's keys.
  *
  * @module
  */
@@ -44,15 +42,13 @@ const plainPut: PlainPut = { keyStart: 0, keyEnd: 0, valueStart: 0, valueEnd: 0 
 const plainGet: PlainGet = { keyStart: 0, keyEnd: 0 };
 const NOTHING = new Uint8Array(0);
 const EVERYTHING = prefixRange(NOTHING);
-/** The maximum number of bytes of a key that are shown in an error message. */
 const SHOWN_BYTES = 64;
 
 export class KeyValueRules implements MachineAccess {
-  /** See {@linkcode MachineAccess}. */
   rulesChanged: () => void = () => {};
   readonly #data: () => KeyValueData;
 
-  /** `data` returns the store's current data, which is replaced when a snapshot is restored. */
+  /** `data` is a function because a restore replaces the store's data. */
   constructor(data: () => KeyValueData) {
     this.#data = data;
   }
@@ -61,27 +57,20 @@ export class KeyValueRules implements MachineAccess {
     return this.#data().settings.access.rules.length > 0;
   }
 
-  /** True if the command changes the access rules. */
   isAboutRules(command: Uint8Array): boolean {
     return tagOfKvCommand(command) === Command_Which.SET_ACCESS;
   }
 
-  /** Returns an object that checks the permissions of one client. */
   judgeOf(caller: Caller | null): MachineJudge {
     return new KeyValueJudge(caller, this.#data);
   }
 }
 
-/**
- * Checks the requests of one client. Each method returns the missing permission, or null if the
- * request is allowed.
- */
 class KeyValueJudge implements MachineJudge {
   readonly #caller: Caller | null;
   readonly #data: () => KeyValueData;
-  /** The rule set from which `#own` was computed, used to detect changes of the rules. */
+  /** The rule set from which `#own` was computed. */
   #access: KvAccessResult | null = null;
-  /** A cache of the rules that apply to this client. */
   #own: readonly KvAccessRule[] = [];
 
   constructor(caller: Caller | null, data: () => KeyValueData) {
@@ -176,8 +165,7 @@ class KeyValueJudge implements MachineJudge {
       const missing = this.#keys("read", keys);
       if (missing !== null) return missing;
     }
-    // Check both branches. If only the executed branch were checked, a denial would reveal the
-    // contents of keys.
+    // Check both branches. Otherwise a denial would reveal the contents of keys.
     for (const step of [...then, ...otherwise]) {
       const missing = this.#step(step);
       if (missing !== null) return missing;
@@ -200,9 +188,6 @@ class KeyValueJudge implements MachineJudge {
     }
   }
 
-  /**
-   * Checks access to the keys of a lease that a query would return or a revocation would delete.
-   */
   #keysOfLease(
     may: "read" | "write",
     { leaseId, after = NOTHING }: { readonly leaseId: number; readonly after?: Uint8Array },
@@ -259,10 +244,7 @@ class KeyValueJudge implements MachineJudge {
   }
 }
 
-/**
- * Returns null if decoding fails. The state machine rejects such a request without any effect, but
- * only clients with access to all keys may send it.
- */
+/** Returns null if decoding fails. Only clients with access to all keys may send such a request. */
 function decoded<Value>(decode: () => Value): Value | null {
   try {
     return decode();
@@ -283,7 +265,6 @@ function covers(prefix: Uint8Array, keys: KvKeys): boolean {
   return !isWithoutEnd(keys) && !comesBefore(all.end, end);
 }
 
-/** Describes a key range for an error message, such as `"web/1"` or `all keys from "web/" on`. */
 function shown(keys: KvKeys): string {
   if (isEverything(keys)) return "every key";
   const isCut = keys.key.length > SHOWN_BYTES;

@@ -1,10 +1,8 @@
 /**
- * The operator settings of the key-value store: the access rules and the storage quota. They are
- * replicated, from cluster format 3 on. Commands are checked against them before they are appended
- * to the log, not when they are applied.
+ * The replicated access rules and storage quota of the key-value store (cluster format 3 and
+ * later). Commands are checked against them before they are appended, not when they are applied.
  *
- * In a snapshot, the settings have their own frames, before the history. A header is followed by
- * one record per rule:
+ * In a snapshot, the settings have their own frames. A header is followed by one record per rule:
  *
  * ```
  * revision of the rules | quota in bytes, or 0 | fullness | number of rules
@@ -13,10 +11,8 @@
  * name in UTF-8, prefix
  * ```
  *
- * If etcd API clients have chosen ids for leases (cluster format 4 and later), those ids follow.
- * They include the ids of removed leases, because older versions of keys still refer to them. The
- * ids are not stored in the lease records, because older clients parse those records and do not
- * expect more fields.
+ * The etcd ids of current and removed leases follow, if there are any (cluster format 4 and later).
+ * They are not in the lease records, because older clients do not expect more fields there.
  *
  * ```
  * number of ids
@@ -51,18 +47,15 @@ export const SETTINGS_FORMAT: SnapshotFormat = { name: "store settings", kind: 5
 const UTF_8 = new TextEncoder();
 const FROM_UTF_8 = new TextDecoder();
 
-/** The quota state of the store: 0 is normal, 1 is nearly full, and 2 is full. */
+/** 0 is normal, 1 is nearly full, and 2 is full. */
 export type Fullness = 0 | 1 | 2;
 
 export class KeyValueSettings {
-  /** The access rules. The object is replaced instead of modified. */
+  /** The object is replaced, never modified. */
   access: KvAccessResult = { type: "access", revision: 0, rules: [] };
-  /** The maximum size of the store, or 0 if the size is unlimited. */
+  /** 0 if the size is unlimited. */
   quotaBytes = 0;
-  /**
-   * The quota state before the last log entry was applied. It is stored for hysteresis (see
-   * key_value_quota.ts).
-   */
+  /** The quota state before the last applied entry, stored for hysteresis. */
   fullness: Fullness = 0;
 
   get hash(): number {
@@ -71,9 +64,7 @@ export class KeyValueSettings {
     return hashInteger(hash, this.fullness);
   }
 
-  /**
-   * Replaces the access rules. Fails if the rules have changed since the revision in the command.
-   */
+  /** Fails if the rules have changed since the revision in the command. */
   setAccess({ rules, revision: wanted }: KvSetAccess, revision: Index): KvResult {
     if (wanted !== this.access.revision) {
       return { type: "conditionFailed", revision: this.access.revision, current: null };
@@ -86,7 +77,6 @@ export class KeyValueSettings {
   }
 }
 
-/** Returns an error message if the rules exceed the count or size limit, or null otherwise. */
 export function accessFault(rules: readonly KvAccessRule[]): string | null {
   if (rules.length > ACCESS_RULES_MAX) {
     return `There are ${rules.length} access rules: expected at most ${ACCESS_RULES_MAX}`;
@@ -98,7 +88,6 @@ export function accessFault(rules: readonly KvAccessRule[]): string | null {
     `${ACCESS_BYTES_MAX}`;
 }
 
-/** Encodes the settings and the etcd ids of leases as snapshot chunks. */
 export function encodeSettings(
   { access, quotaBytes, fullness }: KeyValueSettings,
   etcdIds: ReadonlyMap<Index, bigint>,
@@ -128,8 +117,7 @@ export function encodeSettings(
 }
 
 /**
- * Reads the settings from a snapshot, and passes the etcd ids to `leases`. The leases must already
- * be restored.
+ * Passes the etcd ids to `leases`, which must already be restored.
  *
  * @throws {BadDataError} If the next frames do not contain valid settings.
  */

@@ -1,7 +1,6 @@
 /**
- * The snapshot format of the key-value store. The header holds the last applied revision and log
- * time, and the numbers of leases and keys. One record per lease follows, in ascending order of id,
- * and then one record per key, in ascending key order:
+ * The snapshot format of the key-value store. A header is followed by one record per lease, in
+ * ascending order of id, and one record per key, in ascending key order:
  *
  * ```
  * revision | nowMs | number of leases | number of keys
@@ -13,8 +12,8 @@
  * key, value
  * ```
  *
- * From cluster format 3 on, the stream that a restore reads continues with the settings and the
- * history. See key_value_settings.ts and key_value_history_snapshot.ts.
+ * From cluster format 3 on, the settings (key_value_settings.ts) and the history
+ * (key_value_history_snapshot.ts) follow.
  *
  * @module
  */
@@ -46,7 +45,6 @@ export const KEY_VALUE_FORMAT: SnapshotFormat = {
 
 const NO_KEY = new Uint8Array(0);
 
-/** The state of a store that was restored from a snapshot. */
 export interface KeyValueState {
   readonly table: KeyValueTable;
   readonly leases: KeyValueLeases;
@@ -55,16 +53,14 @@ export interface KeyValueState {
   readonly revision: Index;
 }
 
-/** A point-in-time view of a store, used to write a snapshot. */
 interface KeyValueStoreView {
   readonly entries: KeyValueView;
   readonly leases: readonly KeyLeaseView[];
   readonly nowMs: LogTimeMs;
-  /** The revision of the last applied command or tick. */
   readonly revision: Index;
 }
 
-/** Encodes the leases and keys as snapshot chunks. Equal stores give identical bytes. */
+/** Equal stores give identical bytes. */
 export function* encodeKeyValueStore(
   view: KeyValueStoreView,
   memory?: SnapshotFrameMemory,
@@ -106,46 +102,36 @@ function putEntry(writer: SnapshotFrameWriter, entries: KeyValueView, id: EntryI
   writer.putPart(bytes, valueStart, valueEnd);
 }
 
-/** A key with its value and metadata, as read from a snapshot. */
 export interface KeyValueRecord {
-  /**
-   * `key` and `value` share memory with the read buffer, and are only valid until the next record.
-   */
+  /** `key` and `value` are only valid until the next record. */
   readonly key: Uint8Array;
   readonly value: Uint8Array;
   readonly createRevision: Index;
   readonly revision: Index;
   readonly version: number;
-  /** The id of the key's lease, or 0 if it has none. */
+  /** 0 if the key has no lease. */
   readonly leaseId: Index;
-  /** The log time at which the key's own TTL ends, or 0 if it has none. */
+  /** 0 if the key has no TTL of its own. */
   readonly deadlineMs: LogTimeMs;
 }
 
-/**
- * Receives the records of a snapshot in order: first the header, then the leases by id, then the
- * keys in ascending order.
- */
+/** Receives the header, then the leases by id, then the keys in ascending order. */
 export interface KeyValueRecordSink {
-  /** Receives the log time of the last applied log entry, from the header. */
   begin(nowMs: LogTimeMs): void;
   lease(view: KeyLeaseView): void;
   entry(record: KeyValueRecord): void;
 }
 
-/**
- * Parses snapshot frames into records and passes them to a sink. Both restore and export use this
- * parser.
- */
+/** Parses snapshot frames and passes the records to a sink. */
 export class KeyValueRecords {
-  /** The store's revision from the header, or 0 until the header has been read. */
+  /** 0 until the header has been read. */
   revision: Index = 0;
   readonly #sink: KeyValueRecordSink;
   readonly #reader = new SnapshotRecordReader(KEY_VALUE_FORMAT);
   readonly #leaseIds = new Set<Index>();
   #leasesLeft = 0;
   #lastLeaseId: Index = 0;
-  /** The expected number of keys, or -1 until the header has been read. */
+  /** The expected number of keys, or -1 before the header. */
   #count = -1;
   #countRead = 0;
   #lastKey = NO_KEY;
@@ -154,11 +140,7 @@ export class KeyValueRecords {
     this.#sink = sink;
   }
 
-  /**
-   * Parses the body of the next frame.
-   *
-   * @throws {BadDataError} If the data is not a valid key-value store.
-   */
+  /** @throws {BadDataError} If the frame body is invalid. */
   push(body: Uint8Array): void {
     this.#reader.push(body);
     if (this.#count < 0 && !this.#readHeader()) return;
@@ -166,11 +148,7 @@ export class KeyValueRecords {
     while (this.#countRead < this.#count && this.#readEntry());
   }
 
-  /**
-   * Checks that the snapshot was complete. Call it after the last frame.
-   *
-   * @throws {BadDataError} If records are missing.
-   */
+  /** @throws {BadDataError} If records are missing. */
   finish(): void {
     if (this.#countRead === this.#count && this.#leasesLeft === 0 && this.#reader.isEmpty) return;
     throw badSnapshot(
@@ -242,11 +220,7 @@ export class KeyValueRecords {
   }
 }
 
-/**
- * Restores a store from the chunks of a snapshot. The chunks may have any size.
- *
- * @throws {BadDataError} If the chunks are not exactly one snapshot of a key-value store.
- */
+/** @throws {BadDataError} If the chunks are not exactly one snapshot of a key-value store. */
 export async function restoreKeyValueStore(
   chunks: AsyncIterable<Uint8Array>,
 ): Promise<KeyValueState> {
@@ -267,7 +241,6 @@ export async function restoreKeyValueStore(
   }
 }
 
-/** The revision and the counts from the header of a snapshot. */
 export interface KeyValueSummary {
   /** The revision of the last applied command or tick. */
   readonly revision: Index;
@@ -292,7 +265,6 @@ export async function readKeyValueSummary(source: ByteSource): Promise<KeyValueS
   throw badSnapshot(KEY_VALUE_FORMAT, "its first record is missing");
 }
 
-/** Rebuilds the table and the leases incrementally from snapshot frames. */
 class Restorer implements KeyValueRecordSink {
   readonly #table = new KeyValueTable();
   readonly #leases = new KeyValueLeases();

@@ -69,31 +69,18 @@ import { KeyValueWatches } from "./key_value_watches.ts";
 import { transactionFault } from "./transaction_fault.ts";
 import { isLeap } from "./undone_revisions.ts";
 
-// The message gives no details about the decoding error. Results are replicated state, so they must
-// be identical across builds, and the details could differ.
+// Results are replicated state, so the message omits details that could differ between builds.
 const UNKNOWN_COMMAND: KvResult = invalidResult("The command cannot be decoded");
-/**
- * The number of steps of a long command or query that run before it yields to the event loop. They
- * take a few milliseconds.
- */
 const STEPS_AT_ONCE = 1024;
-/**
- * Headroom in the snapshot size estimate, because overwriting large values can grow the history
- * quickly.
- */
+/** Headroom in the snapshot size estimate, because the history can grow quickly. */
 const HISTORY_GROWTH_BYTES = 32 * 1024 * 1024;
-/**
- * Increase this version if the same state gets a different hash. See {@linkcode StateHash.version}.
- */
+/** Increase this version if the same state gets a different hash. */
 const HASH_VERSION = 2;
-/** The hash version of a store that has a history. */
 const HISTORY_HASH_VERSION = 3;
-/** The first cluster format in which the store records a history. */
 const HISTORY_FORMAT_MIN: Format = 3;
 /**
- * The first cluster format in which the history's latest revision may jump after a restore without
- * any key change. From this format on, all nodes recognize the skipped revisions as lost (see
- * undone_revisions.ts).
+ * From this format on, the history's latest revision may jump after a restore, because all nodes
+ * recognize the skipped revisions (see undone_revisions.ts).
  */
 const LEAP_FORMAT_MIN: Format = 5;
 const AT_LAST_ENTRY: QueryContext = { logTimeMs: 0 };
@@ -119,7 +106,7 @@ const AT_LAST_ENTRY: QueryContext = { logTimeMs: 0 };
  */
 export class KeyValueStore implements HookedStateMachine {
   /**
-   * The watches that clients of this node have on the store.
+   * The watches on this node.
    *
    * @ignore
    */
@@ -134,7 +121,7 @@ export class KeyValueStore implements HookedStateMachine {
    */
   readonly access: MachineAccess = new KeyValueRules(() => this.#data);
   /**
-   * Maps between lease ids and the ids that etcd API clients use for the same leases.
+   * Converts between native and etcd lease ids.
    *
    * @ignore
    */
@@ -150,29 +137,19 @@ export class KeyValueStore implements HookedStateMachine {
   /** The revision of the last applied command or tick, even if it changed no key. */
   #revision: Index = 0;
   #format: Format = FORMAT_MIN;
-  /**
-   * The key and value offsets of the put that is being parsed. The object is reused to avoid
-   * allocations.
-   */
+  /** Reused for each put to avoid allocations. */
   readonly #place: PlainPut = { keyStart: 0, keyEnd: 0, valueStart: 0, valueEnd: 0 };
-  /** A scratch buffer for the hashes of the keys that `prepare` prefetches. */
   readonly #hashesAhead = new Int32Array(COMMANDS_AHEAD_MAX);
-  /**
-   * The result of prefetching. It is stored only to prevent the compiler from optimizing the reads
-   * away.
-   */
+  /** Stored only to prevent the compiler from removing the prefetch reads. */
   #touched = 0;
   #lastDigest = 0;
-  /** The remaining work of a partially applied command, or null if there is none. */
+  /** The remaining work of a partially applied command. */
   #work: LongWork<Uint8Array | KvResult> | null = null;
   #steps = 0;
   /** The counts and quota state to report while a command is only partially applied. */
   #countsBefore = { keys: 0, leases: 0 };
   #quotaBefore: QuotaState = { usedBytes: 0, quotaBytes: 0, fullness: 0 };
-  /**
-   * True from `dropState` until a snapshot is restored. The table is an empty placeholder in that
-   * time.
-   */
+  /** True from `dropState` until a snapshot is restored. */
   #isDropped = false;
   readonly #removeKey = (key: string): void => {
     const { table } = this.#data;
@@ -180,8 +157,8 @@ export class KeyValueStore implements HookedStateMachine {
   };
 
   /**
-   * The number of steps of a long command or query that run before it yields to the event loop.
-   * Tests lower it.
+   * The number of steps of long work (a few milliseconds) between yields to the event loop. Tests
+   * lower it.
    *
    * @ignore
    */
@@ -208,9 +185,8 @@ export class KeyValueStore implements HookedStateMachine {
   }
 
   /**
-   * True if the store has certainly never contained a key. This is only known if the history has
-   * been recording since the store was created. It is false for a subclass that overrides `apply`,
-   * because the subclass may hold other state.
+   * True if the history proves that the store never contained a key. False for a subclass that
+   * overrides `apply`, because it may hold other state.
    *
    * @ignore
    */
@@ -219,8 +195,7 @@ export class KeyValueStore implements HookedStateMachine {
   }
 
   /**
-   * The recent changes of keys. Restoring a snapshot replaces this object, but preserves
-   * {@linkcode KeyValueHistory.watchedFrom} and {@linkcode KeyValueHistory.beforeForget}.
+   * The recent changes of keys. A restore replaces this object, but preserves its watch state.
    *
    * @ignore
    */
@@ -272,8 +247,8 @@ export class KeyValueStore implements HookedStateMachine {
   }
 
   /**
-   * True if the node may apply long commands in steps. False if a subclass overrides `apply` or
-   * `applyAt`, because the override must see every command and its result.
+   * False if a subclass overrides `apply` or `applyAt`, because the override must see every
+   * command.
    *
    * @ignore
    */
@@ -307,10 +282,7 @@ export class KeyValueStore implements HookedStateMachine {
     return this.#workOn(answer);
   }
 
-  /**
-   * Continues a long command and returns its result. Returns null if the step budget runs out
-   * first, so that the caller can yield to the event loop.
-   */
+  /** Continues a long command. Returns null if the step budget runs out. */
   #workOn(work: LongWork<Uint8Array | KvResult>): Uint8Array | null {
     for (; this.#steps < this.stepsAtOnce; this.#steps += 1) {
       const step = work.next();
@@ -332,10 +304,6 @@ export class KeyValueStore implements HookedStateMachine {
     return answer instanceof Uint8Array ? answer : yield* answer;
   }
 
-  /**
-   * Applies a command and returns its encoded result. For a long command, returns a generator that
-   * does the work.
-   */
   #apply(bytes: Uint8Array, start: number, end: number): Uint8Array | LongWork<KvResult> {
     if (readPlainPut(bytes, this.#place, start, end)) {
       const answer = this.#applyPlainPut(bytes);
@@ -363,10 +331,7 @@ export class KeyValueStore implements HookedStateMachine {
     return "type" in result ? encodeKvResult(result) : result;
   }
 
-  /**
-   * The fast path for a simple put, the most common command, after `readPlainPut` has parsed it.
-   * Returns the result, or null without changing anything if the put needs the general path.
-   */
+  /** The fast path for a put. Returns null, with no effect, if the put needs the general path. */
   #applyPlainPut(bytes: Uint8Array): Uint8Array | null {
     const { keyStart, keyEnd, valueStart, valueEnd } = this.#place;
     const keyBytes = keyEnd - keyStart;
@@ -380,14 +345,12 @@ export class KeyValueStore implements HookedStateMachine {
     return encodePutResult(this.#revision, created);
   }
 
-  /** The digest of the last applied command. See {@linkcode HookedStateMachine.lastDigest}. */
+  /** The digest of the last applied command. */
   get lastDigest(): number {
     return this.#lastDigest;
   }
 
-  /**
-   * Returns a digest of the command's meaning, which does not depend on how the command is encoded.
-   */
+  /** Returns a digest that does not depend on how the command is encoded. */
   digestOf(bytes: Uint8Array): number {
     try {
       return digestOfCommand(decodeKvCommand(bytes));
@@ -397,10 +360,7 @@ export class KeyValueStore implements HookedStateMachine {
     }
   }
 
-  /**
-   * Prefetches the data for upcoming puts into the CPU cache. See
-   * {@linkcode HookedStateMachine.prepare}.
-   */
+  /** Prefetches the data for upcoming puts into the CPU cache. */
   prepare({ bytes, starts, ends, count }: CommandsAhead): void {
     const place = this.#place;
     const hashes = this.#hashesAhead;
@@ -413,11 +373,7 @@ export class KeyValueStore implements HookedStateMachine {
     this.#touched = this.#data.table.touch(hashes, puts);
   }
 
-  /**
-   * Validates a command before it is appended to the log. Returns an error message for a command
-   * that needs a newer release, an invalid transaction or invalid access rules. Returns null
-   * otherwise.
-   */
+  /** Validates a command before it is appended to the log. Returns an error message or null. */
   refusal(bytes: Uint8Array): string | null {
     if (readPlainPut(bytes, this.#place)) return null;
     if (isNewerKvCommand(bytes)) return NEWER_COMMAND;
@@ -432,10 +388,7 @@ export class KeyValueStore implements HookedStateMachine {
     }
   }
 
-  /**
-   * Returns an error if a write would exceed the storage quota, or null otherwise. See
-   * {@linkcode HookedStateMachine.shortage}.
-   */
+  /** Returns an error if a write would exceed the storage quota, or null otherwise. */
   shortage(bytes: Uint8Array): RefusedError | null {
     return this.#data.settings.quotaBytes === 0 ? null : quotaRefusal(this.#data, bytes);
   }
@@ -449,13 +402,12 @@ export class KeyValueStore implements HookedStateMachine {
     return this.#work === null ? quotaState(this.#data) : this.#quotaBefore;
   }
 
-  /** Saves the quota state, because the thresholds for the next state depend on it (hysteresis). */
   #noteFullness(): void {
     const { settings } = this.#data;
     if (settings.quotaBytes > 0) settings.fullness = quotaState(this.#data).fullness;
   }
 
-  /** True if the command creates a lease. See {@linkcode HookedStateMachine.grantsLease}. */
+  /** True if the command creates a lease. */
   grantsLease(bytes: Uint8Array): boolean {
     const tag = tagOfKvCommand(bytes);
     return tag === Command_Which.LEASE_GRANT || tag === Command_Which.LEASE_GRANT_AS;
@@ -466,10 +418,7 @@ export class KeyValueStore implements HookedStateMachine {
     return this.#data.leases.get(id) !== undefined;
   }
 
-  /**
-   * Returns the cluster format that a command requires. See
-   * {@linkcode HookedStateMachine.formatOf}.
-   */
+  /** Returns the cluster format that a command requires. */
   formatOf(bytes: Uint8Array): Format {
     return formatOfKvCommand(bytes);
   }
@@ -479,12 +428,9 @@ export class KeyValueStore implements HookedStateMachine {
     return formatOfKvQuery(bytes);
   }
 
-  /**
-   * Returns the log time at which the next key or lease expires. See
-   * {@linkcode StateMachine.nextDeadlineMs}.
-   */
+  /** Returns the log time at which the next key or lease expires. */
   nextDeadlineMs(): LogTimeMs | null {
-    // The next deadline is unknown until the partially applied command has finished.
+    // The deadline is unknown until the current command has finished.
     if (this.#work !== null) return null;
     const deadlineMs = this.#data.leases.nextDeadlineMs;
     return deadlineMs === Infinity ? null : deadlineMs;
@@ -538,8 +484,7 @@ export class KeyValueStore implements HookedStateMachine {
         if (steps % this.stepsAtOnce === 0) yield;
       }
     } finally {
-      // If the query is abandoned, end the inner generator so that it unpins the table's memory.
-      // The argument is ignored.
+      // End an abandoned query, so that it unpins the pages. The argument is ignored.
       answer.return(UNKNOWN_COMMAND);
     }
   }
@@ -557,10 +502,7 @@ export class KeyValueStore implements HookedStateMachine {
     return answerKeyValueQuery(this.#data, query, { revision: this.#revision, nowMs });
   }
 
-  /**
-   * Sets the cluster format. From format 3 on, the store records a history of changes. See
-   * {@linkcode HookedStateMachine.useFormat}.
-   */
+  /** Sets the cluster format. From format 3 on, the store records a history of changes. */
   useFormat(format: Format): void {
     if (format >= HISTORY_FORMAT_MIN && !this.history.isOn) this.history.begin(this.#revision);
     this.#format = format;
@@ -568,9 +510,8 @@ export class KeyValueStore implements HookedStateMachine {
   }
 
   /**
-   * Advances the store's revision to `index` after a restore or recovery, without changing any key.
-   * Otherwise clients that have seen higher revisions in the old cluster would wait for the new
-   * cluster to reach them.
+   * Advances the revision to `index` after a restore or recovery. Otherwise clients would wait for
+   * the higher revisions that they saw in the old cluster.
    *
    * @ignore
    */
@@ -584,8 +525,8 @@ export class KeyValueStore implements HookedStateMachine {
   }
 
   /**
-   * Advances the history's latest revision past the jump that a restore caused. This waits for
-   * cluster format 5, because older nodes would treat all skipped revisions as valid.
+   * Records the revision jump of a restore in the history. This waits for cluster format 5, because
+   * older nodes would treat the skipped revisions as valid.
    */
   #tellLeap(): void {
     const { history } = this;
@@ -664,12 +605,9 @@ export class KeyValueStore implements HookedStateMachine {
   }
 
   /**
-   * Discards the keys and the history before a restore. See
-   * {@linkcode HookedStateMachine.dropState}.
-   *
-   * The settings and leases are kept, because requests are still checked against them. The
-   * statistics are kept too. The old table is replaced but not modified, so a running snapshot or
-   * long query can finish reading it.
+   * Discards the keys and the history before a restore. The settings and leases are kept, because
+   * requests are still checked against them. A running snapshot or query can finish reading the old
+   * table.
    *
    * @ignore
    */

@@ -1,12 +1,10 @@
 /**
- * The table of keys of the key-value store. It has three parts: pages that store the entries
- * (entry_pages.ts), a hash index for lookups by key, and a sorted key order for range reads
- * (key_order.ts).
+ * The keys of the key-value store: entry pages (entry_pages.ts), a hash index for lookups, and a
+ * sorted order for range reads (key_order.ts).
  *
- * **Copy on write.** Entries are modified in place. Each snapshot view starts a new generation.
- * Before an entry of an earlier generation is modified or removed, it is copied for each open view
- * that still needs it. Callers must not keep an entry or its value, because a later write can
- * change those bytes.
+ * **Copy on write.** Entries are modified in place, so callers must not keep an entry or its value.
+ * Each snapshot view starts a new generation. Before an entry of an earlier generation changes, it
+ * is copied for each open view that still needs it.
  *
  * @module
  */
@@ -28,34 +26,26 @@ const PART_BITS = 8;
 const PARTS = 1 << PART_BITS;
 const PLACES_INITIAL = 8;
 
-/** The arguments of a put. */
 interface KeyValueWrite {
-  /**
-   * The result of {@linkcode KeyValueTable.find} for the key. The key must not have changed since
-   * that call.
-   */
+  /** The result of {@linkcode KeyValueTable.find}, which must still be current. */
   readonly found: EntryId;
   readonly value: Uint8Array;
   readonly revision: Index;
   readonly attachment: KeyAttachment | null;
 }
 
-/** The cause (delete or expiry) and the revision of a key's removal. */
 interface KeyRemoval {
   readonly op: Exclude<ChangeOp, "put">;
   readonly revision: Index;
 }
 
-/** The metadata of an entry. */
 type EntryFields = Pick<
   KeyValueEntry,
   "createRevision" | "revision" | "version" | "attachment"
 >;
 
-/** The metadata of an entry, with the number of the history change that writes it. */
 type WrittenFields = EntryFields & { readonly change: number };
 
-/** A value, given as a byte range in the caller's buffer. */
 interface BytesOfValue {
   readonly bytes: Uint8Array;
   readonly start: number;
@@ -66,12 +56,11 @@ export class KeyValueTable {
   #pages = new EntryPages();
   #index = new KeyIndex(this.#pages);
   #order = new KeyOrder(this.#pages);
-  /** The recent changes of keys. It is empty until recording starts, with cluster format 3. */
+  /** Empty until recording starts with cluster format 3. */
   readonly history: KeyValueHistory = new KeyValueHistory({
     pages: this.#pages,
     order: this.#order,
   });
-  /** The open snapshot views. */
   #views: KeyValueView[] = [];
   #generation = 0;
   #hash = 0;
@@ -83,7 +72,6 @@ export class KeyValueTable {
     return this.#lastSum;
   }
 
-  /** A hash of all entries, including their metadata (see content_hash.ts). */
   get hash(): number {
     return this.#hash;
   }
@@ -92,17 +80,15 @@ export class KeyValueTable {
     return this.#index.count;
   }
 
-  /** The total size of the current keys and values. */
   get contentBytes(): number {
     return this.#contentBytes;
   }
 
-  /** The total size of the pages that store the entries, including unused space. */
+  /** Includes unused space. */
   get pageBytes(): number {
     return this.#pages.bytes;
   }
 
-  /** Returns the id of the key's entry, or `NO_ENTRY` if the key does not exist. */
   find(key: Uint8Array): EntryId {
     return this.#index.find(hashKey(HASH_SEED, key), key, 0, key.length);
   }
@@ -111,12 +97,10 @@ export class KeyValueTable {
     return this.#pages.entry(id);
   }
 
-  /** Returns the combined length of an entry's key and value. */
   contentBytesOf(id: EntryId): number {
     return this.#pages.contentBytes(id);
   }
 
-  /** Returns the key's lease or TTL, or null if the key never expires. */
   attachmentOf(id: EntryId): KeyAttachment | null {
     return this.#pages.attachmentOf(id);
   }
@@ -132,11 +116,10 @@ export class KeyValueTable {
   }
 
   /**
-   * A fast path for {@linkcode KeyValueTable.put} that reads the key and value directly from the
-   * encoded command in `bytes`, to avoid allocations.
+   * A `put` that reads directly from the encoded command, to avoid allocations.
    *
-   * @returns True if the key was created, and false if it was overwritten. Null if the key has a
-   *   lease or TTL, in which case nothing was changed.
+   * @returns True if the key was created, and false if it was overwritten. Null, with no effect, if
+   * the key has a lease or TTL.
    */
   putPlain(bytes: Uint8Array, place: PlainPut, revision: Index): boolean | null {
     const { keyStart, keyEnd, valueStart, valueEnd } = place;
@@ -162,15 +145,14 @@ export class KeyValueTable {
   }
 
   /**
-   * Prefetches the index slots and entries for these key hashes into the CPU cache. Overwrites
-   * `hashes`. The return value only prevents the compiler from optimizing the reads away.
+   * Prefetches index slots and entries into the CPU cache, and overwrites `hashes`. The return
+   * value only prevents the compiler from removing the reads.
    */
   touch(hashes: Int32Array, count: number): number {
     this.#index.touch(hashes, count);
     return this.#pages.touch(hashes, count);
   }
 
-  /** Adds an entry from a snapshot. The key and value are copied. */
   restore(
     key: Uint8Array,
     value: Uint8Array,
@@ -179,10 +161,7 @@ export class KeyValueTable {
     this.#insert(key, value, fields);
   }
 
-  /**
-   * Allocates an entry for an older version of a key from a snapshot. Only the history refers to
-   * it, so it is not added to the index.
-   */
+  /** Allocates an older version of a key for the history, without indexing it. */
   restoreOlder(key: Uint8Array, value: Uint8Array, fields: EntryFields): EntryId {
     const pages = this.#pages;
     const id = pages.allocate(key.length, value.length);
@@ -203,10 +182,7 @@ export class KeyValueTable {
     else this.#order.remove(id);
   }
 
-  /**
-   * Deletes all keys at once. This is only allowed without a history, because the history must
-   * record each deleted key.
-   */
+  /** Only allowed without a history, because the history must record each deleted key. */
   clear(): void {
     assert(!this.history.isOn, "the table is cleared without a word to its history");
     // Replace the storage instead of clearing it, so that open views can keep reading it.
@@ -219,10 +195,7 @@ export class KeyValueTable {
     this.history.moveTo({ pages: this.#pages, order: this.#order });
   }
 
-  /**
-   * Returns a placeholder table that reports the same key count, size and revisions, but contains
-   * no entries.
-   */
+  /** Returns an empty table that reports the same key count, size and revisions. */
   outline(): KeyValueTable {
     const outline = new KeyValueTable();
     outline.#index = new KeyIndex(outline.#pages, this.count);
@@ -232,11 +205,11 @@ export class KeyValueTable {
   }
 
   /**
-   * Yields the entries of a range in ascending key order, as of `revision`. Revision 0 means the
-   * current state. Any other revision must still be readable in the history.
+   * Yields the entries of a range in key order, as of a readable `revision` (0 means now). The
+   * table must not change until the iteration ends.
    *
-   * Yields `NO_ENTRY` for each skipped entry, so that the caller can yield to the event loop even
-   * within millions of deleted keys. The table must not change until the iteration ends.
+   * Yields `NO_ENTRY` for each skipped entry, so that the caller can pause even within millions of
+   * deleted keys.
    */
   *walk(keys: KvKeys, revision: Index = 0): Generator<EntryId, void> {
     const pages = this.#pages;
@@ -248,8 +221,7 @@ export class KeyValueTable {
       return;
     }
     const cursor = new KeyCursor(pages, this.#order.runs(), keys.key, endOfRange(keys));
-    // Pin the pages, because another reader can trigger a merge that frees removed entries that
-    // this cursor has yet to visit.
+    // Another reader can trigger a merge that frees entries that this cursor has yet to visit.
     pages.hold();
     try {
       for (let id = cursor.next(); id !== NO_ENTRY; id = cursor.next()) {
@@ -261,10 +233,7 @@ export class KeyValueTable {
     }
   }
 
-  /**
-   * Counts the keys that `walk` would return. It ignores the key order, which makes it about ten
-   * times faster.
-   */
+  /** About ten times faster than counting with `walk`, because it ignores the key order. */
   *countIn(keys: KvKeys, revision: Index = 0): LongWork<number> {
     const pages = this.#pages;
     const { history } = this;
@@ -288,9 +257,6 @@ export class KeyValueTable {
     return count;
   }
 
-  /**
-   * Returns a point-in-time view of all entries. Later changes to the table do not affect the view.
-   */
   view(): KeyValueView {
     const view = new KeyValueView({
       pages: this.#pages,
@@ -322,7 +288,7 @@ export class KeyValueTable {
     } else this.#move(found, value, fields);
   }
 
-  /** Creates the entry for a new key. The caller must record the change in the history. */
+  /** The caller must record the change in the history. */
   #insert(key: Uint8Array, value: Uint8Array, fields: EntryFields): EntryId {
     const keyHash = hashKey(HASH_SEED, key);
     const id = this.#pages.allocate(key.length, value.length);
@@ -334,7 +300,7 @@ export class KeyValueTable {
     return id;
   }
 
-  /** Moves an entry to a newly allocated slot, because the new value needs a different size. */
+  /** Reallocates an entry whose new value needs a different slot size. */
   #move(from: EntryId, value: BytesOfValue, fields: WrittenFields): void {
     const pages = this.#pages;
     const key = pages.key(from);
@@ -348,11 +314,7 @@ export class KeyValueTable {
     if (this.history.isOn) this.history.wrote(fields.change, to);
   }
 
-  /**
-   * Writes an entry's metadata and adds the entry's hash to the table's hash. For an existing
-   * entry, the caller must have subtracted the old hash. `sum` is the combined hash of the key and
-   * value.
-   */
+  /** For an existing entry, the caller must have subtracted the old hash from the table's hash. */
   #write(
     id: EntryId,
     sum: number,
@@ -376,7 +338,7 @@ export class KeyValueTable {
   }
 }
 
-/** Returns the hash of an entry. `sum` is the combined hash of its key and value. */
+/** `sum` is the combined hash of the key and value. */
 function hashOfEntry(sum: number, fields: EntryFields): number {
   const { createRevision, revision, version, attachment } = fields;
   let hash = hashInteger(sum, createRevision);
@@ -393,7 +355,6 @@ interface KeyValueViewOptions {
   readonly runs: readonly KeyRun[];
   readonly count: number;
   readonly generation: number;
-  /** Called once, when the view is closed. */
   readonly ended: (view: KeyValueView) => void;
 }
 
@@ -402,29 +363,21 @@ const FIRST_KEY = new Uint8Array(0);
 /**
  * A point-in-time view of the table, which can be read while later commands modify the table.
  *
- * The view holds the immutable sorted runs of entry ids from when it was created. Before the table
- * modifies or removes an entry that the view has not read yet, the view copies that entry. The
- * copies are stored in the entry pages, because there can be many. While the view is open, the
- * memory of entries is not reused, except for that of copies.
- *
- * The view allocates no object per entry, because a million allocations within a second or two
- * would overload the garbage collector.
+ * The view holds the immutable sorted runs, and copies each unread entry before the table changes
+ * it. It allocates no object per entry, to avoid overloading the garbage collector.
  */
 export class KeyValueView {
   readonly count: number;
-  /** An entry is unchanged since the view was created if its generation is at most this value. */
+  /** Entries up to this generation are unchanged since the view was created. */
   readonly generation: number;
   readonly pages: EntryPages;
   readonly #options: KeyValueViewOptions;
   readonly #cursor: KeyCursor;
-  /**
-   * Copies of entries that were modified or removed before the view read them, keyed by the
-   * original id.
-   */
+  /** Copies of entries that changed before the view read them, keyed by the original id. */
   readonly #kept = new Map<EntryId, EntryId>();
   /** The original id of the entry that `next` returned last. */
   #last: EntryId = NO_ENTRY;
-  /** The copy that `next` returned last, if any. The next call frees it. */
+  /** The copy that `next` returned last. The next call frees it. */
   #drawnCopy: EntryId = NO_ENTRY;
   #isOver = false;
 
@@ -438,10 +391,7 @@ export class KeyValueView {
     options.pages.hold();
   }
 
-  /**
-   * Returns the next entry in ascending key order, or `NO_ENTRY` at the end. The entry is only
-   * valid until the table changes.
-   */
+  /** Returns the next entry in key order, or `NO_ENTRY`. It is valid until the table changes. */
   next(): EntryId {
     if (this.#isOver) return NO_ENTRY;
     const { pages } = this;
@@ -463,21 +413,18 @@ export class KeyValueView {
     return NO_ENTRY;
   }
 
-  /** Returns the lease or TTL of an entry that {@linkcode KeyValueView.next} returned. */
   attachmentOf(id: EntryId): KeyAttachment | null {
     return this.pages.attachmentOf(id);
   }
 
-  /**
-   * Copies an entry that is about to be modified or removed, unless the view has already read it.
-   */
+  /** Copies an entry that is about to change, unless the view has already read it. */
   keep(id: EntryId): void {
     const { pages } = this;
     if (this.#last !== NO_ENTRY && pages.compareKeys(id, this.#last) <= 0) return;
     this.#kept.set(id, pages.copy(id));
   }
 
-  /** Frees the view's copies and unpins the pages. Calling it again has no effect. */
+  /** Idempotent. */
   close(): void {
     if (this.#isOver) return;
     this.#isOver = true;
@@ -497,21 +444,18 @@ export class KeyValueView {
 }
 
 /**
- * A hash table that maps keys to entry ids. It uses open addressing with linear probing in typed
- * arrays.
+ * A hash table from keys to entry ids, with open addressing and linear probing.
  *
  * ```
  * slot  | key hash | entry id, or 0 if the slot is free |
  * ```
  *
- * The table is split into 256 partitions by the low bits of the hash. Each partition grows
- * independently, so no command has to rehash the whole table. More partitions would be slower: each
- * is a separate object, and rarely used objects drop out of the CPU cache.
+ * The table has 256 partitions that grow independently, so no command has to rehash all keys. More
+ * partitions would cause more CPU cache misses.
  *
  * The order of the slots can differ between replicas, so replicated state must not depend on it.
  *
- * Hashes and ids are stored as signed integers. JavaScript engines use a different representation
- * for larger unsigned values, and would compile the code twice.
+ * Hashes and ids are signed, because large unsigned values make engines compile the code twice.
  */
 class KeyIndex {
   readonly #pages: EntryPages;
@@ -519,10 +463,7 @@ class KeyIndex {
   readonly #counts = new Uint32Array(PARTS);
   #count: number;
 
-  /**
-   * Creates an empty index. A placeholder table passes `count`, to report the key count of the
-   * table that it replaces.
-   */
+  /** Only a placeholder table passes `count`. */
   constructor(pages: EntryPages, count = 0) {
     this.#pages = pages;
     this.#count = count;
@@ -532,10 +473,6 @@ class KeyIndex {
     return this.#count;
   }
 
-  /**
-   * Looks up the key from `start` to `end` in `bytes`, whose hash is `hash`. Returns `NO_ENTRY` if
-   * the key does not exist.
-   */
   find(hash: number, bytes: Uint8Array, start: number, end: number): EntryId {
     const pairs = this.#parts[hash & (PARTS - 1)]!;
     if (pairs === null) return NO_ENTRY;
@@ -548,10 +485,7 @@ class KeyIndex {
     }
   }
 
-  /**
-   * Replaces each hash in `hashes` with the entry id in its first probe slot, or with `NO_ENTRY`.
-   * This loads those slots into the CPU cache.
-   */
+  /** Replaces each hash with the entry id in its first probe slot, which prefetches that slot. */
   touch(hashes: Int32Array, count: number): void {
     const parts = this.#parts;
     for (let at = 0; at < count; at += 1) {
@@ -563,7 +497,7 @@ class KeyIndex {
     }
   }
 
-  /** Adds an entry. Its key must not be in the index yet. */
+  /** The key must not be in the index yet. */
   add(hash: number, id: EntryId): void {
     const part = hash & (PARTS - 1);
     let pairs = this.#parts[part]!;
@@ -577,16 +511,12 @@ class KeyIndex {
     this.#count += 1;
   }
 
-  /** Updates the index after an entry has moved to a new id. */
   replace(hash: number, change: { readonly from: EntryId; readonly to: EntryId }): void {
     const pairs = this.#parts[hash & (PARTS - 1)]!;
     pairs[2 * placeOf(pairs, hash, change.from) + 1] = change.to;
   }
 
-  /**
-   * Removes an entry. Later entries of the probe sequence are shifted back into the gap, so that
-   * lookups do not stop early.
-   */
+  /** Shifts later entries back into the gap, so that lookups do not stop early. */
   remove(hash: number, id: EntryId): void {
     const part = hash & (PARTS - 1);
     const pairs = this.#parts[part]!;
@@ -594,8 +524,7 @@ class KeyIndex {
     let free = placeOf(pairs, hash, id);
     let scan = (free + 1) & mask;
     for (let next = pairs[2 * scan + 1]!; next !== NO_ENTRY; next = pairs[2 * scan + 1]!) {
-      // An entry may only move to the free slot if that slot is not before the entry's first probe
-      // slot.
+      // An entry must not move before its first probe slot.
       const fromHome = (scan - (pairs[2 * scan]! >>> PART_BITS)) & mask;
       if (fromHome >= ((scan - free) & mask)) {
         pairs[2 * free] = pairs[2 * scan]!;

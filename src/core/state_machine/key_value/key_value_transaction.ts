@@ -49,14 +49,12 @@ import {
 import { type KeyValueEntry, type KeyValueTable, NO_ENTRY } from "./key_value_table.ts";
 import { transactionFault } from "./transaction_fault.ts";
 
-// This message is deliberately generic. Results are replicated state, so they must be identical in
-// builds that word a validation error differently. The leader reports the detailed error and does
-// not append an invalid transaction.
+// Results are replicated state, so this message must be the same in all builds. The leader reports
+// the detailed error before it appends a transaction.
 const UNFIT = invalidResult("The transaction cannot be carried out");
 const TOO_LARGE = invalidResult("What the keys held is too large for an answer");
 const TOO_MANY = invalidResult("The transaction looks at too many keys");
 
-/** Executes a transaction. Its writes get the revision `revision`. */
 export function* applyTransaction(
   data: KeyValueData,
   transaction: KvTransaction,
@@ -72,7 +70,7 @@ export function* applyTransaction(
   return { ...result, revision: data.table.history.lastRevision };
 }
 
-/** Executes a read-only transaction as a query, on the state after the last applied entry. */
+/** Executes a read-only transaction as a query. */
 export function* answerTransaction(
   data: KeyValueData,
   transaction: KvTransaction,
@@ -90,23 +88,19 @@ export function* answerTransaction(
 interface Plan {
   readonly type: "transaction";
   readonly succeeded: boolean;
-  /** The steps of the chosen branch. */
   readonly steps: readonly (Exclude<KvOperation, KvTransaction> | KvRangeFound | Plan)[];
 }
 
-/** The result of a range read that was already executed during planning. */
+/** A range read that was already executed during planning. */
 interface KvRangeFound {
   readonly type: "found";
   readonly result: KvRangeResult;
 }
 
-/** The state of one running transaction. */
 class Execution {
-  /** The error result if the transaction cannot be executed, otherwise null. */
   refusal: KvResult | null = null;
   readonly #data: KeyValueData;
   readonly #revision: Index;
-  /** The number of bytes that can still be added to the result. */
   #bytesLeft = TRANSACTION_ANSWER_BYTES_MAX;
   #keysLeft: number;
 
@@ -116,10 +110,7 @@ class Execution {
     this.#keysLeft = keysMax;
   }
 
-  /**
-   * Evaluates the compares, chooses the branches and checks their steps for errors. Does not modify
-   * the store.
-   */
+  /** Evaluates the compares and validates the chosen steps, without modifying the store. */
   *plan({ compares, then, else: otherwise }: KvTransaction): LongWork<Plan> {
     for (const { keys } of compares) yield* this.#lookAt(keys);
     let succeeded = this.refusal === null;
@@ -140,8 +131,7 @@ class Execution {
         if (!isShort(step)) yield* this.#lookAt(step.keys);
         if (step.revision === 0) return step;
         this.#refuse(revisionRefusal(table, step.revision, this.#revision - 1));
-        // Read an earlier revision during planning, because the transaction's own writes may evict
-        // that revision from the history.
+        // Read an earlier revision now, because the transaction's own writes may compact it.
         if (this.refusal !== null) return step;
         return { type: "found", result: yield* this.#read(step) };
       }
@@ -165,8 +155,8 @@ class Execution {
   }
 
   /**
-   * Counts the keys in a range against the limit per transaction. This check runs during planning,
-   * because a transaction cannot be aborted after it has started to write.
+   * Counts keys against the limit during planning, because a transaction cannot abort after its
+   * first write.
    */
   *#lookAt(keys: KvKeys): LongWork<void> {
     if (this.refusal !== null || isOneKey(keys)) return;
@@ -177,8 +167,8 @@ class Execution {
   }
 
   /**
-   * Reserves space in the result for the previous values of `keys`. Rejects the transaction if the
-   * values do not fit, because the write would destroy them before the client could read them.
+   * Reserves space in the result for the previous values, or rejects the transaction. Otherwise the
+   * write would destroy values that the client cannot receive.
    */
   *#makeRoom(keys: KvKeys): LongWork<void> {
     const { table } = this.#data;
@@ -194,7 +184,7 @@ class Execution {
     this.refusal ??= refusal;
   }
 
-  /** Executes a plan. No step can fail, because `plan` has checked them all. */
+  /** No step can fail, because `plan` has checked them all. */
   *carryOut({ type, succeeded, steps }: Plan): LongWork<KvTransactionResult> {
     const results: KvOperationResult[] = [];
     for (const step of steps) results.push(yield* this.#carryOutStep(step));
@@ -218,7 +208,6 @@ class Execution {
     }
   }
 
-  /** Reads as many entries of the range as fit into the result. */
   *#read(range: KvRange): LongWork<KvRangeResult> {
     const found = yield* answerRange(this.#data.table, range, { bytesMax: this.#bytesLeft });
     for (const entry of found.entries) this.#bytesLeft -= answerBytesOf(entry);
@@ -253,14 +242,14 @@ class Execution {
   }
 }
 
-/** True if the scan can stop after the last returned entry, and need not visit the whole range. */
+/** True if the scan can stop after the last returned entry. */
 function isShort({ order, countOnly, withCount, ...range }: KvRange): boolean {
   const { revisionMin, revisionMax, createRevisionMin, createRevisionMax } = range;
   const isFiltered = revisionMin + revisionMax + createRevisionMin + createRevisionMax > 0;
   return order.by === "key" && !order.descending && !countOnly && !withCount && !isFiltered;
 }
 
-/** Copies an entry for a result, because the stored entry may change before the result is sent. */
+/** Copies the entry, because it may change before the result is sent. */
 function describe(entry: KeyValueEntry): KvEntry {
   return copyOf(describeEntry(entry, entry.value));
 }
@@ -278,7 +267,6 @@ const NOTHING = {
   value: new Uint8Array(0),
 };
 
-/** Returns true if the compare succeeds for every key in its range. */
 function* holds(table: KeyValueTable, compare: KvCompare): LongWork<boolean> {
   let isThere = false;
   for (const id of table.walk(compare.keys)) {
@@ -307,10 +295,6 @@ function isRelated(entry: typeof NOTHING, compare: KvCompare): boolean {
   }
 }
 
-/**
- * Compares the target field of an entry with the operand. Returns a negative number if the field is
- * smaller, 0 if it is equal, and a positive number if it is larger.
- */
 function orderOf(entry: typeof NOTHING, compare: KvCompare): number {
   if (compare.target === "value") return compareBytes(entry.value, compare.operand);
   return entry[compare.target === "lease" ? "leaseId" : compare.target] - compare.operand;

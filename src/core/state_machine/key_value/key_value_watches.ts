@@ -1,28 +1,21 @@
 /**
- * The watches on one node's key-value store: tracks their positions and delivers changes to them.
+ * Delivers the changes of the key-value store to the watches on one node, exactly once and in
+ * order.
  *
- * # How it works
+ * The history numbers each change, and is the same on every node. The only state of a watch is
+ * therefore a cursor into the history, so a slow reader costs no extra memory.
  *
- * A watch receives every change of its keys from a start revision on, exactly once and in history
- * order. The history gives each change a permanent sequence number, and is the same on every node.
- * The only state of a watch is therefore a cursor into the history. Nothing is queued per watch, so
- * a slow reader costs no extra memory.
- *
- * - Watches that are up to date are _synced_ and share one cursor. They receive the changes of an
- *   entry when the entry is applied, before the history can discard those changes.
- * - A watch becomes _unsynced_ and gets its own cursor if its reader applies backpressure, or if it
- *   starts at a past revision. A _catch-up pass_ scans the history from the oldest of these cursors
- *   to the synced cursor, and delivers the missed changes. A watch that keeps up until the end of
- *   the pass is synced again. One scan serves any number of unsynced watches.
- * - If the history has discarded changes that a watch still needs, the watch ends as "compacted"
- *   and receives the oldest retained revision. Cursors stay valid after a snapshot replaces the
- *   state, so a watch then either continues or ends as "compacted". A node that stops or loses its
- *   leader ends its watches (driver/requests/watches.ts).
- * - Each message carries the revision up to which the watch has received all changes. The changes
- *   of one revision may span several messages, and only the last of these messages reports that
- *   revision. A disconnected client resumes after the reported revision on any node, and skips the
- *   changes of the next revision that it has already received. No change is lost, duplicated or
- *   reordered.
+ * - Up-to-date watches are _synced_ and share one cursor. They receive changes before the history
+ *   can discard them.
+ * - A watch is _unsynced_ and has its own cursor if its reader applies backpressure, or if it
+ *   starts at a past revision. One _catch-up pass_ serves all of these watches by scanning from the
+ *   oldest cursor. A watch that keeps up until the end of the pass is synced again.
+ * - If the history has discarded changes that a watch needs, the watch ends as "compacted". Cursors
+ *   stay valid after a snapshot replaces the state. A node that stops or loses its leader ends its
+ *   watches (driver/requests/watches.ts).
+ * - Each message carries the last fully delivered revision. One revision may span several messages.
+ *   A disconnected client resumes after the reported revision on any node, and skips the changes
+ *   that it has already received.
  *
  * Identical watches of one reader are notified together. A message for several readers is encoded
  * only once.
@@ -47,41 +40,36 @@ import type { Change, KeyValueHistory } from "./key_value_history.ts";
 import { revisionBehindUndone } from "./undone_revisions.ts";
 import { WatchedKeys, type WatchedPlace } from "./watched_keys.ts";
 
-/** Approximate memory use of a watch in bytes, excluding its keys. */
+/** Approximate memory use of a watch, excluding its keys. */
 const WATCH_BYTES = 256;
 
-/** Approximate size of a change in a message in bytes, excluding keys and values. */
+/** Approximate size of a change in a message, excluding keys and values. */
 const CHANGE_BYTES = 160;
 
-/** The number of changes that one step of a catch-up pass scans. */
 const CATCH_UP_CHANGES = 256;
 
-/**
- * The number of changes that one `follow` call scans for synced watches. Most batches of entries
- * have fewer changes.
- */
+/** The maximum number of changes that one `follow` call scans. */
 const FOLLOW_CHANGES = 1024;
 
 /**
- * Limit on the combined size of a key's new and previous value. Above it, the previous value is
- * omitted so that the change fits into one message.
+ * If a key's new and previous value exceed this size, the previous value is omitted so that the
+ * change fits into one message.
  */
 const PAIR_BYTES_MAX: number = FRAME_BYTES_MAX - 4 * KEY_BYTES_MAX;
 
 const NO_BYTES: Bytes = new Uint8Array(0);
 
-/** The position in the history up to which a watch has received changes. */
 interface Place {
-  /** All earlier revisions have been delivered. This revision may be partly delivered. */
+  /** This revision may be partly delivered. All earlier revisions are complete. */
   readonly revision: Index;
-  /** The sequence number of the next change to deliver. Infinity for a future revision. */
+  /** The next change to deliver. Infinity for a future revision. */
   readonly number: number;
 }
 
 const NO_PLACE: Place = { revision: 0, number: 0 };
 const NO_CHANGES: number[] = [];
 
-/** An item of an unordered list. It stores its own index, so that removal takes constant time. */
+/** A list item that stores its own index, so that removal takes constant time. */
 interface Listed {
   at: number;
 }
@@ -98,10 +86,7 @@ function removeFrom<Item extends Listed>(list: Item[], item: Item): void {
   last.at = item.at;
 }
 
-/**
- * The key range and options that identical watches share. There can be many topics, so each stores
- * as little as possible.
- */
+/** The key range and options that identical watches share. */
 class Topic {
   readonly name: string;
   readonly withPrevious: boolean;
@@ -109,11 +94,9 @@ class Topic {
   readonly #withoutDeletes: boolean;
   /** The position of this topic in the `WatchedKeys` index. */
   place: WatchedPlace | null = null;
-  /** The synced groups, at most one per reader. */
   readonly front: Party[] = [];
-  /** The groups that have their own cursor. */
   readonly behind: Party[] = [];
-  /** The sequence numbers of the changes that are about to be delivered. */
+  /** The numbers of the changes that are about to be delivered. */
   changes: number[] = NO_CHANGES;
 
   constructor(name: string, { withPrevious, withoutPuts, withoutDeletes }: KvWatch) {
@@ -123,7 +106,6 @@ class Topic {
     this.#withoutDeletes = withoutDeletes;
   }
 
-  /** Returns true if a change of the watched keys passes the put and delete filters. */
   wants(history: WatchedHistory, number: number): boolean {
     if (!this.#withoutPuts && !this.#withoutDeletes) return true;
     return history.change(number).op === "put" ? !this.#withoutPuts : !this.#withoutDeletes;
@@ -142,9 +124,9 @@ class Party implements Listed {
   readonly reader: WatchReader;
   readonly watches: Watch[] = [];
   at = 0;
-  /** The group's own cursor, or null if the group is synced. */
+  /** Null if the group is synced. */
   place: Place | null = null;
-  /** The number of the last catch-up pass that included this group. */
+  /** The last catch-up pass that included this group. */
   lap = 0;
 
   constructor(topic: Topic, reader: WatchReader) {
@@ -179,7 +161,6 @@ class Watch implements WatchHandle, Listed {
   }
 }
 
-/** The part of the history that watches use. */
 export type WatchedHistory = Pick<
   KeyValueHistory,
   | "isOn"
@@ -195,7 +176,6 @@ export type WatchedHistory = Pick<
   | "beforeForget"
 >;
 
-/** The watches on one key-value store. */
 export class KeyValueWatches implements MachineWatches {
   readonly #historyOf: () => WatchedHistory;
   readonly #lastCommandOf: () => Index;
@@ -204,45 +184,33 @@ export class KeyValueWatches implements MachineWatches {
   readonly #topics = new Map<string, Topic>();
   readonly #keys = new WatchedKeys<Topic>();
   #count = 0;
-  /** The number of open watches per reader. */
   readonly #countOf = new Map<WatchReader, number>();
   #bytes = 0;
   #toldCount = 0;
   /** The cursor that all synced watches share. */
   #front = NO_PLACE;
-  /** The groups that need to catch up, by reader. */
   readonly #behind = new Map<WatchReader, Set<Party>>();
-  /** The groups that wait for a future revision. */
   readonly #future = new Set<Party>();
-  /** The position of the current catch-up pass, or null if no pass is running. */
+  /** The position of the running catch-up pass, if any. */
   #lap: Place | null = null;
-  /** The number of catch-up passes started. It also identifies the current pass. */
+  /** The number of the current catch-up pass. */
   #laps = 0;
-  /** The position that was last reported to all synced watches in a progress notification. */
+  /** The position of the last progress notification to all synced watches. */
   #progress = NO_PLACE;
-  /**
-   * The last progress notification encoded for a single watch. It is cached because consecutive
-   * watches often get the same revision.
-   */
+  /** Cached because consecutive watches often get the same revision. */
   #toldAlone: { readonly revision: Index; readonly result: Uint8Array } = {
     revision: -1,
     result: NO_BYTES,
   };
-  /**
-   * Delivers the changes before `end` to the synced watches, because the history is about to
-   * discard them. This runs while an entry is being applied, and does not deliver the changes of
-   * that entry.
-   */
+  /** Delivers the changes before `end`, which the history is about to discard. */
   readonly #beforeForget = (end: number): void => {
     if (end === this.#front.number) return;
     this.#tellFront({ revision: this.#historyOf().revisionOf(end - 1) + 1, number: end });
   };
 
   /**
-   * @param historyOf Returns the current history, which a snapshot may replace.
-   * @param options `lastCommandOf` returns the revision of the last applied command. `assertWhole`
-   *   throws if the history must not be read at the moment. `changesAtOnce` is the number of
-   *   changes per catch-up step.
+   * `historyOf` is a function because a restore replaces the history. `lastCommandOf` returns the
+   * revision of the last applied command. `assertWhole` throws if the history must not be read.
    */
   constructor(
     historyOf: () => WatchedHistory,
@@ -258,27 +226,22 @@ export class KeyValueWatches implements MachineWatches {
     this.#changesAtOnce = changesAtOnce;
   }
 
-  /** True if the store records a history, which watches require. */
   get isOn(): boolean {
     return this.#historyOf().isOn;
   }
 
-  /** The number of open watches. */
   get count(): number {
     return this.#count;
   }
 
-  /** The total number of changes delivered, counted once per watch. */
   get toldCount(): number {
     return this.#toldCount;
   }
 
-  /** True if some watches need to catch up. */
   get isBehind(): boolean {
     return this.#behind.size > 0;
   }
 
-  /** Opens a watch. See {@linkcode MachineWatches.open}. */
   open(
     request: Uint8Array,
     reader: WatchReader,
@@ -297,8 +260,7 @@ export class KeyValueWatches implements MachineWatches {
     }
     const history = this.#historyOf();
     const { lastRevision, end } = history;
-    // `follow` may deliver only part of a large backlog to the existing watches. The new watch then
-    // waits until the synced cursor reaches its start revision.
+    // If `follow` leaves a backlog, the new watch waits until the synced cursor reaches it.
     if (this.#count > 0) this.follow();
     else {
       this.#frontIsAt({ revision: lastRevision + 1, number: end });
@@ -346,7 +308,6 @@ export class KeyValueWatches implements MachineWatches {
     if (this.#count === 0) this.#historyOf().watchedFrom = Infinity;
   }
 
-  /** Delivers new changes to the synced watches. See {@linkcode MachineWatches.follow}. */
   follow(): boolean {
     if (this.#count === 0) return false;
     this.#assertWhole();
@@ -359,18 +320,16 @@ export class KeyValueWatches implements MachineWatches {
       return true;
     }
     this.#tellFront({ revision: lastRevision + 1, number: end });
-    // Report progress if the last reported position is in the older half of the history. Otherwise
-    // that position would soon be discarded, and an idle watch could not resume on another node.
+    // Report progress before the last reported position is compacted, so that an idle watch can
+    // resume on another node.
     if (start > 0 && this.#progress.number < (start + end) / 2) this.tellProgress();
     return false;
   }
 
-  /** Runs one step of the catch-up pass. See {@linkcode MachineWatches.catchUp}. */
   catchUp(): boolean {
     this.#assertWhole();
     const history = this.#historyOf();
-    // Start a new pass if the history has discarded the position of the current pass. Starting a
-    // pass ends the watches whose changes were discarded.
+    // Restart the pass if its position was compacted. This ends the watches that lost changes.
     const isPassed = this.#lap !== null && this.#lap.number < history.start;
     const lap = isPassed ? this.#beginLap(history) : this.#lap ?? this.#beginLap(history);
     if (lap === null) return false;
@@ -385,26 +344,18 @@ export class KeyValueWatches implements MachineWatches {
     return true;
   }
 
-  /**
-   * Sends a progress notification to `watch` if it is synced. See
-   * {@linkcode WatchHandle.tellProgress}.
-   */
   tellProgressOf(watch: Watch): void {
     const { party } = watch;
     if (party?.place === null) this.#tellAlone(watch, party.reader, this.#front.revision - 1);
   }
 
-  /**
-   * Sends a progress notification to all synced watches. See
-   * {@linkcode MachineWatches.tellProgress}.
-   */
   tellProgress(): void {
     if (this.#count === 0 || this.#progress.revision === this.#front.revision) return;
     this.#progress = this.#front;
     const revision = this.#front.revision - 1;
     const result = encodeProgress(revision);
     const named = new Set([...this.#behind.keys(), ...[...this.#future].map((one) => one.reader)]);
-    // If all watches of a reader are synced, send one notification that does not list the watches.
+    // If all watches of a reader are synced, the notification need not list them.
     for (const reader of [...this.#countOf.keys()]) {
       if (!named.has(reader) && reader.toldAll?.(result) !== true) named.add(reader);
     }
@@ -413,10 +364,7 @@ export class KeyValueWatches implements MachineWatches {
     tellProgressTo(parties.filter(({ reader }) => named.has(reader)), revision);
   }
 
-  /**
-   * Advances the synced cursor to `next`, and delivers the changes in between to the synced
-   * watches.
-   */
+  /** Advances the synced cursor to `next`, and delivers the changes in between. */
   #tellFront(next: Place): void {
     const history = this.#historyOf();
     const front = this.#front;
@@ -460,10 +408,7 @@ export class KeyValueWatches implements MachineWatches {
     history.beforeForget = this.#beforeForget;
   }
 
-  /**
-   * Starts a catch-up pass with the unsynced groups whose readers can accept messages. Returns the
-   * start position, or null if there is no such group.
-   */
+  /** Includes the groups whose readers can accept messages. Returns null if there are none. */
   #beginLap(history: WatchedHistory): Place | null {
     this.#laps += 1;
     let first: Place | null = null;
@@ -481,7 +426,7 @@ export class KeyValueWatches implements MachineWatches {
     return this.#lap = first;
   }
 
-  /** Ends the catch-up pass. The groups that stayed in the pass until its end become synced. */
+  /** The groups that stayed in the pass until its end become synced. */
   #endLap(): void {
     this.#lap = null;
     const caughtUp = [...this.#behind.values()].flatMap((parties) =>
@@ -490,10 +435,7 @@ export class KeyValueWatches implements MachineWatches {
     tellProgressTo(caughtUp.map((party) => this.#join(party)), this.#front.revision - 1);
   }
 
-  /**
-   * Returns the topics that match a change numbered from `start` to `end` (exclusive). Stores the
-   * numbers of the matching changes in each topic.
-   */
+  /** Returns the topics that match changes in the range, and stores the matches in each topic. */
   #collect(start: number, end: number, isHeard: (topic: Topic) => boolean): Topic[] {
     const history = this.#historyOf();
     const topics: Topic[] = [];
@@ -508,16 +450,12 @@ export class KeyValueWatches implements MachineWatches {
     return topics;
   }
 
-  /**
-   * Delivers the topic's collected changes to its groups in the current pass. A group whose cursor
-   * is after the first change receives only the changes from its cursor on.
-   */
+  /** Delivers the topic's changes to each group in the current pass, from the group's cursor on. */
   #tellBehind(topic: Topic, revision: Index): void {
     const changes = topic.takeChanges();
     const first = changes[0]!;
     const parties = topic.behind.filter(({ lap }) => lap === this.#laps);
-    // Select the late groups before delivering anything. A group that hits backpressure during the
-    // delivery also gets a later cursor, and must not be selected.
+    // Select the late groups first, because backpressure during delivery also advances cursors.
     const late = parties.filter(({ place }) => place!.number > first);
     this.#tell(parties.filter(({ place }) => place!.number <= first), changes, revision);
     for (const party of late) {
@@ -527,9 +465,8 @@ export class KeyValueWatches implements MachineWatches {
   }
 
   /**
-   * Delivers changes to groups of one topic, in messages of limited size. Afterwards the groups
-   * have received everything before `revision`. A group whose reader applies backpressure becomes
-   * unsynced.
+   * Delivers everything before `revision` to groups of one topic. A group whose reader applies
+   * backpressure becomes unsynced.
    */
   #tell(parties: readonly Party[], numbers: readonly number[], revision: Index): void {
     const history = this.#historyOf();
@@ -544,8 +481,7 @@ export class KeyValueWatches implements MachineWatches {
       if (told.length === 0) return;
       const changes = this.#changesFrom(numbers, at, told[0]!.topic.withPrevious);
       at += changes.length;
-      // The next change may have the same revision. A revision is reported as complete only with
-      // its last change.
+      // A revision is reported as complete only with its last change.
       const before = at === numbers.length ? revision : history.revisionOf(numbers[at]!);
       const result = encodeKvResult({ type: "changes", revision: before - 1, changes });
       for (const { reader, watches } of told) {
@@ -579,7 +515,6 @@ export class KeyValueWatches implements MachineWatches {
     return topic;
   }
 
-  /** Finds or creates the group for a watch that starts at `revision`. */
   #partyFrom(revision: Index, topic: Topic, reader: WatchReader): Party {
     const front = this.#front;
     const number = revision > front.revision ? Infinity : this.#historyOf().firstOf(revision);
@@ -590,8 +525,7 @@ export class KeyValueWatches implements MachineWatches {
       addTo(topic.front, party);
       return party;
     }
-    // Try to reuse the last group, because a reconnecting client often resumes many watches at the
-    // same revision.
+    // A reconnecting client often resumes many watches at one revision, so try the last group.
     const last = topic.behind.at(-1);
     const isEqual = last !== undefined && last.reader === reader &&
       last.place!.revision === revision && last.place!.number === number;
@@ -603,17 +537,13 @@ export class KeyValueWatches implements MachineWatches {
     return party;
   }
 
-  /**
-   * Makes a group unsynced because its reader applies backpressure. Delivery resumes later at
-   * `place`.
-   */
   #fallBehind(party: Party, place: Place): void {
     if (party.place === null) removeFrom(party.topic.front, party);
     else this.#takeFromBehind(party);
     this.#putBehind(party, place);
   }
 
-  /** Gives a group its own cursor. The group must not be in the synced or the unsynced list. */
+  /** The group must not be in the synced or the unsynced list. */
   #putBehind(party: Party, place: Place): void {
     const { topic, reader } = party;
     party.place = place;
@@ -635,8 +565,7 @@ export class KeyValueWatches implements MachineWatches {
   }
 
   /**
-   * Marks a group as synced, and merges it into its reader's synced group for the topic if there is
-   * one. Returns the resulting group.
+   * Merges the group into its reader's synced group, if there is one. Returns the resulting group.
    */
   #join(party: Party): Party {
     const { topic, reader } = party;
@@ -658,10 +587,6 @@ export class KeyValueWatches implements MachineWatches {
     party.reader.ended(watches, result);
   }
 
-  /**
-   * Removes a group after its last watch has ended. Also removes the topic if it has no other
-   * groups.
-   */
   #dissolve(party: Party): void {
     const { topic } = party;
     if (party.place === null) removeFrom(topic.front, party);
@@ -672,11 +597,7 @@ export class KeyValueWatches implements MachineWatches {
   }
 }
 
-/**
- * Decodes and validates a watch request.
- *
- * @throws {InvalidRequestError} If the request is malformed or its key range is invalid.
- */
+/** @throws {InvalidRequestError} If the request is malformed or its key range is invalid. */
 function readWatch(request: Uint8Array): KvWatch {
   let watch: KvWatch;
   try {
@@ -697,7 +618,6 @@ function readWatch(request: Uint8Array): KvWatch {
   return watch;
 }
 
-/** Returns a map key that is equal for watches with the same key range and options. */
 function nameOf({ keys, withPrevious, withoutPuts, withoutDeletes }: KvWatch): string {
   const flags = Number(withPrevious) + 2 * Number(withoutPuts) + 4 * Number(withoutDeletes);
   return `${flags} ${keys.key.length} ${toByteString(keys.key)}${toByteString(keys.end)}`;
@@ -707,7 +627,6 @@ function bytesOf(name: string): number {
   return WATCH_BYTES + 2 * name.length;
 }
 
-/** Converts a change from the history to the form that is sent to watches. */
 function toldChange(
   { op, key, revision, entry, previous }: Change,
   withPrevious: boolean,
@@ -732,10 +651,7 @@ function contentBytes({ key, value }: KvItem): number {
   return key.length + value.length;
 }
 
-/**
- * Notifies the groups that they have received all changes up to and including `revision`. Sends one
- * message per reader.
- */
+/** Reports that all changes through `revision` were delivered, in one message per reader. */
 function tellProgressTo(parties: Iterable<Party>, revision: Index): void {
   const watchesOf = new Map<WatchReader, Watch[]>();
   for (const { reader, watches } of new Set(parties)) {

@@ -14,7 +14,6 @@ import { fromByteString, toByteString } from "../byte_string.ts";
 import { isOneKey } from "./key_range.ts";
 import { keyFault, prefixFault, ttlFault, valueFault } from "./key_value_data.ts";
 
-/** Returns an error message if the transaction is invalid, otherwise null. */
 export function transactionFault(transaction: KvTransaction): string | null {
   const count = countParts(transaction);
   if (count > TRANSACTION_PARTS_MAX) {
@@ -30,7 +29,6 @@ export function transactionFault(transaction: KvTransaction): string | null {
     "only once";
 }
 
-/** Returns a key that the transaction writes twice in one branch, or null if there is none. */
 export function findRepeatedKey(transaction: KvTransaction): Uint8Array | null {
   const key = addWrites([transaction], new Writes());
   return key === null ? null : fromByteString(key);
@@ -44,10 +42,7 @@ function countParts({ compares, then, else: otherwise }: KvTransaction): number 
   return count;
 }
 
-/**
- * Validates the compares and steps. `stepsMax` is the part of the step limit that the enclosing
- * transactions have not used.
- */
+/** `stepsMax` is the part of the step limit that the enclosing transactions have not used. */
 function partsFault(
   { compares, then, else: otherwise }: KvTransaction,
   stepsMax: number,
@@ -81,7 +76,6 @@ function stepFault(step: Exclude<KvOperation, KvTransaction>): string | null {
   return keyFault(key) ?? valueFault(value) ?? lifetimeFault;
 }
 
-/** Returns an error message if the key or key range is invalid, otherwise null. */
 export function keysFault(keys: KvKeys): string | null {
   return isOneKey(keys) ? keyFault(keys.key) : prefixFault(keys.key) ?? prefixFault(keys.end);
 }
@@ -91,14 +85,13 @@ class Writes {
   readonly puts = new Set<string>();
   readonly deletes: { readonly key: string; readonly end: string }[] = [];
 
-  /** Returns true if the key is in one of the deleted ranges. */
   deletesKey(name: string): boolean {
     return this.deletes.some(({ key, end }) =>
       name >= key && (end === "" ? name === key : end === "\0" || name < end)
     );
   }
 
-  /** Returns a key that both this set and `other` write. Overlapping deletes do not count. */
+  /** Overlapping deletes do not count. */
   findCommon(other: Writes): string | undefined {
     return [...other.puts].find((key) => this.puts.has(key) || this.deletesKey(key)) ??
       [...this.puts].find((key) => other.deletesKey(key));

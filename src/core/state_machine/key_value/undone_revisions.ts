@@ -18,12 +18,11 @@ type LookedAt = Pick<
 >;
 
 /**
- * Checks if a watch that starts at `from` would resume after a rolled-back revision. If so, returns
- * the first revision at which a new watch may start. Otherwise returns null.
+ * If a watch from `from` would resume after a rolled-back revision, returns the first revision at
+ * which a new watch may start. Otherwise returns null.
  *
- * @param last The last applied entry of any type, and the last applied command. A list result
- *   reports that command as its revision even if the command changed no key, and clients start
- *   watches after that revision.
+ * @param last The last applied entry and the last applied command. A list reports that command's
+ * revision even if no key changed, and clients start watches after it.
  */
 export function revisionBehindUndone(
   history: LookedAt,
@@ -33,8 +32,7 @@ export function revisionBehindUndone(
   const number = history.firstOf(from);
   const isLast = number === history.end;
   const { lastRevision } = history;
-  // The last case is for a history that does not record the restore. This happens if an older build
-  // did the restore, or if an older build may still be a member.
+  // The last case is for a history that does not record the restore, because of an older build.
   const next = !isLast
     ? history.revisionOf(number)
     : isLeap(from, lastRevision)
@@ -49,18 +47,12 @@ export function revisionBehindUndone(
   return from > before + 1 ? next : null;
 }
 
-/**
- * True if `revision` is so far above `other` that the store's revision must have been raised above
- * `other` (see `REVISION_LEAP`).
- */
+/** True if the gap shows that the revision was raised above `other` (see `REVISION_LEAP`). */
 export function isFarAbove(revision: Index, other: Index): boolean {
   return revision - other >= REVISION_LEAP / 2;
 }
 
-/**
- * True if a restore happened between two revisions. No cluster writes enough entries to cover such
- * a gap.
- */
+/** True if the gap is so large that only a restore can have caused it. */
 export function isLeap(from: Index, to: Index): boolean {
   return to - from >= INDEX_LEAP / 2;
 }

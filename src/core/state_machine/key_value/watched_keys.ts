@@ -1,9 +1,8 @@
 /**
  * An index that finds the watched ranges containing a given key.
  *
- * Almost all watches are on single keys or prefixes. These are stored in hash maps, so their number
- * does not affect lookup time: one map for single keys, and one map per prefix length. Other ranges
- * are scanned linearly and are limited to `RANGES_WATCHED_MAX`.
+ * Single keys use one hash map, and prefixes use one hash map per length. Other ranges are rare.
+ * They are scanned linearly and are limited to `RANGES_WATCHED_MAX`.
  *
  * @module
  */
@@ -15,20 +14,18 @@ import { isOneKey, isWithoutEnd, prefixRange } from "./key_range.ts";
 
 type ByText<Value> = Map<string, Value[]>;
 
-/** The position of a key range in the index. Keys are byte strings. */
+/** Keys are byte strings. */
 export type WatchedPlace =
   | { readonly kind: "key" | "prefix"; readonly text: string }
-  /** From `start` (inclusive) to `end` (exclusive). A null `end` means no upper bound. */
+  /** `end` is exclusive. Null means no upper bound. */
   | { readonly kind: "other"; readonly start: string; readonly end: string | null };
 
-/** Maps key ranges to values. */
 export class WatchedKeys<Value> {
   readonly #keys: ByText<Value> = new Map();
-  /** One map per prefix length. */
   readonly #prefixes = new Map<number, ByText<Value>>();
   readonly #others: (WatchedPlace & { readonly kind: "other"; readonly value: Value })[] = [];
 
-  /** Adds a value for a key range. Returns the slot to pass to `remove`. */
+  /** Returns the slot to pass to `remove`. */
   add(keys: KvKeys, value: Value): WatchedPlace {
     const place = placeOf(keys);
     if (place.kind !== "other") {
