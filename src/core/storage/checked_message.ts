@@ -35,14 +35,12 @@ interface CheckedHeader {
   readonly generation: number;
 }
 
-/** A message whose checksums have been verified. */
 interface CheckedMessage {
   readonly formatVersion: number;
   readonly generation: number;
   readonly message: Uint8Array;
 }
 
-/** Returns `message` prefixed with its header. */
 export function encodeChecked(header: CheckedHeader, message: Uint8Array): Bytes {
   const magic = new TextEncoder().encode(header.magic);
   assert(magic.length === MAGIC_BYTES, () => `the magic is "${header.magic}"`);
@@ -58,10 +56,7 @@ export function encodeChecked(header: CheckedHeader, message: Uint8Array): Bytes
   return bytes;
 }
 
-/**
- * Returns the total size of the checked message at the start of `bytes`, or an error message if its
- * header is invalid. `bytes` only needs to contain the header.
- */
+/** Returns the total size of a message from its header, or an error message. */
 export function checkedBytes(magic: string, bytes: Uint8Array): number | string {
   const expected = new TextEncoder().encode(magic);
   assert(expected.length === MAGIC_BYTES, () => `the magic is "${magic}"`);
@@ -74,10 +69,7 @@ export function checkedBytes(magic: string, bytes: Uint8Array): number | string 
   return CHECKED_HEADER_BYTES + getUint32(bytes, 12);
 }
 
-/**
- * Decodes and verifies the message at the start of `bytes`. Returns an error message if it is
- * invalid.
- */
+/** Returns an error message if the bytes are invalid. */
 export function decodeChecked(magic: string, bytes: Uint8Array): CheckedMessage | string {
   const end = checkedBytes(magic, bytes);
   if (typeof end === "string") return end;

@@ -1,9 +1,4 @@
-/**
- * Computes which state machine versions (types.ts) are needed to load a node's snapshot and replay
- * its log.
- *
- * @module
- */
+/** Computes the state machine versions that are needed to load a snapshot and replay a log. */
 import { APPEND_BYTES_MAX } from "../../base/limits.ts";
 import {
   type Configuration,
@@ -18,17 +13,15 @@ import type { Log } from "./log/log.ts";
 import { recordEnd, recordKind } from "./log/record.ts";
 import type { SnapshotMeta } from "./snapshots/snapshot_format.ts";
 
-/** The facts about a log that determine which state machine versions it needs. */
 interface LogOutline {
   readonly configurations: readonly { index: Index; configuration: Configuration }[];
-  /** The index of the first command or tick entry, or null if there is none. */
+  /** The index of the first command or tick. */
   readonly firstForMachine: Index | null;
 }
 
 /**
- * Returns the range of state machine versions needed to replay the log, or null if any version
- * works. The range starts at the snapshot's version or, without a snapshot, at the version with
- * which the cluster started. It ends at the latest version in the log.
+ * Returns null if any version works. The range starts at the snapshot's version or, without a
+ * snapshot, at the version with which the cluster started.
  */
 export function versionsNeededBy(
   { configurations, firstForMachine: first }: LogOutline,
@@ -41,17 +34,14 @@ export function versionsNeededBy(
     const oldest = machineVersionOf(snapshot.configuration);
     return { oldest, newest: Math.max(oldest, last) };
   }
-  // A cluster that was bootstrapped from a member list has the minimum version until its leader
-  // upgrades it. Until that upgrade or the first command or tick, any version works.
+  // Until the first upgrade, command or tick, any version works.
   if (first === null && raised.length === 0) return null;
   return { oldest: raised[0]?.firstMachineVersion ?? MACHINE_VERSION_MIN, newest: last };
 }
 
 /**
- * Like {@linkcode versionsNeededBy}, for a log that a node has just opened. If `isExact` is false,
- * no entries are read, and the log is assumed to contain a command.
- *
- * @param log The log, unchanged since it was opened.
+ * Like {@linkcode versionsNeededBy}, for a log that is unchanged since it was opened. If `isExact`
+ * is false, the log is assumed to contain a command and is not read.
  */
 export async function neededVersions(
   log: Log,
@@ -65,14 +55,10 @@ export async function neededVersions(
   return versionsNeededBy({ configurations, firstForMachine: first }, snapshot);
 }
 
-/** True if entries of this kind are applied to the state machine. */
 export function isForMachine(kind: EntryKind): boolean {
   return kind === EntryKind.command || kind === EntryKind.tick;
 }
 
-/**
- * Returns the index of the first command or tick in a range of the log, or null if there is none.
- */
 export async function firstForMachine(
   log: Log,
   { firstIndex, lastIndex }: Pick<Log, "firstIndex" | "lastIndex">,

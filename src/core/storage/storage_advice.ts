@@ -5,11 +5,9 @@ import type { ClusterId, NodeId } from "../../base/types.ts";
 const PUT_RIGHT = "if the data directory was moved, is not mounted or is not readable, fix that " +
   "and start the node again";
 
-/** Advice for CLI users on repairing a damaged data directory. */
 export const REPAIR_FIX = "if the other members are a majority, the cluster stays available and " +
   "loses no acknowledged write: repair this node from them (raft recover rejoin --data DIR)";
 
-/** Advice on repairing a damaged data directory or replacing its node. */
 export const REPAIR_OR_REPLACE_FIX: Words = {
   program: "if the other members are a majority, the cluster stays available and loses no " +
     "acknowledged write: replace this node, or repair it from them, with the command line: " +
@@ -17,7 +15,6 @@ export const REPAIR_OR_REPLACE_FIX: Words = {
   command: `${REPAIR_FIX}, or replace it (raft member replace OLD NEW HOST:PORT)`,
 };
 
-/** Advice for a damaged data directory. Each element is one step. */
 export const DAMAGED_DIRECTORY_FIX: readonly Words[] = [
   PUT_RIGHT,
   {
@@ -29,10 +26,7 @@ export const DAMAGED_DIRECTORY_FIX: readonly Words[] = [
   REPAIR_OR_REPLACE_FIX,
 ];
 
-/**
- * Advice for a damaged or missing identity file. A rejoin is impossible then, because no other file
- * records which member the node is.
- */
+/** A rejoin is impossible without the identity file, because no other file names the member. */
 export const DAMAGED_IDENTITY_FIX: readonly Words[] = [
   PUT_RIGHT,
   {
@@ -57,20 +51,17 @@ export const DAMAGED_IDENTITY_FIX: readonly Words[] = [
   ),
 ];
 
-/** Advice for a path that is not a data directory. */
 export const NO_DIRECTORY_FIX = "use the directory that was passed to raft start with --data";
 
 /** Advice for a data directory whose node has no id yet. */
 export const NEWCOMER_FIX = "the log of raft start --find shows what the node is waiting for";
 
-/** Advice for a data directory that another node in the same process is using. */
 export const SECOND_START_FIX: readonly string[] = [
   "another node in this process uses the directory: await its stop(), or use another data " +
   "directory",
   START_ONCE,
 ];
 
-/** The error message and advice for a directory in which a command was interrupted. */
 type CutShort = [message: string, fix: Words[]];
 
 function cutShort(path: string, command: string, args: string): CutShort {
@@ -83,17 +74,14 @@ function cutShort(path: string, command: string, args: string): CutShort {
   ];
 }
 
-/** Returns the message and advice for a directory with an interrupted `raft recover apply`. */
 export function recoveryCutShort(path: string, id: NodeId, clusterId: ClusterId): CutShort {
   return cutShort(path, "recover apply", `--data ${path} --id ${id} --confirm ${clusterId}`);
 }
 
-/** Returns the message and advice for a directory with an interrupted `raft recover rejoin`. */
 export function rejoinCutShort(path: string): CutShort {
   return cutShort(path, "recover rejoin", `--data ${path}`);
 }
 
-/** Returns the message and advice for a directory with an interrupted restore. */
 export function restoreCutShort(path: string): CutShort {
   const [message, fix] = cutShort(path, "snapshot restore", `FILE --data ${path} --id N`);
   const fromBackups = `raft backup restore DIR|URL [--file NAME] --data ${path} --id N`;
@@ -103,18 +91,12 @@ export function restoreCutShort(path: string): CutShort {
 /** Advice for a directory that cannot be used to recover a cluster. */
 export const OTHER_SOURCE_FIX = "recover from another member: raft recover plan DIR…";
 
-/**
- * Returns advice for a node that is a quorum by itself. Recovering it would only create a second
- * cluster.
- */
+/** Advice for a node that is a quorum by itself. A recovery would create a second cluster. */
 export function startAsItIsFix(path: string, id: NodeId): string {
   return `start it: raft start --id ${id} --data ${path}`;
 }
 
-/**
- * Returns the error message for a missing or wrong `--confirm`. `wanted` describes the expected
- * value: the cluster's id or its name.
- */
+/** Returns the error for a missing or wrong `--confirm`. `wanted` describes the expected value. */
 export function confirmRecovery(
   { path, confirm, wanted }: Readonly<Record<"path" | "confirm" | "wanted", string>>,
 ): string {
@@ -133,14 +115,12 @@ export function confirmRecoveryFix(path: string, id: NodeId, clusterId: ClusterI
   ];
 }
 
-/** Advice for a cluster that has run out of revision numbers. */
 export const NO_REVISIONS_FIX =
   "copy the keys to a new cluster, without their history: raft export, then raft import";
 
 /** Advice for an attempt to rejoin with a directory whose recovery is unfinished. */
 export const RECOVERING_FIX = "run raft recover apply again";
 
-/** Advice for an attempt to rejoin with a directory that is not damaged. */
 export const REJOIN_UNNEEDED_FIX = "start the node without a repair, or add --force to rejoin " +
   "anyway; if the node is stuck at an entry that other nodes have applied, add --force " +
   "--keep-nothing to fetch all data from them again";
@@ -151,7 +131,6 @@ export const REJOIN_ROOM_FIX: readonly string[] = [
   "or fetch all data from the other members again: --keep-nothing",
 ];
 
-/** Returns advice for a data directory that belongs to another node, `owner`. */
 export function otherNodeFix(owner: NodeId): Words[] {
   return [
     {
@@ -165,7 +144,6 @@ export function otherNodeFix(owner: NodeId): Words[] {
   ];
 }
 
-/** Returns advice for a data directory that belongs to another cluster, `owner`. */
 export function otherClusterFix(owner: string): Words[] {
   return [
     {
@@ -180,7 +158,7 @@ export function otherClusterFix(owner: string): Words[] {
   ];
 }
 
-/** Returns advice for a data directory with files that the node's OS user cannot access. */
+/** Advice for a data directory with files that the node's OS user cannot access. */
 export function foreignFilesFix(
   { path, user, owner, closedAbove, linked, hasHardLinks }: {
     readonly path: string;
@@ -189,10 +167,7 @@ export function foreignFilesFix(
     readonly owner: string | null;
     /** The parent directories that `user` may not enter. */
     readonly closedAbove: readonly string[];
-    /**
-     * Symlink targets with inaccessible files. Listed separately because `chown -R` does not follow
-     * symlinks.
-     */
+    /** Symlink targets with inaccessible files. `chown -R` does not follow symlinks. */
     readonly linked: readonly string[];
     readonly hasHardLinks: boolean;
   },
@@ -209,8 +184,8 @@ export function foreignFilesFix(
         "that do not belong to the node",
       ]
       : []),
-    // If another user owns the directory, suggest running as that user first. That user's node may
-    // be running, and a chown would take away its access.
+    // Suggest running as the owner first. That user's node may be running, and a chown would take
+    // away its access.
     ...(owner === null ? [`restore their ownership, as root: ${give([path])}`] : [
       `if the node runs as ${owner}, run this command as that user`,
       `if the node should run as user ${user.userId}, change the owner (as root): ` +
@@ -223,10 +198,7 @@ export function foreignFilesFix(
   ];
 }
 
-/**
- * Returns advice for root, if a user's data directory has links to files that the user does not
- * own.
- */
+/** Advice for root, if a user's data directory links to files that the user does not own. */
 export function foreignLinksFix(userId: number): string[] {
   return [
     `run this as that user: sudo -u '#${userId}' raft …`,

@@ -1,6 +1,6 @@
 /**
- * Storage errors that do not indicate corruption. They cover temporary shortages (disk space, file
- * descriptors, a data directory that has disappeared) and files written by a newer release.
+ * Storage errors that do not indicate corruption: temporary shortages, and files written by a newer
+ * release.
  *
  * @module
  */
@@ -8,9 +8,7 @@ import { assert } from "../../base/assert.ts";
 import { BadDataError, StorageError } from "../../base/errors.ts";
 import { FileError, NoInodesError } from "../../base/runtime/runtime.ts";
 
-/** Error codes for a full disk and an exceeded disk quota. */
 const DISK_CODES: readonly string[] = ["ENOSPC", "EDQUOT"];
-/** Error codes for the per-process and the system-wide limit on open files. */
 const OPEN_FILES_CODES: readonly string[] = ["EMFILE", "ENFILE"];
 
 /**
@@ -18,7 +16,6 @@ const OPEN_FILES_CODES: readonly string[] = ["EMFILE", "ENFILE"];
  * performed.
  */
 export class LostDirectoryError extends FileError {
-  /** `path` is the file that was accessed. `loss` describes what happened to the data directory. */
   constructor(path: string, loss: string) {
     super("ESTALE", path, `Cannot use "${path}": ${loss}`);
   }
@@ -51,33 +48,23 @@ export function storageError(what: string, error: unknown): StorageError {
   return new StorageError(`${what}: ${reason}`, { cause: error });
 }
 
-/** True if the error reports a full disk or an exceeded disk quota. */
 export function isDiskFull(error: unknown): error is FileError {
   return error instanceof FileError && DISK_CODES.includes(error.code);
 }
 
-/**
- * True if the error may be temporary: a full disk, too many open files, or a data directory that
- * has disappeared.
- */
+/** True if the error may be temporary. */
 export function isShortage(error: unknown): error is FileError {
   if (isDiskFull(error) || error instanceof LostDirectoryError) return true;
   return error instanceof FileError && OPEN_FILES_CODES.includes(error.code);
 }
 
-/** Thrown for files that a newer release wrote. The files are not damaged. */
+/** Thrown for intact files that a newer release wrote. */
 export class NewerFormatError extends BadDataError {}
 
-/**
- * Checks the format version of the file or directory at `path`.
- *
- * @throws {NewerFormatError} If `found` is higher than `known`, the newest supported version.
- */
 export function checkFormatVersion(path: string, found: number, known: number): void {
   if (found > known) throw newerFormatError(path, { found, known });
 }
 
-/** Creates the error for a file or directory whose format is too new for this build. */
 export function newerFormatError(
   path: string,
   { found, known }: { readonly found: number; readonly known: number },
@@ -91,7 +78,6 @@ export function newerFormatError(
   );
 }
 
-/** True if a file operation failed because the path does not exist. */
 export function isMissing(error: unknown): error is FileError {
   return error instanceof FileError && (error.code === "ENOENT" || error.code === "ENOTDIR");
 }

@@ -33,10 +33,7 @@ export interface RaftStorage {
   readonly snapshots: SnapshotStore;
 }
 
-/**
- * Describes the gap between the snapshot and the first entry of the log, for an error message.
- * Without a snapshot, the log must start at index 1. Returns null if there is no gap.
- */
+/** Describes the gap between the snapshot and the log, or returns null if there is none. */
 export function gapOf(
   { firstIndex }: Pick<Log, "firstIndex">,
   snapshot: SnapshotMeta | null,
@@ -48,11 +45,6 @@ export function gapOf(
   return `starts at index ${firstIndex}, and ${what}`;
 }
 
-/**
- * Checks that no entries are missing between the snapshot and the start of the log.
- *
- * @throws {BadDataError} If entries are missing.
- */
 export function checkNoGap(log: Log, snapshot: SnapshotMeta | null): void {
   const gap = gapOf(log, snapshot);
   if (gap === null) return;
@@ -93,8 +85,8 @@ export async function restartLog(log: Log, lastIncludedIndex: Index): Promise<vo
 }
 
 /**
- * Empties the log after a snapshot from the leader, like {@linkcode restartLog}. A witness's log
- * usually ends before its snapshot. In that case one truncation is enough, which saves syncs.
+ * Like {@linkcode restartLog}, after a snapshot from the leader. If a witness's log ends before the
+ * snapshot, one truncation is enough, which saves syncs.
  */
 export function restartLogBehind(log: Log, snapshot: SnapshotMeta): Promise<void> {
   const { lastIncludedIndex, isBase = false } = snapshot;
@@ -132,11 +124,6 @@ export function staleTermOf(
   return `its term is ${currentTerm}, but entry ${index} has term ${term}`;
 }
 
-/**
- * Checks that the hard state is not older than the log or the snapshot.
- *
- * @throws {BadDataError} If it is older, because the node may have forgotten a vote.
- */
 export function checkTerm(state: HardState, log: Log, snapshot: SnapshotMeta | null): void {
   const lastTerm = log.recovery.termRuns.at(-1)?.term ?? 0;
   const stale = staleTermOf(state, { lastIndex: log.lastIndex, lastTerm }, snapshot);

@@ -9,7 +9,6 @@ import { type File, FileError, type Runtime } from "../../base/runtime/runtime.t
 /** The maximum number of zeros per write call, so that no write blocks the event loop for long. */
 export const ZERO_SLICE_BYTES = 1024 * 1024;
 
-/** Resolves when everything written to `file` is durable. */
 export function syncFile(file: File): Promise<void> {
   return new Promise((resolve, reject) => {
     file.sync((error) => {
@@ -19,10 +18,7 @@ export function syncFile(file: File): Promise<void> {
   });
 }
 
-/**
- * Reads a range of the file, writes the same bytes back, and syncs. This makes data durable that
- * may exist only in the page cache.
- */
+/** Writes a range back and syncs it, because its data may exist only in the page cache. */
 export async function rewriteFile(
   file: File,
   range: { readonly start: number; readonly end: number },
@@ -39,7 +35,6 @@ export async function rewriteFile(
   await syncFile(file);
 }
 
-/** Writes zeros from `start` to `end`, syncing after each slice. */
 export async function zeroFile(
   file: File,
   range: { readonly start: number; readonly end: number },
@@ -53,7 +48,6 @@ export async function zeroFile(
   }
 }
 
-/** Opens a file for reading. Returns null if it does not exist. */
 export async function openIfThere(runtime: Runtime, path: string): Promise<File | null> {
   try {
     return await runtime.files.open(path, "read");

@@ -81,26 +81,17 @@ import { OwnDirectory } from "./own_directory.ts";
 import { type ProbeDepth, probeWrites } from "./write_probe.ts";
 
 interface OpenDataDirectoryOptions {
-  /** The path of the directory. The directory and its parents are created if necessary. */
   readonly path: string;
-  /** The id of this node. A directory with a different node id is rejected. */
   readonly nodeId: NodeId;
-  /** The cluster name. A directory with a different cluster name is rejected. */
   readonly clusterName?: string;
-  /** The segment size of a new log, in bytes. */
   readonly segmentBytes?: number;
-  /** True to allow a directory with an unfinished recovery, so that the recovery can continue. */
+  /** True to allow a directory with an unfinished recovery. */
   readonly isRecovering?: boolean;
-  /** True to create a new directory for a witness. Default: false. */
   readonly isWitness?: boolean;
-  /**
-   * Initial identity fields for a new directory, carried over from the time when the node had no
-   * id.
-   */
+  /** Identity fields for a new directory, from the time when the node had no id. */
   readonly first?: Partial<Identity>;
 }
 
-/** The file name of the flight recorder. */
 export const BLACK_BOX_FILE = "black_box";
 
 /** File names that identify a data directory even if its identity file is missing. */
@@ -123,8 +114,7 @@ export async function openDataDirectory(
   assert(path !== "", "the path is empty");
   await checkUsable(runtime.files, path);
   await runtime.files.makeDirectory(path);
-  // Inspect before locking, so that no lock file is left in an unrelated directory. Inspect again
-  // under the lock.
+  // Inspect before locking too, so that no lock file is left in an unrelated directory.
   await inspectDirectory(runtime.files, path);
   const lock = await takeLock(runtime.files, path);
   try {
@@ -155,9 +145,6 @@ export class DataDirectory {
   /** True if the directory was created while opening it. */
   readonly isNew: boolean;
   readonly #own: OwnDirectory;
-  /**
-   * A runtime that refuses to write if another directory has replaced this one at the same path.
-   */
   readonly #runtime: Runtime;
   readonly #lock: FileLock;
   #identity: Identity;
@@ -165,10 +152,7 @@ export class DataDirectory {
   #isLogNew: boolean;
   #isClosed = false;
 
-  /**
-   * Takes ownership of a lock that is already held. Use {@linkcode openDataDirectory} instead of
-   * calling this directly.
-   */
+  /** Takes ownership of a held lock. Use {@linkcode openDataDirectory} instead. */
   constructor(
     own: OwnDirectory,
     parts: { path: string; lock: FileLock; identity: Identity; isNew: boolean },
@@ -192,9 +176,8 @@ export class DataDirectory {
   }
 
   /**
-   * Registers a callback for a directory that disappears from its path. `changed` receives a
-   * description of what happened, and null after the directory is back. The check runs before
-   * writes to the directory and on each call to `look`.
+   * Calls `changed` with a description if the directory disappears from its path, and with null
+   * after it is back. The check runs before writes and on each call to `look`.
    *
    * @ignore
    */
@@ -226,8 +209,8 @@ export class DataDirectory {
   }
 
   /**
-   * Saves an identity that may belong to a different cluster, or that records such a change in
-   * progress. The caller must ensure that the log and the snapshots match the new identity.
+   * Saves an identity that may belong to a different cluster. The caller must ensure that the log
+   * and the snapshots match it.
    *
    * @ignore
    */
@@ -256,8 +239,8 @@ export class DataDirectory {
   async openHardState(): Promise<HardStateFile> {
     assert(!this.#isClosed, () => `"${this.path}" is closed`);
     const hardState = await HardStateFile.open(this.#runtime, `${this.path}/hard_state`);
-    // Some systems report different inode numbers for a path and for the open file. Use the file to
-    // detect a replaced directory only if the numbers match.
+    // Some systems report different inode numbers for a path and for the open file. The file cannot
+    // reveal a replaced directory there.
     const isKnown = await hardState.isInPlace() === true;
     this.#own.hold(isKnown ? hardState : null);
     return hardState;
@@ -295,10 +278,7 @@ export class DataDirectory {
   }
 }
 
-/**
- * Determines the state of a directory from its file names. Throws if the directory cannot be used
- * as a data directory.
- */
+/** Classifies a directory by its file names. Throws if it cannot be a data directory. */
 export async function inspectDirectory(
   files: FileSystem,
   path: string,
@@ -325,7 +305,6 @@ export async function inspectDirectory(
   );
 }
 
-/** Creates the contents of a new data directory. Writing the identity file is the commit point. */
 async function create(runtime: Runtime, options: OpenDataDirectoryOptions): Promise<void> {
   const { path, nodeId, clusterName = "", segmentBytes = SEGMENT_BYTES_DEFAULT } = options;
   const { files } = runtime;
@@ -346,7 +325,6 @@ async function create(runtime: Runtime, options: OpenDataDirectoryOptions): Prom
   await removeMark(files, path, CREATING_MARK);
 }
 
-/** Throws if the directory belongs to a different node or cluster. */
 function checkOwner(identity: Identity, options: OpenDataDirectoryOptions): void {
   const { path, nodeId, clusterName } = options;
   if (identity.nodeId !== nodeId) {

@@ -24,17 +24,11 @@ import { HardStateFile } from "./hard_state_file.ts";
 
 export const SUBDIRECTORIES = ["log", "spare", "snapshots"] as const;
 
-/** Marker file: the directory is being created for a new node. */
+/** Marker files. Each exists while its operation on the directory is unfinished. */
 export const CREATING_MARK = "creating";
-/** Marker file: the directory is being restored from a snapshot. */
 export const RESTORING_MARK = "restoring";
-/** Marker file: the directory is being prepared for its node to rejoin. */
 export const REJOINING_MARK = "rejoining";
 
-/**
- * Locks the data directory at `path`. If it is already locked, throws an error that names the
- * holder.
- */
 export async function takeLock(files: FileSystem, path: string): Promise<FileLock> {
   // Links are checked here because all code that modifies a data directory takes the lock first.
   await checkLinks(files, path);
@@ -52,28 +46,24 @@ export async function takeLock(files: FileSystem, path: string): Promise<FileLoc
   }
 }
 
-/** Returns `names` without the files that are allowed in a directory that counts as empty. */
+/** Returns the names that prevent a directory from counting as empty. */
 export function strangeNames(names: readonly string[]): string[] {
   return names.filter((name) =>
     !/^(?:lost\+found$|lock|newcomer(?:\.new)?$|black_box$)/.test(name)
   );
 }
 
-/**
- * Durably creates a marker file, which records that an operation on the directory is unfinished.
- */
 export async function setMark(files: FileSystem, path: string, mark: string): Promise<void> {
   await (await files.open(`${path}/${mark}`, "write")).close();
   await files.syncDirectory(path);
 }
 
-/** Durably removes a marker file after the operation has finished. */
 export async function removeMark(files: FileSystem, path: string, mark: string): Promise<void> {
   await files.remove(`${path}/${mark}`);
   await files.syncDirectory(path);
 }
 
-/** Creates the subdirectories of a data directory, deletes any files in them, and syncs them. */
+/** Durably creates the subdirectories, and deletes any files in them. */
 export async function makeSubdirectories(files: FileSystem, path: string): Promise<void> {
   for (const name of SUBDIRECTORIES) await files.makeDirectory(`${path}/${name}`);
   for (const name of SUBDIRECTORIES) {
@@ -86,16 +76,12 @@ export async function makeSubdirectories(files: FileSystem, path: string): Promi
 }
 
 /**
- * Error codes to ignore when syncing an ancestor directory. They mean that this process may not
- * open the directory, or that the file system is read-only or cannot sync directories. This process
- * cannot have changed such a directory.
+ * These codes mean that the directory is inaccessible, is read-only or cannot be synced. This
+ * process cannot have changed such a directory.
  */
 const NOT_OURS_TO_SYNC: readonly string[] = ["EACCES", "EPERM", "EROFS", "EINVAL", "ENOTSUP"];
 
-/**
- * Syncs all ancestors of `path`, so that the path survives a crash. Skips the ancestors that this
- * user cannot sync.
- */
+/** Syncs the ancestors of `path`, so that the path survives a crash. */
 export async function syncAncestors(files: FileSystem, path: string): Promise<void> {
   assert(path !== "", "the path is empty");
   let directory = path;
@@ -110,7 +96,7 @@ export async function syncAncestors(files: FileSystem, path: string): Promise<vo
   }
 }
 
-/** Durably writes a new hard state file with `state`, replacing any existing file. */
+/** Durably replaces the hard state file. */
 export async function makeHardState(
   runtime: Runtime,
   path: string,
@@ -125,7 +111,6 @@ export async function makeHardState(
   }
 }
 
-/** The identity fields of a node that has not yet participated in a cluster. */
 export const NEW_IDENTITY = {
   born: false,
   removed: false,
@@ -147,16 +132,15 @@ export interface KeptState {
 }
 
 /**
- * Returns the index that the last entry of an old cluster gets in the restored or recovered
+ * Returns the index that the last kept entry of an old cluster gets in the restored or recovered
  * cluster. It is 10^12 higher, so 1524 becomes 1000000001524.
  *
- * Clients see indexes as revisions, lease ids and session ids. The old cluster may have used many
- * more indexes than the backup or the surviving member contains. Reusing them would be unsafe. For
- * example, a put that is conditional on an old revision could overwrite another client's write.
+ * Clients see indexes as revisions, lease ids and session ids, and the old cluster may have used
+ * more indexes than were kept. If they were reused, a put that is conditional on an old revision
+ * could overwrite another client's write.
  *
- * @param lastIndex The index of the last entry that is kept from the old cluster.
  * @param above A revision that must not be reused either, from another cluster that started with
- *   the same state.
+ * the same state.
  * @throws {RefusedError} If too few indexes would remain.
  */
 export function leapFrom(lastIndex: Index, above: Index = 0): Index {

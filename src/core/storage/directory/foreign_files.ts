@@ -16,25 +16,18 @@ import {
   ROOT_ID,
 } from "../../../base/runtime/runtime.ts";
 
-/** Matches the names that a node creates in its data directory. */
 const OWN_NAME = new RegExp(
   "^(?:(?:identity|hard_state|newcomer)(?:\\.new)?|log|spare|snapshots|cut|replaced-\\w+|" +
     "lock\\..+|creating|restoring|rejoining|state-machine|black_box)$",
 );
-/** Matches the paths to which a node needs write access. */
+/** The paths to which a node needs write access. */
 const WRITTEN = /^(?:\.|hard_state|\w+\.new|log|log\/.+|spare|snapshots)$/;
 /**
- * Matches the paths that a node only reads, replaces or removes. The newest lock file also needs
- * only this access.
+ * The paths that a node only reads, replaces or removes. The same applies to the newest lock file.
  */
 const READ = /^(?:identity|state-machine|snapshots\/.+)$/;
 
-/**
- * Checks that this process can access all files that a node needs in the directory.
- *
- * @throws {FileError} If a needed file belongs to another user and is inaccessible. The error lists
- *   the inaccessible files.
- */
+/** Throws a FileError if a file that the node needs belongs to another user and is inaccessible. */
 export async function checkUsable(files: FileSystem, path: string): Promise<void> {
   const owners = await ownersOf(files, path);
   const error = owners === null || owners.isRoot ? null : unusableError(owners, path);
@@ -42,8 +35,8 @@ export async function checkUsable(files: FileSystem, path: string): Promise<void
 }
 
 /**
- * Returns the error that {@linkcode checkUsable} would throw, or null. If this process runs as
- * root, returns the error that the directory's owner would get.
+ * Like {@linkcode checkUsable}, but returns the error. Root gets the error of the directory's
+ * owner.
  */
 export async function findUnusable(files: FileSystem, path: string): Promise<FileError | null> {
   const owners = await ownersOf(files, path);
@@ -51,17 +44,14 @@ export async function findUnusable(files: FileSystem, path: string): Promise<Fil
 }
 
 /**
- * Prevents root from using a user's directory that contains links to files of other users. Root
- * would otherwise overwrite or remove those files, or copy them into a file of the directory's
- * owner.
- *
- * @throws {FileError} If there are such links. The error lists them.
+ * Throws a FileError if root uses a user's directory that contains links to files of other users.
+ * Root would otherwise overwrite or remove those files, or copy them into a file of that user.
  */
 export async function checkLinks(files: FileSystem, path: string): Promise<void> {
   const owners = await ownersOf(files, path);
   if (owners === null || !owners.isRoot || owners.user.userId === ROOT_ID) return;
-  // Allow a node whose identity file belongs to root, such as a container with a directory mounted
-  // from the host. That node has always run as root.
+  // If root owns the identity file, the node has always run as root. An example is a container with
+  // a directory mounted from the host.
   const identity = owners.entries.find(({ name }) => name === "identity");
   if (identity?.userId === ROOT_ID && identity.leadsTo === null) return;
   const { userId } = owners.user;
@@ -75,7 +65,6 @@ export async function checkLinks(files: FileSystem, path: string): Promise<void>
   throw new FileError("EACCES", path, message, { fix: foreignLinksFix(userId) });
 }
 
-/** Returns true if the directory is owned by root. */
 export async function isRoots(files: FileSystem, path: string): Promise<boolean> {
   return (await files.owners?.(path, () => false))?.owner?.userId === ROOT_ID;
 }
@@ -122,10 +111,7 @@ function userName(userId: number | null): string {
   return userId === null ? "another user" : userId === ROOT_ID ? "root" : `user ${userId}`;
 }
 
-/**
- * Formats file names for an error message, top-level names first. Replaces control characters,
- * because another user chose the names and they are printed to a terminal.
- */
+/** Replaces control characters, because another user chose the names and they go to a terminal. */
 function listed(entries: readonly OwnedEntry[]): string {
   const depthOf = ({ name }: OwnedEntry): number => name.split("/").length;
   const shown = [...entries]

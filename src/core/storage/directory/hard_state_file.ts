@@ -42,45 +42,36 @@ import { SECTOR_BYTES } from "../log/unit.ts";
 import { checkFormatVersion, storageError } from "../storage_errors.ts";
 import { syncFile } from "../sync_file.ts";
 
-/**
- * The format version that this build writes. It is also the newest version that this build can
- * read.
- */
 const HARD_STATE_FORMAT_VERSION = 1;
 
 const MAGIC = "hardstat";
 const FILE_BYTES = 8192;
-/** The size of one copy, including the zero padding up to the next copy. */
+/** The size of one copy with its zero padding. */
 const BLOCK_BYTES = 4096;
 const COPIES = [{ name: "A", position: 0 }, { name: "B", position: 4096 }] as const;
 
-/** One copy as read from disk. If the copy is invalid, `found` is an error message. */
+/** If the copy is invalid, `found` is an error message. */
 interface HardStateCopy {
   readonly name: "A" | "B";
-  /** The byte offset of the copy in the file. */
   readonly position: number;
   readonly found: { readonly state: HardState; readonly generation: number } | string;
-  /**
-   * The file offset of the first non-zero byte in the padding after the copy, or null if there is
-   * none.
-   */
+  /** The file offset of the first non-zero byte in the padding after the copy. */
   readonly strayAt: number | null;
 }
 
-/** Both copies, and the contents of the newest valid copy. `newest` is null if both are invalid. */
+/** `newest` is null if both copies are invalid. */
 export interface HardStateReading {
   readonly copies: readonly HardStateCopy[];
   readonly newest: { readonly state: HardState; readonly generation: number } | null;
 }
 
-/** Stores two copies of the hard state in a file. See the contract in hard_state_store.ts. */
 export class HardStateFile implements HardStateStore {
-  /** A log message that describes the repairs made while opening, or null if there were none. */
+  /** A log message about the repairs made while opening. */
   readonly note: string | null;
   readonly #file: File;
   #state: HardState;
   #generation: number;
-  /** Resolves when the save in progress ends, even if it fails. Null if no save is in progress. */
+  /** Resolves when the save in progress ends, even if it fails. */
   #saving: Promise<void> | null = null;
   #failure: StorageError | null = null;
   #isClosed = false;
@@ -134,12 +125,10 @@ export class HardStateFile implements HardStateStore {
     }
   }
 
-  /** The last saved term and vote. */
   get state(): HardState {
     return this.#state;
   }
 
-  /** Writes `state` to both copies and syncs them. */
   async save(state: HardState): Promise<void> {
     if (this.#failure !== null) throw this.#failure;
     const { currentTerm, votedFor } = this.#state;
@@ -164,17 +153,12 @@ export class HardStateFile implements HardStateStore {
     }
   }
 
-  /**
-   * Returns true if the path still refers to this open file, or null if that cannot be determined.
-   */
+  /** True if the path still refers to this open file. Null if that is unknown. */
   async isInPlace(): Promise<boolean | null> {
     return this.#isClosed ? null : await this.#file.isInPlace?.() ?? null;
   }
 
-  /**
-   * Closes the file. First waits for a save in progress, because a node may be stopped at any
-   * moment.
-   */
+  /** Waits for a save in progress, because a node may be stopped at any moment. */
   async close(): Promise<void> {
     if (this.#saving !== null) await this.#saving;
     this.#isClosed = true;
@@ -182,11 +166,7 @@ export class HardStateFile implements HardStateStore {
   }
 }
 
-/**
- * Reads both copies and selects the newest valid copy. Does not modify the file.
- *
- * @throws {BadDataError} If a copy has a newer format version.
- */
+/** Does not modify the file. Throws a BadDataError if a copy has a newer format version. */
 export async function readHardState(file: File): Promise<HardStateReading> {
   const copies: HardStateCopy[] = [];
   for (const { name, position } of COPIES) {
@@ -213,7 +193,6 @@ export async function readHardState(file: File): Promise<HardStateReading> {
   return { copies, newest };
 }
 
-/** Reads both copies, then rewrites both from the newest valid copy. */
 async function recover(
   file: File,
 ): Promise<{ state: HardState; generation: number; note: string | null }> {
@@ -231,13 +210,11 @@ async function recover(
   block.set(copy);
   const notes: string[] = [];
   for (const { name, position, found, strayAt } of copies) {
-    // Rewrite valid copies too. After a kill or a failed sync, readable data may not be durable,
-    // and this node is about to act on it. The copy's sector is written atomically, even if the
-    // write includes the padding.
+    // Rewrite valid copies too, because readable data may not be durable after a kill or a failed
+    // sync. The copy's sector is written atomically, even if the write includes the padding.
     file.write([strayAt === null ? copy : block], position);
     await syncFile(file);
-    // Report a corrupt copy. An outdated copy is not reported, because it is normal after a crash
-    // during a save.
+    // An outdated copy is not reported, because it is normal after a crash during a save.
     if (typeof found === "string") {
       notes.push(
         `Copy ${name} of the hard state was damaged (${found}): restored it from the other copy`,
@@ -266,7 +243,6 @@ function encodeCopy(state: HardState, generation: number): Uint8Array {
   return copy;
 }
 
-/** Decodes one copy. Returns an error message if it is invalid. */
 function decodeCopy(path: string, bytes: Uint8Array): HardStateCopy["found"] {
   const checked = decodeChecked(MAGIC, bytes);
   if (typeof checked === "string") return checked;

@@ -27,19 +27,13 @@ import type { NodeId, Term } from "../../../base/types.ts";
 export interface HardState {
   /** The latest term seen: an integer from 0 to 2^53 − 1. */
   readonly currentTerm: Term;
-  /**
-   * The id of the node that this node voted for in `currentTerm`, at most 2^53 − 1. 0 if it has not
-   * voted.
-   */
+  /** The node that received this node's vote in `currentTerm`, or 0. At most 2^53 − 1. */
   readonly votedFor: NodeId;
 }
 
 /** Durable storage for the term and vote. */
 export interface HardStateStore {
-  /**
-   * The last saved state, or term 0 and vote 0 if nothing was ever saved. It changes when `save`
-   * resolves, and stays unchanged if `save` rejects.
-   */
+  /** The last saved state, initially term 0 and vote 0. It changes only when `save` resolves. */
   readonly state: HardState;
 
   /**

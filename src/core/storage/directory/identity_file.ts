@@ -1,16 +1,10 @@
 /**
- * Reads and writes the file `identity` in a data directory. The file contains one checked message
- * (checked_message.ts, magic "identity") with the Identity struct of schema/storage.capnp.
+ * Reads and writes the file `identity`: one checked message (checked_message.ts) with the Identity
+ * struct of schema/storage.capnp. The file is replaced atomically, so an invalid file always means
+ * corruption.
  *
- * The file is replaced atomically: `identity.new` is written, synced and renamed, and then the
- * directory is synced. A crash leaves the old or the new file, so an invalid identity file always
- * means corruption.
- *
- * The format version of this file applies to the whole directory. It is the highest format
- * (types.ts) of any data in the log and the snapshots. It is upgraded before such data is written,
- * so that an older build rejects the whole directory.
- *
- * @module
+ * Its format version is the highest format (types.ts) of any data in the log and the snapshots. It
+ * is upgraded before such data is written, so that an older build rejects the whole directory.
  */
 import { DAMAGED_IDENTITY_FIX } from "../storage_advice.ts";
 import { assert } from "../../../base/assert.ts";
@@ -28,13 +22,9 @@ import { replaceFile } from "./replace_file.ts";
 
 const MAGIC = "identity";
 
-/** The maximum size of a valid identity file. */
 const IDENTITY_BYTES_MAX = 64 * 1024;
 
-/**
- * The size of the first read, which is enough for almost every identity file. It is small because
- * the file is read every second if the runtime cannot report file stamps.
- */
+/** The first read is small, because a runtime without file stamps reads the file every second. */
 const IDENTITY_BYTES_USUAL = 2 * 1024;
 
 export function identityPath(path: string): string {
@@ -42,9 +32,7 @@ export function identityPath(path: string): string {
 }
 
 /**
- * Writes the identity file of the data directory at `path`, atomically and durably.
- *
- * @throws {NoRoomError} If the disk is full. The old file is then unchanged.
+ * Atomic and durable. If the disk is full, throws a NoRoomError and leaves the old file unchanged.
  */
 export async function writeIdentity(
   runtime: Runtime,
@@ -59,11 +47,7 @@ export async function writeIdentity(
   await replaceFile(runtime.files, path, { name: "identity", bytes });
 }
 
-/**
- * Reads the identity file of the data directory at `path`. The file must exist.
- *
- * @throws {BadDataError} If the file is corrupt or has a newer format version.
- */
+/** Throws a BadDataError if the file is corrupt or has a newer format version. */
 export async function readIdentity(runtime: Runtime, path: string): Promise<Identity> {
   const checked = decodeChecked(MAGIC, await readIdentityBytes(runtime, path));
   if (typeof checked === "string") throw damaged(path, checked);
@@ -79,7 +63,6 @@ export async function readIdentity(runtime: Runtime, path: string): Promise<Iden
   }
 }
 
-/** Returns the raw contents of the identity file, up to the maximum valid size. */
 export async function readIdentityBytes(runtime: Runtime, path: string): Promise<Uint8Array> {
   const file = await runtime.files.open(identityPath(path), "read");
   let bytes = new Uint8Array(IDENTITY_BYTES_USUAL);
@@ -92,26 +75,15 @@ export async function readIdentityBytes(runtime: Runtime, path: string): Promise
   return bytes.subarray(0, count);
 }
 
-/** The cluster that a node belongs to, and the node's address and role in it. */
 export interface KnownAs {
   readonly clusterId: string;
   readonly clusterName: string;
-  /**
-   * The address at which peers connect to the node. Null if the node was restored and has never
-   * been started.
-   */
+  /** The peer address. Null if the node was restored and has never been started. */
   readonly address: Address | null;
-  /** Omitted if the node is not a witness. */
   readonly isWitness?: true;
 }
 
-/**
- * Reads the cluster membership of the node that owns the data directory at `path`. Returns null if
- * the directory does not exist or does not belong to a cluster yet. Takes no lock and does not
- * write.
- *
- * @throws {BadDataError} If the identity file is corrupt or has a newer format version.
- */
+/** Returns null if the directory does not exist or belongs to no cluster yet. Takes no lock. */
 export async function readKnownAs(runtime: Runtime, path: string): Promise<KnownAs | null> {
   try {
     const identity = await readIdentity(runtime, path);

@@ -1,11 +1,8 @@
 /**
- * Checks that a log belongs to the data directory that contains it, to detect files that were mixed
- * up between directories.
+ * Checks that a log belongs to the data directory that contains it.
  *
- * Segments record neither their cluster nor their node. Membership configurations do: they bind
- * each node id to the instance id of a data directory, and instance ids are unique.
- *
- * @module
+ * Segments record neither their cluster nor their node. But configurations bind each node id to the
+ * unique instance id of a data directory.
  */
 import { ProtocolError } from "../../../base/errors.ts";
 import { type Configuration, EntryKind, type Index, type InstanceId } from "../../../base/types.ts";
@@ -14,26 +11,14 @@ import type { EntryHeader } from "../log/log.ts";
 import { recordPayload } from "../log/record.ts";
 import type { SnapshotMeta } from "../snapshots/snapshot_format.ts";
 
-/**
- * The instance to which a configuration binds this node's id: this directory, another directory, or
- * no directory yet ("unbound"). "none" means that the node is not listed.
- */
+/** "unbound" means that the node has no directory yet, and "none" that it is not listed. */
 type Binding = "own" | "another" | "unbound" | "none";
 
-/**
- * Tracks the configurations in a snapshot (if there is one) and in the log after it, to verify
- * which directory they belong to.
- */
+/** Tracks the configurations in a snapshot and in the log after it. */
 export class LogOwner {
   readonly #identity: Identity;
-  /** The index of the snapshot's configuration, or 0 if there is no snapshot. */
   readonly #snapshotAt: Index;
-  /**
-   * The binding in the latest configuration so far, and the location of that configuration for
-   * error messages.
-   */
   #latest: { readonly binding: Binding; readonly source: string } | null = null;
-  /** An error that later records cannot resolve, or null. */
   #fault: string | null = null;
 
   constructor(identity: Identity, snapshot: SnapshotMeta | null) {
@@ -49,9 +34,7 @@ export class LogOwner {
     return this.#snapshotAt;
   }
 
-  /**
-   * Processes the log record that starts at `offset`. Records must be passed in ascending order.
-   */
+  /** Processes the record at `offset`. Records must be passed in ascending order. */
   take(bytes: Uint8Array, offset: number, { index, kind }: EntryHeader): void {
     // Entries before the snapshot's configuration may refer to a previous instance of the node.
     if (index < this.#snapshotAt) return;
@@ -65,10 +48,7 @@ export class LogOwner {
     }
   }
 
-  /**
-   * Returns null if the snapshot and the records so far prove that the log belongs to this
-   * directory. Otherwise returns the reason why they do not.
-   */
+  /** Returns why the log is not proven to belong to this directory, or null if it is. */
   objection(): string | null {
     if (this.#fault !== null) return this.#fault;
     if (this.#latest === null) return "its log contains no membership configuration";
@@ -82,12 +62,10 @@ export class LogOwner {
 }
 
 /**
- * Detects a log or snapshot from another data directory. If the configurations bind this node's id
- * only to other instances, returns the last such instance id. Otherwise returns null.
+ * Returns the last instance id bound to this node's id, unless one of the ids is this directory's.
  *
- * Only initial members of a cluster are checked, because their log or snapshot always contains a
- * configuration with their own instance id. A node that joined or rejoined may so far have received
- * only configurations from before it joined.
+ * Only initial members are checked. A node that joined or rejoined may so far have received only
+ * configurations from before it joined.
  */
 export function foreignInstance(
   { born, nodeId, instanceId, members, replaces, joinIndex }: Identity,
@@ -107,17 +85,14 @@ function bindingOf(
 ): Binding {
   const found = instancesOf(nodeId, configuration);
   if (found.length === 0) return "none";
-  // While a node is rejoining, the cluster still lists one of the instances that the node replaces.
+  // The cluster still lists a replaced instance while a node is rejoining.
   if (found.some((instance) => instance === instanceId || replaces.includes(instance))) {
     return "own";
   }
   return found.every((instance) => instance === "") ? "unbound" : "another";
 }
 
-/**
- * Returns the instance ids that a configuration binds to `nodeId`. A joint configuration can have
- * two, if the node is replacing a lost directory.
- */
+/** A joint configuration can have two instances, if the node is replacing a lost directory. */
 function instancesOf(
   nodeId: number,
   { voters, votersOld, learners }: Configuration,

@@ -22,10 +22,8 @@ import { replaceFile } from "./replace_file.ts";
 /** The file name, which is also the magic string in the file's header. */
 export const NEWCOMER_FILE = "newcomer";
 
-/** The maximum size of a valid file. */
 const NEWCOMER_BYTES_MAX = 8 * 1024;
 
-/** Writes the file to the data directory at `path`, atomically and durably. */
 export async function writeNewcomer(
   files: FileSystem,
   path: string,
@@ -36,11 +34,7 @@ export async function writeNewcomer(
   await replaceFile(files, path, { name: NEWCOMER_FILE, bytes });
 }
 
-/**
- * Reads the file from the data directory at `path`. Returns null if the file does not exist.
- *
- * @throws {BadDataError} If the file is corrupt or has a newer format version.
- */
+/** Returns null if the file does not exist. Throws a BadDataError if it is corrupt or too new. */
 export async function readNewcomer(runtime: Runtime, path: string): Promise<Newcomer | null> {
   const name = `${path}/${NEWCOMER_FILE}`;
   const file = await openIfThere(runtime, name);

@@ -1,45 +1,32 @@
 /**
- * Detects that the data directory of a running node was removed, renamed or replaced, and blocks
- * path-based file operations in that case.
+ * Detects that the data directory of a running node was removed, renamed or replaced.
  *
- * Writes to files that are already open continue to work after such a change. But a file that is
- * created by path (a new segment, a snapshot, the identity) would end up in another node's
- * directory and corrupt it. Every path-based call therefore checks the directory first.
+ * Open files continue to work after such a change. But a file that is created by path would end up
+ * in another node's directory and corrupt it. Every path-based call therefore checks the directory
+ * first.
  *
  * The check tests that the path of `hard_state` still refers to the open file. That file is never
- * replaced and stays open while the node runs, so no other file can get its inode number. This also
- * detects a replacement by a copy of the same directory, such as a backup. The test is unavailable
- * if the hard state is stored elsewhere, or if the system does not recognize the file right after
- * opening it. The check then relies on the instance id in the identity file, which cannot
- * distinguish a copy.
+ * replaced and stays open, so no other file can get its inode number. If this test is unavailable,
+ * the check relies on the instance id in the identity file, which cannot distinguish a copy of the
+ * same directory.
  *
- * The identity file also reveals a directory that was copied over this one file by file. Each node
- * checks every second, and a process may run a hundred nodes. The identity file is therefore read
- * only if its file stamp has changed.
+ * The identity file also reveals a directory that was copied over this one file by file. It is read
+ * only if its file stamp has changed, because a process may run a hundred nodes that each check
+ * every second.
  *
- * A race of a few microseconds remains between the check and the call. It leaves at most one
- * temporary file, which the next startup removes. Files get their final names by a rename within
- * the data directory, and that rename fails because its source is missing.
- *
- * @module
+ * A race remains between the check and the call. It leaves at most one temporary file, which the
+ * next startup removes. The rename to its final name fails, because the source is missing.
  */
 import type { FileSystem, Runtime } from "../../../base/runtime/runtime.ts";
 import { isMissing, LostDirectoryError } from "../storage_errors.ts";
 import { identityPath, readIdentity } from "./identity_file.ts";
 
-/**
- * An open file that can test if its path still refers to it. The result is null if that cannot be
- * determined.
- */
 interface Mark {
   isInPlace(): Promise<boolean | null>;
 }
 
 export class OwnDirectory {
-  /**
-   * A runtime whose file operations throw a LostDirectoryError if the directory is no longer at its
-   * path.
-   */
+  /** Its file operations throw a LostDirectoryError if the directory is no longer at its path. */
   readonly runtime: Runtime;
   /** Called with a description when the directory disappears, and with null when it is back. */
   changed: (loss: string | null) => void = () => {};
@@ -48,20 +35,15 @@ export class OwnDirectory {
   readonly #instanceId: string;
   #mark: Mark | null = null;
   /**
-   * The stamp of the identity file, taken before the last read that found this directory's instance
-   * id.
+   * The stamp of the identity file before the last read that found this directory's instance id.
    */
   #ownStamp: string | null = null;
   #isHeld = false;
   #loss: string | null = null;
-  /**
-   * Checks can finish out of order. A result is ignored if a check that started later has already
-   * finished.
-   */
+  /** Checks can finish out of order. These numbers identify outdated results. */
   #lookCount = 0;
   #latestLook = 0;
 
-  /** Guards the directory at `path`, whose instance id is `instanceId`. */
   constructor(runtime: Runtime, path: string, instanceId: string) {
     const { name, version, network, clock, random } = runtime;
     this.#system = runtime;
@@ -70,16 +52,15 @@ export class OwnDirectory {
     this.runtime = { name, version, network, clock, random, files: this.#files() };
   }
 
-  /** Enables the checks on file operations. `mark` must be an open file that is never replaced. */
+  /**
+   * Enables the checks on file operations. `anchor` must be an open file that is never replaced.
+   */
   hold(mark: Mark | null): void {
     this.#isHeld = true;
     this.#mark ??= mark;
   }
 
-  /**
-   * Checks the directory. Returns a description of what happened to it, or null if it is still at
-   * its path or that cannot be determined.
-   */
+  /** Returns what happened to the directory, or null if it is not known to have moved. */
   async look(): Promise<string | null> {
     this.#lookCount += 1;
     const number = this.#lookCount;
@@ -111,7 +92,6 @@ export class OwnDirectory {
     }
   }
 
-  /** Throws a LostDirectoryError if the directory is no longer at its path. */
   async #check(path: string): Promise<void> {
     if (!this.#isHeld) return;
     const isInPlace = this.#loss === null ? await this.#mark?.isInPlace() ?? null : null;
@@ -120,10 +100,7 @@ export class OwnDirectory {
     if (loss !== null) throw new LostDirectoryError(path, loss);
   }
 
-  /**
-   * Runs a path-based call after checking the directory. Checks again if the call fails with a
-   * missing file, because the directory may have disappeared in between.
-   */
+  /** Checks again if a file is missing, because the directory may have disappeared in between. */
   async #within<T>(path: string, call: () => Promise<T>): Promise<T> {
     await this.#check(path);
     try {

@@ -1,18 +1,9 @@
-/**
- * Replaces a small file atomically: writes a temporary file, syncs it, renames it, and syncs the
- * directory. A crash leaves either the old or the new file.
- *
- * @module
- */
+/** Replaces a small file atomically and durably. A crash leaves either the old or the new file. */
 import type { FileSystem } from "../../../base/runtime/runtime.ts";
 import { isShortage, NoRoomError } from "../storage_errors.ts";
 import { syncFile } from "../sync_file.ts";
 
-/**
- * Durably replaces the file `name` in the directory at `path` with `bytes`.
- *
- * @throws {NoRoomError} If the disk is full. The old file is then unchanged.
- */
+/** If the disk is full, throws a NoRoomError and leaves the old file unchanged. */
 export async function replaceFile(
   files: FileSystem,
   path: string,

@@ -1,17 +1,11 @@
-/**
- * Rejects the files of a witness in operations that need a server's data. Such files are valid, but
- * they contain no application state.
- *
- * @module
- */
+/** Rejects the files of a witness in operations that need application state. */
 import { RefusedError } from "../../../base/errors.ts";
 import type { Identity } from "../../wire/messages/storage_codec.ts";
 import type { SnapshotMeta } from "../snapshots/snapshot_format.ts";
 
-/** Describes a base snapshot (the snapshot of a witness) in messages. */
+/** A base snapshot is the snapshot of a witness. */
 export const BASE_TEXT = "a witness snapshot, which contains no application data";
 
-/** @throws {RefusedError} If the file at `path` is a witness snapshot. */
 export function refuseBase(path: string, { isBase }: SnapshotMeta): void {
   if (isBase !== true) return;
   throw new RefusedError(`Cannot use "${path}": it is ${BASE_TEXT}`, [], {
@@ -19,7 +13,6 @@ export function refuseBase(path: string, { isBase }: SnapshotMeta): void {
   });
 }
 
-/** @throws {RefusedError} If the directory at `path` belongs to a witness. */
 export function refuseWitness(path: string, { isWitness, nodeId }: Identity): void {
   if (isWitness !== true) return;
   throw new RefusedError(

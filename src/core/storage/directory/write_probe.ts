@@ -12,16 +12,13 @@ import { syncFile } from "../sync_file.ts";
 const PROBE_BYTES = 4096;
 
 /**
- * `open` opens the probe file for writing, writes zero bytes and syncs it. That detects a read-only
- * or frozen file system, and writes nothing to the device once the file exists. `write` overwrites
- * one block, which also detects a device that fails or hangs only on writes.
+ * `open` makes an empty write, which detects a read-only or frozen file system without using the
+ * device. `write` overwrites one block, which also detects a device that fails or hangs on writes.
  */
 export type ProbeDepth = "open" | "write";
 
 /**
- * Probes the data directory at `path`. The promise stays pending while the disk hangs.
- *
- * @throws {FileError} If the directory does not accept writes.
+ * Throws a FileError if the directory does not accept writes. Stays pending while the disk hangs.
  */
 export async function probeWrites(
   files: FileSystem,

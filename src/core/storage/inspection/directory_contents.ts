@@ -25,39 +25,24 @@ import { isMissing } from "../storage_errors.ts";
 import { openIfThere } from "../sync_file.ts";
 import type { LogSummary, StoredConfiguration } from "./log_summary.ts";
 
-/**
- * The number of attempts to read a hard state that a node may be writing, and the pause between
- * attempts.
- */
 const READS_MAX = 5;
 const READ_PAUSE_MS = 10;
 
-/** A file in the `snapshots/` directory. */
 export interface FoundSnapshot {
   readonly fileName: string;
-  /** The parsed file name. The state `snapshot` means that the file is complete. */
+  /** The state `snapshot` means that the file is complete. */
   readonly name: SnapshotName;
   readonly fileBytes: number;
-  /**
-   * The contents of the header and trailer. Null if the file is incomplete, or if either of them is
-   * invalid.
-   */
+  /** Null if the file is incomplete, or if its header or trailer is invalid. */
   readonly snapshot: StoredSnapshot | null;
-  /** The error in the header or trailer, or null. */
   readonly error: BadDataError | null;
 }
 
-/** Returns the process that holds the lock of the data directory at `path`, or null. */
 export function directoryHolder(runtime: Runtime, path: string): Promise<LockHolder | null> {
   return runtime.files.lockHolder(`${path}/lock`);
 }
 
-/**
- * Reads the identity of the data directory at `path`, with a helpful error if there is none.
- *
- * @throws {BadDataError} If `path` is not a data directory, or the identity file is corrupt or has
- *   a newer format version.
- */
+/** Like `readIdentity`, but throws a helpful BadDataError if `path` is not a data directory. */
 export async function readOwner(runtime: Runtime, path: string): Promise<Identity> {
   try {
     return await readIdentity(runtime, path);
@@ -80,13 +65,7 @@ export async function readOwner(runtime: Runtime, path: string): Promise<Identit
   }
 }
 
-/**
- * Reads both copies of the term and vote in the data directory at `path`. Retries briefly if a copy
- * is invalid, because a running node may be writing it.
- *
- * @throws {BadDataError} If a copy has a newer format version.
- * @throws {FileError} If the file is missing or unreadable.
- */
+/** Retries briefly if a copy is invalid, because a running node may be writing it. */
 export async function readHardStateCopies(
   runtime: Runtime,
   path: string,
@@ -104,7 +83,7 @@ export async function readHardStateCopies(
   }
 }
 
-/** Lists the files in `snapshots/` of the data directory at `path`, in ascending order of index. */
+/** Lists the files in `snapshots/` in ascending order of index. */
 export async function findSnapshots(runtime: Runtime, path: string): Promise<FoundSnapshot[]> {
   const directory = `${path}/snapshots`;
   const found: FoundSnapshot[] = [];
@@ -123,12 +102,10 @@ export async function findSnapshots(runtime: Runtime, path: string): Promise<Fou
   return found;
 }
 
-/** Returns the newest complete snapshot with a valid header and trailer, or null. */
 export function newestSnapshot(found: readonly FoundSnapshot[]): StoredSnapshot | null {
   return found.findLast(({ snapshot }) => snapshot !== null)?.snapshot ?? null;
 }
 
-/** Returns the latest configuration in the log or the newest snapshot, or null if there is none. */
 export function latestConfiguration(
   log: Pick<LogSummary, "configuration">,
   found: readonly FoundSnapshot[],

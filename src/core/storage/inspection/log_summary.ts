@@ -28,69 +28,53 @@ import type { Problem } from "./problem.ts";
 interface SegmentSummary {
   readonly name: string;
   readonly firstIndex: Index;
-  /** The index of the last entry, or `firstIndex - 1` if the segment is empty. */
+  /** `firstIndex - 1` if the segment is empty. */
   readonly lastIndex: Index;
-  /** The terms of the first and the last entry, or 0 if the segment is empty. */
+  /** Both terms are 0 if the segment is empty. */
   readonly firstTerm: Term;
   readonly lastTerm: Term;
-  /** The size of the file, and the number of bytes in use. */
   readonly fileBytes: number;
   readonly usedBytes: number;
-  /** True if the segment is sealed, which means that the log continues in a later segment. */
   readonly isSealed: boolean;
 }
 
-/** A configuration and the index of its log entry. */
 export interface StoredConfiguration {
   readonly index: Index;
   readonly configuration: Configuration;
 }
 
 export interface LogSummary {
-  /** The index of the first entry. If the log is empty, the index that the next entry will get. */
+  /** If the log is empty, the index that the next entry will get. */
   readonly firstIndex: Index;
   /** The index of the last valid entry, or `firstIndex - 1` if there is none. */
   readonly lastIndex: Index;
-  /** The last index before the first problem. The log is intact up to this entry. */
+  /** The last index before the first problem. */
   readonly lastSoundIndex: Index;
-  /**
-   * The terms of the entries at `lastIndex` and `lastSoundIndex`, or 0 if there is no such entry.
-   */
   readonly lastTerm: Term;
   readonly lastSoundTerm: Term;
-  /** The log time of the last valid entry. */
   readonly lastTimestampMs: LogTimeMs;
-  /** The number of entries read. */
   readonly entries: number;
-  /** The first index of each term, in ascending order. */
   readonly termRuns: readonly TermRun[];
-  /** The latest configuration in the log, or null if there is none. */
   readonly configuration: StoredConfiguration | null;
-  /** All configurations in the log, in ascending order of index. */
   readonly configurations: readonly StoredConfiguration[];
-  /**
-   * The index of the first entry for the state machine (a command or a tick), or null if there is
-   * none.
-   */
+  /** The index of the first command or tick. */
   readonly firstForMachine: Index | null;
   readonly segments: readonly SegmentSummary[];
   /** The names of the segments that a node would remove at startup. */
   readonly obsolete: readonly string[];
   readonly tail: LogTail;
-  /** The problems found, in log order. A torn tail does not count as a problem. */
+  /** In log order. A torn tail does not count as a problem. */
   readonly problems: readonly Problem[];
 }
 
 export interface SummarizeOptions {
-  /** True to verify the checksum of each record in addition to the checksum of its write unit. */
+  /** True to verify the checksum of each record, not only that of its write unit. */
   readonly checksRecords?: boolean;
-  /** True if no node is writing to the log. */
   readonly isAtRest?: boolean;
-  /** Called after each write unit with the bytes read so far and the total size of all segments. */
+  /** Called after each write unit. */
   readonly onProgress?: (doneBytes: number, totalBytes: number) => void;
 }
 
-/** Reads and summarizes a whole log. Keeps only one write unit in memory at a time. */
 export async function summarizeLog(
   view: LogView,
   { checksRecords = false, isAtRest = false, onProgress = () => {} }: SummarizeOptions = {},
@@ -128,7 +112,7 @@ class Summarizer {
   #lastTimestampMs: LogTimeMs = 0;
   #entries = 0;
   #sound: { readonly index: Index; readonly term: Term } | null = null;
-  /** The first and last term in the current segment, or 0 before its first entry. */
+  /** The terms in the current segment, or 0 before its first entry. */
   #firstTerm: Term = 0;
   #lastTerm: Term = 0;
 
@@ -160,7 +144,7 @@ class Summarizer {
     this.#segments.push({ name, ...range, fileBytes, usedBytes, isSealed });
   }
 
-  /** Resets the first index, because a running node has compacted segments during the read. */
+  /** Called if a running node has compacted segments during the read. */
   forgetStart(): void {
     this.#firstIndex = null;
   }

@@ -1,23 +1,17 @@
 /**
- * A consistent view of the segments of a log, for a reader that takes no lock and writes nothing. A
- * running node may append, start new segments, truncate and compact at the same time.
- *
- * # Consistency
+ * A consistent view of the segments of a log, for a reader that takes no lock while a node may be
+ * appending, truncating and compacting.
  *
  * A node changes the set of segments in atomic steps, and never reuses a sequence number. The view
- * therefore scans the file names and headers repeatedly until two consecutive scans agree. The
- * directory then had exactly those contents between the two scans. The second scan only needs the
- * last headers, because a truncation at an earlier segment removes all later segments. Segments
- * that were removed at the start or added at the end do not affect the segments in between.
+ * therefore scans the file names and headers until two consecutive scans agree. The second scan
+ * only needs the last headers, because a truncation at an earlier segment removes all later
+ * segments.
  *
- * The view keeps the last segments open, so they stay readable even if the node truncates, removes
- * or replaces them. Earlier segments are opened one at a time, because there may be thousands. They
- * contain committed entries, so only compaction can remove them. The reader is notified in that
- * case and skips them.
+ * The view keeps the last segments open, so they stay readable even if the node truncates or
+ * replaces them. Earlier segments are opened one at a time, because there may be thousands. They
+ * contain committed entries, so only compaction can remove them, and the reader then skips them.
  *
- * The last segment may grow while it is read. See log_walk.ts for how its end is handled.
- *
- * @module
+ * The last segment may grow while it is read (see log_walk.ts).
  */
 import { StorageError } from "../../../base/errors.ts";
 import { type File, FileError, type Runtime } from "../../../base/runtime/runtime.ts";
@@ -27,13 +21,9 @@ import { isSameLog, selectSegments } from "../log/segment_verdict.ts";
 import { openIfThere } from "../sync_file.ts";
 import type { Problem } from "./problem.ts";
 
-/** The number of segments at the end of the log that are kept open. */
 const OPEN_SEGMENTS = 32;
 
-/**
- * The maximum number of directory scans. After that, the view is accepted even if the directory is
- * still changing.
- */
+/** After this many scans, the view is accepted even if the directory is still changing. */
 const LOOKS_MAX = 1000;
 
 /** A live segment: it has a valid header and is not obsolete. */
@@ -44,23 +34,19 @@ export interface ViewedSegment {
   readonly fileBytes: number;
 }
 
-/** A segment file whose header is unusable. */
 interface BadSegment {
   readonly firstIndex: Index;
   readonly problem: Problem;
 }
 
-/** The result of one directory scan, in ascending order of index. */
+/** Both lists are in ascending order of index. */
 interface Look {
   readonly good: readonly ViewedSegment[];
   readonly bad: readonly BadSegment[];
 }
 
-/** The segments of a log at the time when the view was opened. */
 export class LogView {
-  /** The live segments, in ascending order. */
   readonly segments: readonly ViewedSegment[];
-  /** The segments with unusable headers, in ascending order. Their entries cannot be read. */
   readonly bad: readonly BadSegment[];
   /** The names of the segments that a node would remove at startup. */
   readonly obsolete: readonly string[];
@@ -80,11 +66,7 @@ export class LogView {
     this.obsolete = obsolete;
   }
 
-  /**
-   * Opens a view of the log in the data directory at `dataPath`. Takes no lock and does not write.
-   *
-   * @throws {FileError} If the log directory is missing or unreadable.
-   */
+  /** Throws a FileError if the log directory is missing or unreadable. */
   static async open(runtime: Runtime, dataPath: string): Promise<LogView> {
     const directory = `${dataPath}/log`;
     for (let look = 1;; look += 1) {
@@ -101,17 +83,12 @@ export class LogView {
     }
   }
 
-  /** Returns a view without segments, for a log that is missing or unreadable. */
+  /** For a log that is missing or unreadable. */
   static empty(runtime: Runtime, dataPath: string): LogView {
     return new LogView(runtime, `${dataPath}/log`, { segments: [], bad: [], obsolete: [] });
   }
 
-  /**
-   * Opens a segment of this view. Returns null if compaction has removed it since the view was
-   * opened.
-   *
-   * @throws {StorageError} If a different segment now has the same file name.
-   */
+  /** Returns null if compaction has removed the segment since the view was opened. */
   async openSegment(segment: ViewedSegment): Promise<File | null> {
     const open = this.#open.get(segment.name);
     if (open !== undefined) return open;
@@ -125,15 +102,13 @@ export class LogView {
     );
   }
 
-  /** Closes a file returned by `openSegment`, unless the view keeps that file open. */
   async closeSegment(segment: ViewedSegment, file: File): Promise<void> {
     if (this.#open.get(segment.name) !== file) await file.close();
   }
 
   /**
-   * Returns true if, since the view was opened, `segment` was removed or replaced, or a segment
-   * starting at `nextIndex` was created. A successor that is missing from the view is then not a
-   * sign of corruption.
+   * True if `segment` was removed or replaced, or a segment at `nextIndex` was created. A successor
+   * that is missing from the view is then not a sign of corruption.
    */
   async hasMovedOn(segment: ViewedSegment, nextIndex: Index): Promise<boolean> {
     const names = await this.runtime.files.readDirectory(this.#directory);
@@ -153,11 +128,11 @@ export class LogView {
     for (const file of files) await file.close();
   }
 
-  /** Opens the last segments. Returns false if one of them was replaced after the scan. */
+  /** Returns false if one of the last segments was replaced after the scan. */
   async #openLast(): Promise<boolean> {
     for (const segment of this.segments.slice(-OPEN_SEGMENTS)) {
       const file = await this.#tryOpen(segment.name);
-      // The segment was removed by compaction or by truncation. The second scan determines which.
+      // The second scan determines whether compaction or truncation removed the segment.
       if (file === null) continue;
       this.#open.set(segment.name, file);
       if (!await isSegment(file, segment)) return false;
@@ -165,10 +140,7 @@ export class LogView {
     return true;
   }
 
-  /**
-   * Returns true if the directory still matches the scan `first`. Ignores segments that were
-   * compacted at the start or added at the end.
-   */
+  /** Ignores segments that were compacted at the start or added at the end. */
   async #isUnchanged(first: Look): Promise<boolean> {
     const names = await this.runtime.files.readDirectory(this.#directory);
     const found = names.map(segmentFirstIndex).filter((index) => index !== null);
@@ -196,13 +168,12 @@ export class LogView {
   }
 }
 
-/** Returns true if the open file is the same segment that the scan found under this name. */
 async function isSegment(file: File, segment: ViewedSegment): Promise<boolean> {
   const header = await readSegmentHeader(file, segment.firstIndex);
   return "checksum" in header && header.checksum === segment.header.checksum;
 }
 
-/** Reads the names and headers of all segments. Skips files that disappear during the scan. */
+/** Skips files that disappear during the scan. */
 async function lookAt(runtime: Runtime, directory: string): Promise<Look> {
   const good: ViewedSegment[] = [];
   const bad: BadSegment[] = [];

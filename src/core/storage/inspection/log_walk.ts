@@ -1,23 +1,14 @@
 /**
- * Reads a log from start to end, possibly while a node is writing to it. Keeps only one write unit
- * (unit.ts) in memory at a time. Yields events for segments, valid units and problems, and finally
- * the state of the tail.
+ * Reads a log from start to end, one write unit at a time, possibly while a node is writing to it.
+ * It uses the same checks as recovery, but reports each problem and continues at the next valid
+ * unit or segment.
  *
- * It uses the same checks as recovery (unit_cursor.ts, segment_verdict.ts). Recovery fails at the
- * first problem, but this reader reports the problem and continues at the next valid unit or
- * segment.
- *
- * # The end of a live log
- *
- * An invalid unit at the end of the last segment may be a write in progress, so the end is read
- * again before anything is reported. A node starts a unit only after the previous unit is complete.
- * If a later unit exists and the invalid unit is still invalid on the second read, it is therefore
- * corrupt.
+ * An invalid unit at the end of the last segment may be a write in progress, so it is read again. A
+ * node starts a unit only after the previous unit is complete. If a later unit exists and the
+ * second read is still invalid, the unit is therefore corrupt.
  *
  * An incomplete unit at the very end is either a write in progress or the result of a crash. The
  * caller distinguishes the two by checking if a node is running.
- *
- * @module
  */
 import { DAMAGED_DIRECTORY_FIX } from "../storage_advice.ts";
 import { assert } from "../../../base/assert.ts";
@@ -40,11 +31,10 @@ import {
 import type { LogView, ViewedSegment } from "./log_view.ts";
 import type { Problem, ProblemKind } from "./problem.ts";
 
-/** The number of times that an invalid tail is read again, and the pause between these reads. */
+/** How often an invalid tail is read again. */
 const LOOKS = 3;
 const LOOK_PAUSE_MS = 10;
 
-/** The state of the log after the last valid write unit. */
 export interface LogTail {
   /**
    * - `clean`: no data follows.
@@ -53,15 +43,13 @@ export interface LogTail {
    * - `missing`: the log continued in a segment that is missing.
    */
   readonly state: "clean" | "torn" | "damaged" | "missing";
-  /** The name of the last segment, or an empty string if the log has no segments. */
+  /** The name of the last segment, or "" if there is none. Its valid units end at `offset`. */
   readonly segment: string;
-  /** The offset at which the valid units of that segment end. */
   readonly offset: number;
   /** The number of bytes from `offset` to the end of the non-zero data. */
   readonly bytes: number;
-  /** The index of the last entry in a damaged tail, or null if it is unknown. */
+  /** The last entry in a damaged tail, if it is known. */
   readonly lastIndex: Index | null;
-  /** A description of the problem, or an empty string if the tail is clean. */
   readonly fault: string;
 }
 
@@ -74,28 +62,25 @@ const EMPTY_TAIL: LogTail = {
   fault: "",
 };
 
-/** An event of `walkLog`. Events are in log order, and `end` is always the last. */
+/** Events are in log order, and `end` is always the last. */
 export type LogEvent =
   | { readonly type: "segment"; readonly segment: ViewedSegment }
   /** The bytes of the unit are valid only until the next event is requested. */
   | { readonly type: "unit"; readonly segment: ViewedSegment; readonly unit: GoodUnit }
   | { readonly type: "problem"; readonly problem: Problem }
-  /** A segment has been read completely. `usedBytes` is the offset at which its valid units end. */
   | {
     readonly type: "segmentEnd";
     readonly segment: ViewedSegment;
     readonly usedBytes: number;
     readonly isSealed: boolean;
   }
-  /** The running node removed this segment by compaction after the view was opened. */
+  /** The running node removed this segment after the view was opened. */
   | { readonly type: "compacted"; readonly segment: ViewedSegment }
   | { readonly type: "end"; readonly tail: LogTail };
 
 /**
- * Reads the log and yields its segments, write units and problems.
- *
- * @param from Start at the segment that contains this index, and skip earlier segments.
- * @param isAtRest True if no node is writing to the log, so an invalid tail need not be read again.
+ * @param from Start at the segment that contains this index.
+ * @param isOffline True if no node is writing to the log, so an invalid tail is read only once.
  * @throws {StorageError} If the node rewrote a segment before it was read.
  */
 export async function* walkLog(
@@ -121,8 +106,7 @@ export async function* walkLog(
       yield { type: "compacted", segment };
       continue;
     }
-    // If a segment with an invalid header lies in between, `next` cannot be checked against this
-    // segment.
+    // `next` cannot be checked against this segment if a bad segment lies in between.
     const next = segments[at + 1] ?? null;
     const isNeighbour = next !== null &&
       !bad.some(({ firstIndex }) =>
@@ -144,17 +128,14 @@ export async function* walkLog(
 interface SegmentWalkOptions {
   readonly segment: ViewedSegment;
   readonly file: File;
-  /** The next live segment, or null. */
   readonly next: ViewedSegment | null;
   /** True if `next` must directly continue this segment. */
   readonly isNeighbour: boolean;
-  /** True if no node is writing to the log. */
   readonly isAtRest: boolean;
   /** The term of the last entry before this segment. */
   readonly term: Term;
 }
 
-/** Reads one segment and yields its events. */
 class SegmentWalk {
   readonly #view: LogView;
   readonly #options: SegmentWalkOptions;
@@ -162,7 +143,6 @@ class SegmentWalk {
   readonly #scanner: SegmentScanner;
   #cursor: UnitCursor;
   #entries: RecoveredEntries;
-  /** The state of the tail, or null if it is clean. */
   #tail: LogTail | null = null;
 
   constructor(view: LogView, options: SegmentWalkOptions) {
@@ -180,7 +160,7 @@ class SegmentWalk {
     return this.#entries.term;
   }
 
-  /** The state after the last valid unit. Meaningful only for the last segment. */
+  /** Meaningful only for the last segment. */
   get tail(): LogTail {
     return this.#tail ?? this.#tailOf("clean", { bytes: 0, fault: "" });
   }
@@ -203,10 +183,6 @@ class SegmentWalk {
     yield { type: "segmentEnd", segment, usedBytes: this.#segment.end, isSealed };
   }
 
-  /**
-   * Yields the valid units up to the first position that has none, and returns why the scan
-   * stopped.
-   */
   async *#goodUnits(): AsyncGenerator<LogEvent, ScanEnd> {
     const { segment } = this.#options;
     for (;;) {
@@ -232,10 +208,7 @@ class SegmentWalk {
     }
   }
 
-  /**
-   * Checks the end of the valid units in a segment that has a successor. Returns true if reading
-   * can continue in this segment.
-   */
+  /** Returns true if reading can continue in this segment, which has a successor. */
   async *#judgeInner(end: ScanEnd): AsyncGenerator<LogEvent, boolean> {
     const { next, isNeighbour } = this.#options;
     assert(next !== null, "the segment is the last one");
@@ -252,10 +225,7 @@ class SegmentWalk {
     return this.#goOnBehind(end.stop, laterUnit);
   }
 
-  /**
-   * Checks the end of the valid units in the last segment. Returns true if reading can continue in
-   * this segment.
-   */
+  /** Returns true if reading can continue in this segment, which is the last. */
   async *#judgeLast(end: ScanEnd): AsyncGenerator<LogEvent, boolean> {
     let verdict: EndVerdict = await judgeEnd(this.#segment, end, this.#scanner);
     const looks = this.#options.isAtRest ? 0 : LOOKS;
@@ -293,10 +263,7 @@ class SegmentWalk {
     return false;
   }
 
-  /**
-   * Reports the corruption after the valid units. `lastIndex` is the last affected entry, or null
-   * if it is unknown.
-   */
+  /** Reports the corruption after the valid units. `lastIndex` is the last affected entry. */
   async *#damage(
     { stop }: ScanEnd,
     fault: string,
@@ -316,10 +283,7 @@ class SegmentWalk {
     }
   }
 
-  /**
-   * Moves past corrupt data to the next unit in this segment. Returns false if there is no such
-   * unit.
-   */
+  /** Returns false if no unit follows the corrupt data in this segment. */
   #goOnBehind(stop: ScanEnd["stop"], laterUnit: UnitHeader | null): boolean {
     if (typeof stop === "object" && this.#segment.end + unitBytes(stop) <= this.#scanner.end) {
       this.#passOver(stop);
@@ -332,7 +296,6 @@ class SegmentWalk {
     return true;
   }
 
-  /** Skips a unit that has a valid header. */
   #passOver(header: UnitHeader): void {
     const lastIndex = Math.max(this.#nextIndex, header.firstIndex + header.recordCount) - 1;
     this.#segment.end += unitBytes(header);
@@ -346,9 +309,7 @@ class SegmentWalk {
     this.#cursor = new UnitCursor(this.#segment, this.#scanner, sequence);
   }
 
-  /**
-   * Reads the end of the segment again from disk. Returns null if a valid unit has appeared there.
-   */
+  /** Returns null if a valid unit has appeared at the end of the segment. */
   async #lookAgain(): Promise<ScanEnd | null> {
     this.#scanner.forget();
     for (;;) {
@@ -363,7 +324,6 @@ class SegmentWalk {
     return this.#segment.lastIndex + 1;
   }
 
-  /** Returns a problem event located at the end of the valid units. */
   #problem(kind: ProblemKind, message: string, more: Partial<Problem> = {}): LogEvent {
     const { name: segment, end: offset } = this.#segment;
     const problem = { segment, offset, index: this.#nextIndex, kind, message, ...more };
@@ -379,12 +339,7 @@ class SegmentWalk {
   }
 }
 
-/**
- * Returns the problems of a unit with a valid header and an invalid body. Reports the corrupt
- * records, or the unit itself if all its records are valid.
- *
- * @param unit The bytes of the unit, which may be cut short by the end of the file.
- */
+/** For a unit with a valid header and an invalid body. The end of the file may cut `unit` short. */
 function unitProblems(
   unit: Uint8Array,
   { header, segment, fault }: {
@@ -400,10 +355,7 @@ function unitProblems(
   return problems.length > 0 ? problems : [{ ...whole, kind: "bad_unit" }];
 }
 
-/**
- * Yields the corrupt records of a complete unit. Stops if the length of a corrupt record does not
- * lead to a valid next record.
- */
+/** Stops if the length of a corrupt record does not lead to a valid next record. */
 function* badRecords(
   unit: Uint8Array,
   header: UnitHeader,
@@ -437,10 +389,6 @@ function* badRecords(
   }
 }
 
-/**
- * Validates the record at `offset`, which must have the index `index`. Returns an error message or
- * null.
- */
 function faultAt(records: Uint8Array, offset: number, index: Index): string | null {
   const fault = recordFault(records, offset);
   if (fault !== null) return fault;
@@ -448,17 +396,13 @@ function faultAt(records: Uint8Array, offset: number, index: Index): string | nu
   return found === index ? null : `its index is ${found}`;
 }
 
-/** A log entry and its location on disk. */
 export interface StoredEntry extends EntryHeader {
-  /** A view into the read buffer, valid until the next unit is read. Copy it to keep it. */
+  /** A view into the read buffer, valid until the next unit is read. */
   readonly payload: Uint8Array;
-  /** The file name of the segment. */
   readonly segment: string;
-  /** The offset of the entry's record in the segment. */
   readonly offset: number;
 }
 
-/** Yields the entries of a valid unit in order. */
 export function* entriesOf(segment: string, { header, bytes }: GoodUnit): Generator<StoredEntry> {
   const end = UNIT_HEADER_BYTES + header.recordBytes;
   for (let offset = UNIT_HEADER_BYTES; offset < end; offset = recordEnd(bytes, offset)) {
@@ -471,10 +415,7 @@ export function* entriesOf(segment: string, { header, bytes }: GoodUnit): Genera
   }
 }
 
-/**
- * Yields the invalid records of a unit whose own checksum is correct. Such records were already
- * invalid when they were written.
- */
+/** Yields the invalid records of a unit with a correct checksum. They were written incorrectly. */
 export function* wrongRecords(segment: string, { header, bytes }: GoodUnit): Generator<Problem> {
   const end = UNIT_HEADER_BYTES + header.recordBytes;
   let index = header.firstIndex;
@@ -489,11 +430,9 @@ export function* wrongRecords(segment: string, { header, bytes }: GoodUnit): Gen
 }
 
 /**
- * Yields the entries from index `from` to index `to` in ascending order. Keeps only one write unit
- * in memory at a time. Skips entries that the node compacts during the read.
+ * Yields the entries from `from` to `to`. Skips entries that the node compacts during the read.
  *
- * @throws {BadDataError} On reaching corrupt data. The entries yielded before that are valid. A
- *   torn tail does not count as corruption.
+ * @throws {BadDataError} On reaching corrupt data. A torn tail does not count as corruption.
  */
 export async function* readEntries(
   view: LogView,
@@ -511,7 +450,6 @@ export async function* readEntries(
   }
 }
 
-/** Converts a problem to the error that aborts `readEntries`. */
 function problemError({ segment, offset, index, message }: Problem): BadDataError {
   const from = index === undefined ? "" : `, starting at index ${index}`;
   return new BadDataError(

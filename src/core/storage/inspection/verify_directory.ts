@@ -1,12 +1,9 @@
 /**
- * Verifies a data directory: reads all its files and lists every problem. Takes no lock and does
- * not write, so a node may be running on the directory.
+ * Verifies a data directory without taking its lock, so a node may be running on it.
  *
  * It reads the log first, then the snapshots, then the hard state. This order keeps the
- * cross-checks valid while a node is running, because a node persists a term before any entry of
- * that term, and a snapshot before it discards the entries that the snapshot covers.
- *
- * @module
+ * cross-checks valid, because a node persists a term before any entry of that term, and a snapshot
+ * before it discards the entries that the snapshot covers.
  */
 import { isZero } from "../../../base/bytes.ts";
 import { BadDataError } from "../../../base/errors.ts";
@@ -55,7 +52,6 @@ const HIDING_ENTRIES: ReadonlySet<ProblemKind> = new Set<ProblemKind>([
   "unreadable",
 ]);
 
-/** The contents of a data directory and the problems found in it. */
 export interface DirectoryReport {
   /** Null if the identity file cannot be read. */
   readonly identity: Identity | null;
@@ -63,35 +59,23 @@ export interface DirectoryReport {
   readonly hardState: HardState | null;
   readonly log: LogSummary;
   readonly snapshots: readonly FoundSnapshot[];
-  /**
-   * The process that holds the directory lock, checked after all files were read. Null if there is
-   * none.
-   */
+  /** The holder of the directory lock after all files were read. */
   readonly holder: LockHolder | null;
   /**
-   * True if the log ends with an incomplete, unacknowledged write, which a node truncates at
-   * startup. Always false while a node is running, because the write may still be in progress.
+   * True if the log ends with an unacknowledged, incomplete write. Always false while a node is
+   * running, because the write may be in progress.
    */
   readonly tornTail: boolean;
-  /** All problems found. Empty if the directory is intact. */
   readonly problems: readonly Problem[];
 }
 
 export interface VerifyOptions {
-  /**
-   * True to verify every byte, including snapshot contents, individual records and seals. Otherwise
-   * only the log's write units and the snapshots' headers and trailers are verified.
-   */
+  /** True to also verify snapshot contents, individual records and seals. */
   readonly isThorough: boolean;
-  /** Called periodically with the bytes read so far and the total number of bytes to read. */
   readonly onProgress?: (doneBytes: number, totalBytes: number) => void;
 }
 
-/**
- * Verifies the data directory at `path`.
- *
- * @throws {FileError} If the directory itself cannot be read.
- */
+/** Throws a FileError if the directory itself cannot be read. */
 export async function verifyDirectory(
   runtime: Runtime,
   path: string,
@@ -128,7 +112,6 @@ class Verifier {
     );
   }
 
-  /** Verifies the log. Its problems are listed right after those of the identity file. */
   async readLog(): Promise<LogSummary> {
     for (const { fileBytes } of await findSnapshots(this.#runtime, this.#path)) {
       this.#totalBytes += fileBytes;
@@ -198,7 +181,6 @@ class Verifier {
     return reading.newest?.state ?? null;
   }
 
-  /** Cross-checks the log, the snapshots and the hard state, and returns the final report. */
   async report(
     { log, snapshots, hardState }: {
       readonly log: LogSummary;
@@ -208,8 +190,7 @@ class Verifier {
   ): Promise<DirectoryReport> {
     const meta = newestSnapshot(snapshots)?.meta ?? null;
     const first = log.segments[0]?.name ?? "log";
-    // Do not report a gap if a snapshot or segment is unusable, because that cause is already
-    // reported.
+    // An unusable snapshot or segment causes a gap, but is already reported.
     const isComplete = this.#problems.every(({ kind }) => !HIDING_ENTRIES.has(kind));
     const gap = gapOf(log, meta);
     if (isComplete && log.segments.length > 0 && gap !== null) {
@@ -231,16 +212,12 @@ class Verifier {
     return { identity: this.#identity, hardState, log, snapshots, holder, tornTail, problems };
   }
 
-  /**
-   * Checks that a member has a membership configuration, and that the configurations belong to this
-   * directory.
-   */
   #checkConfigurations(
     { configurations, segments, lastIndex }: LogSummary,
     inSnapshot: Configuration | null,
   ): void {
     const identity = this.#identity;
-    // Skip the check if any file is corrupt, because the configuration may be in that file.
+    // The configuration may be in a corrupt file.
     const isSound = this.#problems.every(({ isHarmless }) => isHarmless === true);
     if (identity === null || !isSound) return;
     const all = configurations.map(({ configuration }) => configuration);
@@ -263,7 +240,7 @@ class Verifier {
     try {
       return await LogView.open(this.#runtime, this.#path);
     } catch (error) {
-      // A missing log directory is treated as having no segments, which `readLog` reports.
+      // `readLog` reports a missing log directory as a log without segments.
       if (!(error instanceof FileError)) throw error;
       if (error.code !== "ENOENT") {
         this.#addError({ segment: "log", offset: 0, kind: "unreadable" }, error);
@@ -272,7 +249,6 @@ class Verifier {
     }
   }
 
-  /** Verifies the full contents of a snapshot. */
   async #readSnapshot(fileName: string, totalBytes: number): Promise<void> {
     const segment = `snapshots/${fileName}`;
     const at = { segment, offset: 0, kind: "bad_snapshot" } as const;
@@ -290,10 +266,7 @@ class Verifier {
     });
   }
 
-  /**
-   * Returns the result of `read`. If it fails with a file error or corrupt data, records a problem
-   * and returns null.
-   */
+  /** Records a problem and returns null if `read` fails with a file error or corrupt data. */
   async #orProblem<Result>(
     at: Omit<Problem, "message">,
     read: () => Promise<Result>,
@@ -326,18 +299,14 @@ class Verifier {
   }
 }
 
-/** Returns the error or its cause if either is a FileError, otherwise null. */
 function fileErrorOf(error: Error): FileError | null {
   if (error instanceof FileError) return error;
   return error.cause instanceof FileError ? error.cause : null;
 }
 
-/** The size of one read. */
 const WINDOW_BYTES = 256 * 1024;
 
-/**
- * The number of attempts to read a seal that a node may be writing, and the pause between attempts.
- */
+/** A seal is read several times, because a node may be writing it. */
 const LOOKS = 3;
 const LOOK_PAUSE_MS = 10;
 
@@ -346,7 +315,6 @@ interface ClosedSegment {
   readonly view: LogView;
   readonly segment: ViewedSegment;
   readonly file: File;
-  /** The offset at which the write units end. */
   readonly usedBytes: number;
   /** True if a crash may have interrupted the seal, in which case a node rewrites it at startup. */
   readonly isSealedAgain: boolean;
@@ -355,12 +323,8 @@ interface ClosedSegment {
 type Fault = Pick<Problem, "offset" | "kind" | "message">;
 
 /**
- * Checks the bytes after the last write unit of each closed segment: the seal, then zeros up to the
- * preallocated size. Skips segments that have other problems.
- *
- * These problems are harmless. The area contains no entries, and a node starts regardless of its
- * contents, because the next segment proves that this segment is complete. Unexpected bytes are
- * still worth reporting.
+ * Checks the seal and the zeros after the last write unit of each closed segment. Problems there
+ * are harmless, because the next segment proves that this segment is complete.
  */
 async function idleByteProblems(view: LogView, log: LogSummary): Promise<Problem[]> {
   const isBad = new Set(log.problems.map(({ segment }) => segment));
@@ -385,7 +349,6 @@ async function idleByteProblems(view: LogView, log: LogSummary): Promise<Problem
   return problems;
 }
 
-/** Returns the first problem after the write units of a segment, or null. */
 async function faultBehind(closed: ClosedSegment): Promise<Fault | null> {
   const { view, segment, file, usedBytes, isSealedAgain } = closed;
   for (let look = 1; !isSealedAgain; look += 1) {
@@ -409,10 +372,7 @@ async function faultBehind(closed: ClosedSegment): Promise<Fault | null> {
   return { offset: fileBytes, kind: "bad_seal", message };
 }
 
-/**
- * Returns an error message if the seal is invalid, otherwise null. A blank seal is allowed, because
- * a node seals a segment only after it has created the next segment.
- */
+/** A blank seal is allowed, because a node seals a segment only after it has created the next. */
 async function sealFault({ segment, file, usedBytes }: ClosedSegment): Promise<string | null> {
   const { logId, firstIndex } = segment.header;
   const bytes = new Uint8Array(SEAL_BYTES);
@@ -430,7 +390,6 @@ async function sealFault({ segment, file, usedBytes }: ClosedSegment): Promise<s
   return unitBodyFault(bytes, header);
 }
 
-/** Returns the offset of the first non-zero byte at or after `start`, or null. */
 async function firstNonZero(file: File, start: number): Promise<number | null> {
   const rest = Math.max(0, await file.size() - start);
   const window = new Uint8Array(Math.min(WINDOW_BYTES, rest + 1));

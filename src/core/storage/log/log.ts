@@ -4,24 +4,19 @@
  * # Contract
  *
  * A log contains the entries `firstIndex … lastIndex` without gaps. It stores them as records
- * (record.ts). Records have the same bytes on the network and on disk, so no method encodes or
- * decodes an entry.
+ * (record.ts), so no method encodes or decodes an entry.
  *
- * Appending and syncing are separate steps. `append` accepts records immediately and never waits.
- * `sync` reports when everything appended before the call is durable. Only one fsync runs at a
- * time. The next fsync covers all entries appended in the meantime, however many callers wait for
- * them (group commit). After a sync has completed, its entries are never lost or changed, except by
- * `truncateSuffix` and `truncatePrefix`.
+ * `append` never waits. `sync` reports when everything appended before the call is durable. Only
+ * one fsync runs at a time, and the next one covers all entries appended in the meantime (group
+ * commit). Synced entries are never lost or changed, except by `truncateSuffix` and
+ * `truncatePrefix`.
  *
  * The only caller is one node's driver loop. Calls do not overlap, except as documented here.
  *
- * If the storage fails, methods throw or reject with a StorageError. After that, the log can only
- * be closed. A failed sync is never retried, because the page cache may have dropped the pages that
- * it could not write. The node then stops, and first transfers leadership if it is the leader. It
- * does not continue as a follower, because its next read would use the same faulty disk, and
- * because that would hide the failure of a node that the quorum may need.
- *
- * @module
+ * If the storage fails, methods throw or reject with a StorageError, and the log can only be
+ * closed. A failed sync is never retried, because the page cache may have dropped the unwritten
+ * pages. The node transfers leadership if it is the leader, and stops. It does not continue as a
+ * follower, because that would hide the faulty disk of a node that the quorum may need.
  */
 import type { EntryKind, Index, LogTimeMs, Term, TermRun } from "../../../base/types.ts";
 
@@ -31,10 +26,7 @@ export interface RecordBatch {
   readonly firstIndex: Index;
   /** The index of the last record. */
   readonly lastIndex: Index;
-  /**
-   * The encoded records. Each record starts at an offset that is a multiple of 8. The bytes are
-   * never modified.
-   */
+  /** The encoded records, each at an offset that is a multiple of 8. They are never modified. */
   readonly bytes: Uint8Array;
 }
 
@@ -52,30 +44,24 @@ export interface EntryHeader {
 
 /** The state that a log found in its storage when it was opened. */
 export interface LogRecovery {
-  /** The first index of each term in the log, in ascending order. Empty if the log is empty. */
+  /** The first index of each term in the log, in ascending order. */
   readonly termRuns: readonly TermRun[];
   /** The log time of the last entry, or 0 if the log is empty. */
   readonly lastTimestampMs: LogTimeMs;
   /** The payloads of the configuration entries, in ascending order of index. */
   readonly configurations: readonly { readonly index: Index; readonly payload: Uint8Array }[];
-  /**
-   * The number of bytes truncated from a torn tail (an incomplete last write), or 0 if there was
-   * none.
-   */
+  /** The number of bytes truncated from a torn tail (an incomplete last write). */
   readonly tornTailBytes: number;
   /**
-   * The total size of all records, and the log time of the first record. Omitted if the log is
-   * empty. An implementation that does not track these values may always omit this field.
+   * The total size of all records, and the log time of the first. Omitted if the log is empty or
+   * does not track these values.
    */
   readonly held?: { readonly bytes: number; readonly firstTimestampMs: LogTimeMs };
 }
 
-/**
- * A missing resource that prevents a log from allocating space for more entries. Usually this is
- * free disk space.
- */
+/** A lack of disk space or another resource that prevents a log from growing. */
 export interface LogShortage {
-  /** A description of the failed operation, including the file and the cause. */
+  /** The failed operation, including the file and the cause. */
   readonly reason: string;
   /** True if the disk is full. False for other limits, such as the number of open files. */
   readonly isDisk: boolean;
@@ -93,15 +79,11 @@ export interface Log {
   readonly recovery: LogRecovery;
 
   /**
-   * The index of the first stored entry. If the log is empty, this is the index that the next entry
-   * will get, which is 1 for a new log.
+   * The index of the first stored entry, or of the next entry if the log is empty. 1 for a new log.
    */
   readonly firstIndex: Index;
 
-  /**
-   * The index of the last appended entry, even if it is not durable yet. `firstIndex - 1` if the
-   * log is empty.
-   */
+  /** The index of the last appended entry, durable or not. `firstIndex - 1` if the log is empty. */
   readonly lastIndex: Index;
 
   /**
@@ -121,9 +103,8 @@ export interface Log {
   sync(done: (error: Error | null) => void): void;
 
   /**
-   * Removes the entries after `lastIndexKept`, which must be at least `firstIndex - 1`. Does
-   * nothing if there are no such entries. After the promise resolves, the removal is durable and
-   * survives a crash.
+   * Removes any entries after `lastIndexKept`, which must be at least `firstIndex - 1`. The removal
+   * is durable after the promise resolves.
    *
    * `lastIndex` changes before the method returns, and the caller may append entries before the
    * promise resolves. An earlier `sync` completes first.
@@ -149,23 +130,15 @@ export interface Log {
     readonly bytesMax: number;
   }): Promise<RecordBatch>;
 
-  /**
-   * Waits for a sync in progress and releases all resources. Entries that were not synced may be
-   * lost.
-   */
+  /** Waits for a sync in progress and releases all resources. Unsynced entries may be lost. */
   close(): Promise<void>;
 
-  /**
-   * The number of segments and their size on disk, including preallocated bytes. Omitted by a log
-   * that does not use files.
-   */
+  /** The number of segments and their size on disk, including preallocated bytes. */
   readonly usage?: { readonly segments: number; readonly bytes: number };
 
   /**
-   * Returns the lowest index to keep so that the retained files use at most `bytesMax`. Only the
-   * files before the one that contains `lastIndex` are counted. The node uses this to limit the
-   * size of the log during compaction. Without this method, only the number of entries limits the
-   * log.
+   * Returns the lowest index to keep so that the files before the one that contains `lastIndex` use
+   * at most `bytesMax`. Without this method, compaction limits only the number of entries.
    */
   firstIndexWithin?(lastIndex: Index, bytesMax: number): Index;
 
@@ -180,24 +153,15 @@ export interface Log {
   readonly shortage?: LogShortage | null;
 
   /**
-   * Registers a callback that runs when a `shortage` begins and when it ends. Until a callback is
-   * registered, an operation that lacks space fails instead of waiting, because the wait would go
-   * unnoticed.
+   * Registers a callback for the start and the end of a `shortage`. Without a callback, an
+   * operation that lacks space fails, because a wait would go unnoticed.
    */
   watchShortage?(changed: () => void): void;
 
-  /**
-   * Leaves up to `bytes` of free disk space for other uses. If the remaining space is too small for
-   * the log to grow, the log reports a normal `shortage`.
-   */
+  /** Leaves up to `bytes` of free disk space for other uses, even if that causes a `shortage`. */
   keepFree?(bytes: number): void;
 }
 
-/**
- * Resolves after all entries currently in the log are durable.
- *
- * @throws {StorageError} If the log has failed.
- */
 export function syncLog(log: Log): Promise<void> {
   return new Promise((resolve, reject) => {
     log.sync((error) => {

@@ -56,7 +56,7 @@ import { RecoveredEntries, type ScanEnd, SegmentScanner, UnitCursor } from "./un
 
 interface RecoveredLog {
   readonly recovery: LogRecovery;
-  /** The live segments, in ascending order. New write units go to the last segment. */
+  /** The live segments, in ascending order. */
   readonly segments: readonly Segment[];
   /** The names of the segments to remove. */
   readonly obsolete: readonly string[];
@@ -68,19 +68,11 @@ interface RecoveredLog {
 
 interface RecoverLogOptions {
   readonly directory: string;
-  /**
-   * The mode in which the segment files are opened. With `read`, the returned segments cannot be
-   * written.
-   */
   readonly mode: "read" | "write";
-  /** See {@linkcode OpenLogFilesOptions.isNew}. */
   readonly isNew?: boolean;
 }
 
-/**
- * Reads and verifies the segments in a directory without modifying them. Returns null if there are
- * no segments.
- */
+/** Verifies the segments without modifying them. Returns null if there are none. */
 export async function recoverLog(
   runtime: Runtime,
   { directory, mode, isNew = false }: RecoverLogOptions,
@@ -118,7 +110,6 @@ async function readHeader(file: File, firstIndex: number): Promise<DecodedSegmen
   throw corruptLogError(file, { ...header, index: firstIndex });
 }
 
-/** Throws if the directory contains segments of different logs. */
 function checkSameLog(found: readonly Segment[], directory: string): void {
   const first = found[0]!.header;
   for (const { header, name } of found) {
@@ -152,7 +143,7 @@ async function readEntries(
       if (verdict.state === "torn") tornTailBytes = verdict.end - segment.end;
       else if (verdict.state !== "clean") throw damagedBehind(segment, verdict.fault);
     }
-    // Do not reuse the sequence number of a torn unit, even though only this scan may have seen it.
+    // Do not reuse the sequence number of a torn unit.
     const torn = typeof scan.stop === "object" ? scan.stop.sequence : 0;
     nextSequence = Math.max(nextSequence, scan.sequence + 1, torn + 1);
   }
@@ -160,8 +151,7 @@ async function readEntries(
 }
 
 /**
- * Reads the write units of `segment` and adds their records to `entries`. Advances the segment's
- * end, last index and last checksum past the last valid unit.
+ * Adds the records of `segment` to `entries`, and advances the segment past its last valid unit.
  */
 async function scanSegment(
   segment: Segment,
@@ -190,7 +180,6 @@ async function scanSegment(
   }
 }
 
-/** Returns the error for corruption that follows the last valid unit of a segment. */
 function damagedBehind({ file, end, lastIndex }: Segment, fault: string): BadDataError {
   return corruptLogError(file, { offset: end, index: lastIndex + 1, fault });
 }
@@ -209,7 +198,6 @@ function corruptLogError(
   );
 }
 
-/** The open files of a log. */
 interface LogFiles {
   readonly store: SegmentStore;
   readonly segments: readonly Segment[];
@@ -217,15 +205,11 @@ interface LogFiles {
 }
 
 interface OpenLogFilesOptions {
-  /** The path of the data directory. */
   readonly path: string;
   readonly segmentBytes: number;
-  /** The first index of the log if it has to be created. Null if the log must already exist. */
+  /** The first index of a new log. Null if the log must already exist. */
   readonly firstIndex: Index | null;
-  /**
-   * True if this process has just created the log. The log is then durable and cannot have a torn
-   * tail, so a new node can skip reading and rewriting a whole segment.
-   */
+  /** True if this process has just created the log. The repair of a torn tail is then skipped. */
   readonly isNew?: boolean;
 }
 
@@ -237,9 +221,8 @@ export async function openLogFiles(
   const logDirectory = `${path}/log`;
   const spareDirectory = `${path}/spare`;
   const { files } = runtime;
-  // An empty subdirectory may have been omitted when the data directory was moved, so create it.
-  // Sync the directories before relying on them, because the renames of a killed process may not be
-  // durable yet.
+  // Empty subdirectories may have been omitted when the data directory was moved. The syncs are
+  // needed because the renames of a killed process may not be durable yet.
   await files.makeDirectory(logDirectory);
   await files.makeDirectory(spareDirectory);
   for (const directory of [path, logDirectory, spareDirectory]) {
@@ -271,7 +254,6 @@ export async function openLogFiles(
   return { store, segments: [segment], recovery: new RecoveredEntries(firstIndex!).recovery(0) };
 }
 
-/** Durably creates a log whose first entry will be `firstIndex`. No log may exist yet. */
 export async function createLog(
   runtime: Runtime,
   options: OpenLogFilesOptions & { readonly firstIndex: Index },
@@ -283,12 +265,11 @@ export async function createLog(
 }
 
 /**
- * Overwrites the torn tail of the last segment with zeros, and makes the recovered data durable.
+ * Zeroes the torn tail of the last segment, and makes the recovered data durable.
  *
- * Readable data is not necessarily durable. A process that is killed between a write and its sync
- * leaves pages that exist only in the page cache. After a failed sync, the kernel marks the pages
- * as clean and never writes them again. Only the end of the segment can contain an unsynced unit or
- * truncation, so that part is rewritten and synced.
+ * Readable data may exist only in the page cache. After a failed sync, the kernel even marks the
+ * pages as clean and never writes them again. Only the end of the segment can contain an unsynced
+ * unit or truncation, so that part is rewritten.
  */
 async function repairTail({ file, end, header }: Segment, tornTailBytes: number): Promise<void> {
   await zeroFile(file, { start: end, end: end + tornTailBytes });

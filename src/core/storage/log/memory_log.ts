@@ -1,12 +1,4 @@
-/**
- * An in-memory log, for tests and for nodes that need no persistence.
- *
- * Durability is simulated. A sync completes at the end of the current event loop iteration, or when
- * `completeSyncs` is called. `crash` returns the log that a restart would find, which contains only
- * the synced entries.
- *
- * @module
- */
+/** An in-memory log with simulated durability, for tests and for nodes that need no persistence. */
 import { assert } from "../../../base/assert.ts";
 import { joinBytes } from "../../../base/bytes.ts";
 import type { StorageError } from "../../../base/errors.ts";
@@ -24,7 +16,6 @@ interface MemoryLogOptions {
   readonly holdsSyncs?: boolean;
 }
 
-/** The entries that survive a simulated crash. */
 interface DurableEntries {
   firstIndex: Index;
   readonly records: Uint8Array[];
@@ -54,7 +45,6 @@ export class MemoryLog implements Log {
   /** The callbacks of pending syncs and truncations, in call order. */
   readonly #waiting: ((error: Error | null) => void)[] = [];
   #firstIndex: Index;
-  /** One record per entry, starting at the first index. */
   readonly #records: Uint8Array[];
   /** The entries that survive a crash. Before `#unsyncedFrom`, they equal `#records`. */
   readonly #durable: DurableEntries;
@@ -168,20 +158,14 @@ export class MemoryLog implements Log {
     for (const done of this.#waiting.splice(0)) done(null);
   }
 
-  /**
-   * Makes the pending sync fail, or the next sync if none is pending. The log is unusable after
-   * that failure.
-   */
+  /** Makes the pending or next sync fail. The log is unusable after that. */
   failNextSync(error: StorageError): void {
     assert(this.#failure === null, "the log failed before");
     assert(this.#nextFailure === null, "the next sync fails already");
     this.#nextFailure = error;
   }
 
-  /**
-   * Simulates a crash. Closes this log and returns a new log that contains only the durable
-   * entries.
-   */
+  /** Simulates a crash: closes this log and returns a new log with only the durable entries. */
   crash(): MemoryLog {
     this.#isClosed = true;
     const { firstIndex, records } = this.#durable;
@@ -193,7 +177,7 @@ export class MemoryLog implements Log {
     assert(!this.#isClosed, "the log is closed");
   }
 
-  /** Updates the durable copy, in time proportional to the changes since the last sync. */
+  /** Takes time proportional to the changes since the last sync. */
   #makeDurable(): void {
     const { records } = this.#durable;
     const from = Math.max(this.#unsyncedFrom, this.#firstIndex);
@@ -225,7 +209,6 @@ export class MemoryLog implements Log {
   }
 }
 
-/** Computes the recovery information for the durable entries. */
 function recover({ firstIndex, records }: DurableEntries): LogRecovery {
   const entries = new RecoveredEntries(firstIndex);
   for (const record of records) {

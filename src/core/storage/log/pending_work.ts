@@ -1,9 +1,4 @@
-/**
- * The queues of a segmented log: records that are not written yet, and pending syncs and file
- * operations.
- *
- * @module
- */
+/** The queues of a segmented log: unwritten records, and pending syncs and file operations. */
 import { assert } from "../../../base/assert.ts";
 import type { Index } from "../../../base/types.ts";
 import type { RecordBatch } from "./log.ts";
@@ -12,8 +7,8 @@ import { recordEnd } from "./record.ts";
 /** A queued change to the log's files other than an append, such as a truncation. */
 export interface Operation {
   /**
-   * True if the operation needs no disk space and may free some. It may overtake all other work
-   * while the disk is full. Its order relative to syncs never matters.
+   * True if the operation needs no disk space and may free some. It may overtake syncs at any time,
+   * and all other work while the disk is full.
    */
   readonly makesRoom: boolean;
   readonly run: () => Promise<void>;
@@ -21,21 +16,16 @@ export interface Operation {
   readonly reject: (error: Error) => void;
 }
 
-/** A pending `sync` call. */
 interface SyncWaiter {
   /** `done` is called after this index is durable. */
   target: Index;
   readonly done: (error: Error | null) => void;
 }
 
-/**
- * Pending syncs and operations. They complete one at a time in request order, except that an
- * operation that frees space may be reordered.
- */
+/** Completes syncs and operations one at a time in request order (but see `freesSpace`). */
 export class WorkQueue {
   #waiting: (SyncWaiter | Operation)[] = [];
 
-  /** True if a sync is pending. */
   get hasSync(): boolean {
     return this.#waiting.some(isSync);
   }
@@ -44,9 +34,7 @@ export class WorkQueue {
     this.#waiting.push(work);
   }
 
-  /**
-   * Lowers the targets of pending syncs to `lastIndex`, because the later entries were truncated.
-   */
+  /** Lowers the targets of pending syncs after a truncation. */
   clip(lastIndex: Index): void {
     for (const work of this.#waiting) {
       if (isSync(work)) work.target = Math.min(work.target, lastIndex);
@@ -57,7 +45,7 @@ export class WorkQueue {
   answer(durableIndex: Index): void {
     const waiting = this.#waiting;
     const first = waiting[0];
-    // Fast path for the usual case of a single pending sync.
+    // Fast path for the usual case.
     if (waiting.length === 1 && isSync(first!)) {
       if (first.target > durableIndex) return;
       waiting.pop();
@@ -73,10 +61,7 @@ export class WorkQueue {
     for (const { done } of waiting.slice(0, end).filter(isSync)) done(null);
   }
 
-  /**
-   * Removes and returns the next operation to run. Returns null if no operation can run, or if a
-   * sync must complete first.
-   */
+  /** Returns null if no operation can run, or if a sync must complete first. */
   takeOperation(hasRoom: boolean): Operation | null {
     const at = this.#waiting.findIndex((work) => !isSync(work) && (hasRoom || work.makesRoom));
     const next = this.#waiting[at];
@@ -86,23 +71,18 @@ export class WorkQueue {
     return next;
   }
 
-  /**
-   * Returns an operation to the front of the queue. The failed attempt must not have changed
-   * anything.
-   */
+  /** The failed attempt to run `operation` must not have changed anything. */
   putBack(operation: Operation): void {
     assert(!operation.makesRoom, "what makes room lacks none");
     this.#waiting.unshift(operation);
   }
 
-  /** Rejects all pending operations. */
   failOperations(error: Error): void {
     const waiting = this.#waiting;
     this.#waiting = waiting.filter(isSync);
     for (const work of waiting) if (!isSync(work)) work.reject(error);
   }
 
-  /** Fails all pending operations and syncs. */
   fail(error: Error): void {
     this.failOperations(error);
     for (const work of this.#waiting.splice(0)) if (isSync(work)) work.done(error);
@@ -113,23 +93,20 @@ function isSync(work: SyncWaiter | Operation): work is SyncWaiter {
   return "target" in work;
 }
 
-/** Records that are not written yet, as batches in index order without gaps. */
+/** Unwritten records, as batches in index order without gaps. */
 export class PendingRecords {
   #batches: RecordBatch[] = [];
   #bytes = 0;
 
-  /** The total size of all records. */
   get bytes(): number {
     return this.#bytes;
   }
 
-  /** The size of the first record, or 0 if there is none. */
   get firstRecordBytes(): number {
     const first = this.#batches[0];
     return first === undefined ? 0 : recordEnd(first.bytes, 0);
   }
 
-  /** Adds a batch, which must directly follow the last batch. */
   push(batch: RecordBatch): void {
     const last = this.#batches.at(-1);
     assert(
@@ -143,10 +120,7 @@ export class PendingRecords {
     this.#bytes += batch.bytes.length;
   }
 
-  /**
-   * Removes and returns the first records that fit into `bytesMax`. Returns no records if the first
-   * record is larger.
-   */
+  /** Removes and returns the first records that fit into `bytesMax`, which may be none. */
   take(bytesMax: number): RecordBatch[] {
     assert(bytesMax >= 0, "the limit is {}", bytesMax);
     let bytes = 0;
@@ -173,7 +147,6 @@ export class PendingRecords {
     return taken;
   }
 
-  /** Removes the records after `lastIndexKept`. */
   truncateSuffix(lastIndexKept: Index): void {
     while (this.#batches.length > 0) {
       const last = this.#batches.at(-1)!;
@@ -187,7 +160,7 @@ export class PendingRecords {
     assert(this.#bytes === 0, () => `${this.#bytes} bytes are left of nothing`);
   }
 
-  /** Returns the pending records from `firstIndex` to `lastIndex`, without copying their bytes. */
+  /** Does not copy the bytes of the records. */
   slices(firstIndex: Index, lastIndex: Index): RecordBatch[] {
     assert(firstIndex <= lastIndex, () => `the range is ${firstIndex} to ${lastIndex}`);
     const slices: RecordBatch[] = [];

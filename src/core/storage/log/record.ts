@@ -36,19 +36,16 @@ import {
 } from "../../../base/types.ts";
 import type { EntryHeader, RecordBatch } from "./log.ts";
 
-/** The size of a record's header, which precedes the payload. */
 export const RECORD_HEADER_BYTES = 40;
 
-/** Returns the size of a record with a payload of `payloadBytes`, including header and padding. */
+/** Includes the header and the padding. */
 export function recordBytes(payloadBytes: number): number {
   return (RECORD_HEADER_BYTES + payloadBytes + 7) & ~7;
 }
 
 /**
- * Writes the header, padding and checksum of the record at `offset`. The caller must already have
- * written the payload at `offset + RECORD_HEADER_BYTES`.
- *
- * @returns The offset after the record.
+ * Writes the header, padding and checksum around a payload that is already in place. Returns the
+ * offset after the record.
  */
 export function sealRecord(
   bytes: Uint8Array,
@@ -80,7 +77,6 @@ export function recordEnd(bytes: Uint8Array, offset: number): number {
   return offset + ((getUint32(bytes, offset) + 7) & ~7);
 }
 
-/** Returns the kind of the record at `offset`. The record must already be verified. */
 export function recordKind(bytes: Uint8Array, offset: number): EntryKind {
   return bytes[offset + 32] as EntryKind;
 }
@@ -95,10 +91,7 @@ export function recordHeader(bytes: Uint8Array, offset: number): EntryHeader {
   };
 }
 
-/**
- * Validates the length, checksum, padding and fields of the record at `offset`. Returns an error
- * message, or null if the record is valid.
- */
+/** Returns an error message, or null if the record is valid. */
 export function recordFault(bytes: Uint8Array, offset: number): string | null {
   if (offset + RECORD_HEADER_BYTES > bytes.length) return "the header is truncated";
   const length = getUint32(bytes, offset);
@@ -174,14 +167,13 @@ export function verifyRecords(bytes: Uint8Array, firstIndex: Index): VerifiedRec
   return { firstIndex, lastIndex, termRuns, offsets, configurationOffsets };
 }
 
-/** The first index of a batch, and the term and log time that all its records share. */
+/** All records of a batch share the term and the log time. */
 export interface BatchHeader {
   readonly firstIndex: Index;
   readonly term: Term;
   readonly timestampMs: LogTimeMs;
 }
 
-/** Encodes one entry as a batch with a single record. */
 export function encodeEntry(
   kind: EntryKind,
   payload: Uint8Array,

@@ -20,18 +20,17 @@ import {
 } from "./unit.ts";
 import { SegmentScanner } from "./unit_cursor.ts";
 
-/** The minimum size of a read. Record sizes are not known until their headers have been read. */
+/** Record sizes are not known until their headers have been read. */
 const READ_BYTES_MIN = 4 * 1024;
 const READ_BYTES_MAX = 1024 * 1024;
 
-/** The initial buffer size of a `RecordCollector`. */
 const COLLECTOR_BYTES = 1024;
 
-/** Caches one read buffer, so that consecutive reads can reuse it. */
+/** Caches one buffer for consecutive reads. */
 export class ReadWindow {
   #spare: Uint8Array | null = null;
 
-  /** Returns a buffer of at least `bytes` bytes. The buffer is not zeroed. */
+  /** Returns a buffer of at least `bytes` bytes that is not zeroed. */
   take(bytes: number): Uint8Array {
     const spare = this.#spare;
     if (spare === null || spare.length < bytes) return new Uint8Array(bytes);
@@ -39,26 +38,23 @@ export class ReadWindow {
     return spare;
   }
 
-  /** Returns a buffer for reuse. The caller must not access it afterwards. */
+  /** The caller must not access the buffer afterwards. */
   giveBack(window: Uint8Array): void {
     if (window.length > READ_BYTES_MAX || window.length < (this.#spare?.length ?? 0)) return;
     this.#spare = window;
   }
 }
 
-/** Collects records in index order, up to a byte limit. */
 export class RecordCollector {
   readonly firstIndex: Index;
   readonly window: ReadWindow;
   readonly #lastIndexMax: Index;
   readonly #bytesMax: number;
-  /** Grows as needed. The first `#bytes` bytes hold the collected records. */
   #buffer = new Uint8Array(COLLECTOR_BYTES);
   #bytes = 0;
   #lastIndex: Index;
   #isFull = false;
 
-  /** Creates an empty collector. `window` provides the buffer for file reads. */
   constructor(
     range: { readonly firstIndex: Index; readonly lastIndex: Index; readonly bytesMax: number },
     window: ReadWindow,
@@ -72,26 +68,19 @@ export class RecordCollector {
     this.#bytesMax = range.bytesMax;
   }
 
-  /** The index of the next record to collect. */
   get nextIndex(): Index {
     return this.#lastIndex + 1;
   }
 
-  /** True if the byte limit or the end of the range has been reached. */
   get isDone(): boolean {
     return this.#isFull || this.#lastIndex === this.#lastIndexMax;
   }
 
-  /** The number of bytes left until the byte limit. */
   get bytesLeft(): number {
     return Math.max(0, this.#bytesMax - this.#bytes);
   }
 
-  /**
-   * Copies complete records from the start of `bytes` until the collector is done.
-   *
-   * @returns The number of bytes copied.
-   */
+  /** Copies complete records until the collector is done. Returns the number of bytes copied. */
   add(bytes: Uint8Array): number {
     let offset = 0;
     while (offset < bytes.length && !this.isDone) {
@@ -110,7 +99,7 @@ export class RecordCollector {
     return offset;
   }
 
-  /** Copies `count` complete records. All of them must be within the range and the byte limit. */
+  /** All `count` records must be within the range and the byte limit. */
   addAll(bytes: Uint8Array, count: number): void {
     assert(bytes.length <= this.bytesLeft, () => `${bytes.length} bytes, left ${this.bytesLeft}`);
     assert(
@@ -123,13 +112,12 @@ export class RecordCollector {
     this.#lastIndex += count;
   }
 
-  /** Preallocates space for about `bytes` more bytes. */
   expect(bytes: number): void {
     const enough = Math.min(this.#bytesMax, this.#bytes + bytes);
     if (enough > this.#buffer.length) this.#resize(enough);
   }
 
-  /** Returns the collected records as one batch. The collector must not be used afterwards. */
+  /** The collector must not be used afterwards. */
   take(): RecordBatch {
     assert(this.#lastIndex >= this.firstIndex, () => `${this.firstIndex} was not found`);
     const bytes = this.#buffer.subarray(0, this.#bytes);
@@ -138,8 +126,7 @@ export class RecordCollector {
 
   #grow(bytes: number): void {
     if (bytes <= this.#buffer.length) return;
-    // A read that has reached a quarter of the limit usually reaches the limit, so allocate all of
-    // it.
+    // A read that reaches a quarter of the limit usually reaches the limit.
     const isMuch = bytes >= this.#bytesMax / 4;
     const enough = isMuch ? this.#bytesMax : 2 * this.#buffer.length;
     this.#resize(Math.max(bytes, enough));
@@ -153,10 +140,8 @@ export class RecordCollector {
 }
 
 /**
- * Reads the records of `segment` from the collector's next index to `lastIndex` into the collector.
- * Verifies either the checksum of each record or the checksum of a whole write unit.
- *
- * @throws {StorageError} If the data became corrupt after it was written or the log was opened.
+ * Reads and verifies the records from the collector's next index to `lastIndex`. Throws a
+ * StorageError if they are corrupt.
  */
 export async function readFromSegment(
   segment: Segment,
@@ -165,8 +150,7 @@ export async function readFromSegment(
   assert(collector.nextIndex >= segment.firstIndex, () => `${collector.nextIndex} is before it`);
   assert(lastIndex <= segment.lastIndex, () => `${lastIndex} is behind ${segment.lastIndex}`);
   const expected = segment.index.bytesBetween(collector.nextIndex, lastIndex);
-  // Do not preallocate for small reads, because the estimate can be too high by the distance
-  // between two points of the sparse index.
+  // Do not preallocate for small reads, because the sparse index can overestimate their size.
   if (expected > 2 * POINT_BYTES) collector.expect(expected);
   const wanted = Math.min(collector.bytesLeft, expected) + RECORD_HEADER_BYTES;
   const windowBytes = Math.max(READ_BYTES_MIN, Math.min(READ_BYTES_MAX, wanted));
@@ -189,15 +173,9 @@ class RecordCursor {
   readonly #scanner: SegmentScanner;
   readonly #collector: RecordCollector;
   readonly #lastIndex: Index;
-  /**
-   * The position of the next record. At a unit boundary, it leads to the unit that contains that
-   * record.
-   */
+  /** The position of the next record, or the unit boundary before it. */
   readonly #at: { -readonly [Key in keyof Point]: Point[Key] };
-  /**
-   * The header of the current unit if the cursor is still at the start of that unit, otherwise
-   * null.
-   */
+  /** Set only while the cursor is at the start of a unit. */
   #unit: UnitHeader | null = null;
 
   constructor(
@@ -211,14 +189,13 @@ class RecordCursor {
     this.#at = { ...segment.index.find(options.collector.nextIndex) };
   }
 
-  /** The current position, from which a later read can continue. */
   get point(): Point {
     return this.#at;
   }
 
   /**
-   * Consumes the loaded data. Returns the number of bytes to load at the current position, or 0 if
-   * the read is complete.
+   * Consumes the loaded data. Returns the number of bytes to load next, or 0 if the read is
+   * complete.
    */
   run(): number {
     while (this.#at.index <= this.#lastIndex && !this.#collector.isDone) {
@@ -247,10 +224,7 @@ class RecordCursor {
     return 0;
   }
 
-  /**
-   * Collects a whole unit if it is loaded and within the limits. This verifies one checksum instead
-   * of one per record.
-   */
+  /** Collects a whole unit if possible, which verifies one checksum instead of one per record. */
   #takeUnit(): boolean {
     const unit = this.#unit;
     this.#unit = null;
@@ -269,10 +243,7 @@ class RecordCursor {
     return true;
   }
 
-  /**
-   * Collects the requested records of the current unit that are loaded. Returns the number of bytes
-   * to load, or 0.
-   */
+  /** Returns the number of bytes to load, or 0. */
   #takeRecords(): number {
     if (this.#takeUnit()) return 0;
     // Records before the requested range are skipped by their lengths, without verification.
@@ -298,10 +269,7 @@ class RecordCursor {
     return offset > 0 ? 0 : needed;
   }
 
-  /**
-   * Returns the number of bytes to load for the record at `offset`, or 0 if the record is fully
-   * loaded.
-   */
+  /** Returns 0 if the record at `offset` is fully loaded. */
   #bytesNeeded(held: Uint8Array, offset: number): number {
     const position = this.#at.position + offset;
     const isHeaderHeld = offset + RECORD_HEADER_BYTES <= held.length;
@@ -322,7 +290,6 @@ class RecordCursor {
     throw this.#damaged(`the index is ${index}, expected ${this.#at.index}`, offset);
   }
 
-  /** Returns the error for corrupt data at `behind` bytes after the current position. */
   #damaged(fault: string, behind = 0): StorageError {
     const { path } = this.#segment.file;
     const offset = this.#at.position + behind;

@@ -39,13 +39,8 @@ import {
   UNIT_HEADER_BYTES,
 } from "./unit.ts";
 
-/** The size of a segment header. The first write unit starts at this offset. */
 export const SEGMENT_HEADER_BYTES = SECTOR_BYTES;
 
-/**
- * The segment format version that this build writes. It is also the newest version that this build
- * can read.
- */
 export const SEGMENT_FORMAT_VERSION = 1;
 
 const MAGIC = new TextEncoder().encode("raft-log");
@@ -57,36 +52,30 @@ interface SegmentHeader {
   readonly firstIndex: Index;
   readonly sequence: number;
   readonly previousChecksum: number;
-  /** True if all segments with a lower first index are obsolete. */
   readonly startsLog: boolean;
   readonly segmentBytes: number;
 }
 
-/**
- * A header with its checksum. The first write unit of the segment records this checksum as its
- * predecessor.
- */
+/** The first write unit of the segment records `checksum` as its predecessor. */
 export interface DecodedSegmentHeader extends SegmentHeader {
   readonly checksum: number;
 }
 
-/** The reason why a header is unusable, and the file offset of the problem. */
 interface SegmentHeaderFault {
   readonly kind: "bad_segment_header" | "renamed_segment" | "newer_format";
   readonly offset: number;
   readonly fault: string;
-  /** The format version, if the header is intact but too new for this build. */
+  /** Set if the header is intact but too new for this build. */
   readonly newerVersion?: number;
 }
 
-/** Returns the file name of the segment that starts at `firstIndex`. */
 export function segmentName(firstIndex: Index): string {
   assert(firstIndex >= 1, () => `the first index is ${firstIndex}`);
   assert(firstIndex <= INTEGER_MAX, () => `the first index is ${firstIndex}`);
   return `${String(firstIndex).padStart(20, "0")}.segment`;
 }
 
-/** Parses the first index from a segment's file name. Returns null for any other file name. */
+/** Returns null if `name` is not the name of a segment. */
 export function segmentFirstIndex(name: string): Index | null {
   const digits = NAME_PATTERN.exec(name)?.[1];
   if (digits === undefined) return null;
@@ -113,7 +102,6 @@ export function encodeSegmentHeader(
   return { bytes, checksum };
 }
 
-/** Reads and validates a segment header. `firstIndex` is the index in the file name. */
 export async function readSegmentHeader(
   file: File,
   firstIndex: Index,
@@ -165,30 +153,23 @@ function headerChecksum(bytes: Uint8Array): number {
   return crc32(bytes.subarray(16), crc32(bytes.subarray(0, 12)));
 }
 
-/** A segment of an open log. */
 export class Segment {
   readonly header: DecodedSegmentHeader;
-  /** The file, open for reading and writing. */
   file: File;
   readonly name: string;
-  /** The seed for the header checksums of this segment's write units. */
   readonly seed: number;
-  /** The sparse index from log indexes to file offsets. */
   readonly index = new PositionIndex();
-  /** The index of the last entry, or `firstIndex - 1` if the segment is empty. */
+  /** `firstIndex - 1` if the segment is empty. */
   lastIndex: Index;
   /** The offset at which the next write unit starts. */
   end = SEGMENT_HEADER_BYTES;
-  /**
-   * The offset up to which the operating system was advised to drop the file from the page cache.
-   */
+  /** The OS was advised to drop the file from the page cache up to this offset. */
   forgottenTo = 0;
   /** The checksum that the next write unit records as its predecessor. */
   lastChecksum: number;
   #readers = 0;
   #retired = false;
 
-  /** Takes ownership of an open file whose header the caller has read or written. */
   constructor(file: File, header: DecodedSegmentHeader) {
     this.file = file;
     this.header = header;
@@ -198,21 +179,15 @@ export class Segment {
     this.lastChecksum = header.checksum;
   }
 
-  /**
-   * The index of the first entry. If the segment is empty, the index that its first entry will get.
-   */
   get firstIndex(): Index {
     return this.header.firstIndex;
   }
 
-  /** The space left for write units, excluding the space reserved for the seal. */
+  /** Excludes the space that is reserved for the seal. */
   get bytesLeft(): number {
     return this.header.segmentBytes - SEAL_BYTES - this.end;
   }
 
-  /**
-   * Updates the in-memory state after a unit with the records of `batches` was written at `end`.
-   */
   addUnit(unit: EncodedUnit, batches: readonly RecordBatch[]): void {
     const lastIndex = batches.at(-1)?.lastIndex ?? 0;
     assert(batches[0]?.firstIndex === this.lastIndex + 1, `the unit does not follow the last`);
@@ -229,24 +204,19 @@ export class Segment {
     this.end = unitEnd;
   }
 
-  /**
-   * Keeps the file open until `release` is called, even if the segment is retired in the meantime.
-   */
+  /** Keeps the file open until `release`, even if the segment is retired in the meantime. */
   retain(): void {
     assert(!this.#retired, () => `segment "${this.name}" is retired`);
     this.#readers += 1;
   }
 
-  /**
-   * Undoes one `retain`. The last reader of a retired segment closes the file in the background.
-   */
   release(): void {
     assert(this.#readers > 0, () => `segment "${this.name}" is not retained`);
     this.#readers -= 1;
     if (this.#retired && this.#readers === 0) this.file.close().catch(() => {});
   }
 
-  /** Closes the file. If readers are still using it, the last reader closes it instead. */
+  /** Closes the file, or leaves that to the last reader. */
   async retire(): Promise<void> {
     assert(!this.#retired, () => `segment "${this.name}" is retired already`);
     this.#retired = true;
@@ -257,43 +227,27 @@ export class Segment {
 /** The minimum distance between two points of the sparse index, in bytes. */
 export const POINT_BYTES = 64 * 1024;
 
-/**
- * The number of cached read end positions: one per follower of a large cluster, plus a few more.
- */
+/** One cached position per follower of a large cluster, plus a few more. */
 export const READ_ENDS_MAX = 16;
 
-/** An item of the sparse index: the position of a record and the end of its write unit. */
+/** The file offsets of a record and of the end of its write unit. */
 export interface Point {
   readonly index: Index;
-  /**
-   * The offset of the record. It may equal `recordsEnd` if the record is the first of the next
-   * unit.
-   */
+  /** May equal `recordsEnd` if the record is the first of the next unit. */
   readonly position: number;
-  /** The offset at which the unit's records end. */
   readonly recordsEnd: number;
-  /** The offset at which the unit ends and the next unit starts. */
   readonly unitEnd: number;
 }
 
 /**
- * A sparse in-memory index of the record positions in a segment.
- *
- * It stores about one point per {@linkcode POINT_BYTES} bytes. A reader scans forward from a point:
- * record by record to the end of the write unit, then to the next unit header. Memory use therefore
- * depends on the size of the segment, not on the number of entries.
- *
- * Applying and replicating entries both read sequentially, often a few entries at a time. The end
- * positions of recent reads are cached as extra points, so that the next read does not have to scan
- * again.
+ * A sparse index of the record positions in a segment. A reader scans forward from the nearest
+ * point. Reads are usually small and sequential, so their end positions are cached as extra points.
  */
 export class PositionIndex {
   readonly #points: Point[] = [];
-  /** The end positions of recent reads. The oldest is replaced first. */
   readonly #readEnds: Point[] = [];
   #oldestReadEnd = 0;
 
-  /** Adds a point, unless it is less than `POINT_BYTES` after the previous point. */
   add(point: Point): void {
     const last = this.#points.at(-1);
     if (last !== undefined) {
@@ -304,7 +258,6 @@ export class PositionIndex {
     this.#points.push(point);
   }
 
-  /** Caches the end position of a read, so that the next sequential read can start there. */
   addReadEnd(point: Point): void {
     assert(
       point.position <= point.recordsEnd && point.recordsEnd <= point.unitEnd,
@@ -315,10 +268,7 @@ export class PositionIndex {
     this.#oldestReadEnd = (this.#oldestReadEnd + 1) % READ_ENDS_MAX;
   }
 
-  /**
-   * Estimates the size of the records from `firstIndex` to `lastIndex`. The estimate tends to be
-   * too high.
-   */
+  /** An estimate that tends to be too high. */
   bytesBetween(firstIndex: Index, lastIndex: Index): number {
     const behind = this.#points[this.#placeOf(lastIndex) + 1];
     const end = behind?.position ?? this.#points.at(-1)!.unitEnd + POINT_BYTES;

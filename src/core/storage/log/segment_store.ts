@@ -2,12 +2,9 @@
  * Creates, seals, rewrites and removes the files of a segmented log. Each method moves the
  * directory from one recoverable state to another. Calls never overlap.
  *
- * A method that needs disk space rejects with a NoRoomError if the disk is full, and then has no
- * effect. The commit point is the rename of a new file into the log directory. Before the rename,
- * the file is in the spare directory (spare_segments.ts) and is removed on failure. After the
- * rename, a failure leaves it unknown which changes are durable.
- *
- * @module
+ * If the disk is full, a method rejects with a NoRoomError and has no effect. The commit point is
+ * the rename of a spare file into the log directory. After that, a failure leaves it unknown which
+ * changes are durable.
  */
 import { assert } from "../../../base/assert.ts";
 import type { Runtime } from "../../../base/runtime/runtime.ts";
@@ -29,36 +26,28 @@ import {
 import { SegmentScanner } from "./unit_cursor.ts";
 
 interface SegmentStoreOptions {
-  /** The directory that contains the segments. */
   readonly logDirectory: string;
-  /**
-   * The directory for preallocated segment files. It must be on the same file system as the log.
-   */
+  /** Must be on the same file system as the log. */
   readonly spareDirectory: string;
   readonly segmentBytes: number;
 }
 
 /**
- * If the mean size of write units reaches this value (or 1/64 of a segment), spare segments are not
- * filled with zeros. Writing the zeros would then cost more than it saves on each fsync.
+ * From this mean unit size on, filling spares with zeros costs more than it saves on each fsync.
  */
 const LARGE_UNIT_BYTES = 256 * 1024;
 
 /**
- * Each time this fraction of a segment has been written, the operating system is advised to drop it
- * from the page cache. Up-to-date followers are served from the in-memory tail cache. Other
- * followers wait for disk reads.
+ * Written data is dropped from the page cache in steps of this fraction of a segment. Up-to-date
+ * followers are served from the in-memory tail cache.
  */
 const FORGOTTEN_SHARE = 1 / 16;
 
-/** The approximate number of write units in the moving average of their size. */
 const MEAN_UNITS = 16;
 
 interface NewSegmentOptions {
   readonly firstIndex: Index;
-  /** The checksum of the previous segment's last write unit. */
   readonly previousChecksum: number;
-  /** True if all earlier segments are obsolete. */
   readonly startsLog: boolean;
   /** The minimum number of record bytes that must fit into the segment. */
   readonly recordBytes: number;
@@ -74,13 +63,10 @@ export class SegmentStore {
   readonly #runtime: Runtime;
   readonly #logId: Uint8Array;
   readonly #options: SegmentStoreOptions;
-  /** The preallocated files for new segments. */
   readonly spares: SpareSegments;
   #nextSequence: number;
-  /** The exponential moving average of the size of write units. */
   #meanUnitBytes = 0;
 
-  /** Creates the store for a log with a known id and next sequence number. */
   constructor(
     runtime: Runtime,
     options: SegmentStoreOptions & { readonly logId: Uint8Array; readonly nextSequence: number },
@@ -94,19 +80,11 @@ export class SegmentStore {
     this.spares = new SpareSegments(runtime, options.spareDirectory, options.segmentBytes);
   }
 
-  /**
-   * Creates a segment. When the promise resolves, its file, header and name are durable.
-   *
-   * @throws {NoRoomError} If the disk is full.
-   */
   async create(options: NewSegmentOptions): Promise<Segment> {
     return this.#publish(await this.#begin(options, bytesFor(options.recordBytes)));
   }
 
-  /**
-   * Writes `batches` as one write unit. The unit is durable only after the segment's file is
-   * synced.
-   */
+  /** The unit is durable only after the segment's file is synced. */
   writeUnit(segment: Segment, batches: readonly RecordBatch[]): void {
     const first = batches[0];
     const last = batches.at(-1);
@@ -121,9 +99,8 @@ export class SegmentStore {
       parts: batches.map(({ bytes }) => bytes),
     });
     assert(unit.bytes <= segment.bytesLeft, "{} bytes, left {}", unit.bytes, segment.bytesLeft);
-    // Drop the written pages from the page cache so that later units can reuse them, because
-    // allocating new pages costs more than the write. Recycling old segment files is not an option:
-    // they contain old units, and torn tail detection requires zeros.
+    // Let later units reuse the cached pages, because allocating new pages costs more than the
+    // write. Old segment files cannot be recycled, because torn tail detection requires zeros.
     if (segment.end - segment.forgottenTo >= this.#options.segmentBytes * FORGOTTEN_SHARE) {
       segment.file.forget(0, segment.end);
       segment.forgottenTo = segment.end;
@@ -135,10 +112,7 @@ export class SegmentStore {
     this.spares.areReserved = this.#meanUnitBytes >= largeBytes;
   }
 
-  /**
-   * Durably writes the seal, which marks a segment as having a successor. The successor must
-   * already be durable.
-   */
+  /** Durably writes the seal. The successor of the segment must already be durable. */
   async seal(segment: Segment): Promise<void> {
     const unit = encodeUnit({
       seed: segment.seed,
@@ -156,11 +130,8 @@ export class SegmentStore {
   }
 
   /**
-   * Atomically replaces a segment with a copy that omits the entries after `lastIndexKept`. A crash
-   * leaves either the old or the new segment. The copy has a higher sequence number, which marks
-   * all later segments as obsolete for recovery.
-   *
-   * @throws {NoRoomError} If there is no disk space for the copy.
+   * Atomically replaces a segment with a copy that ends at `lastIndexKept`. The copy's higher
+   * sequence number marks all later segments as obsolete.
    */
   async rewrite(old: Segment, lastIndexKept: Index): Promise<Segment> {
     assert(lastIndexKept < old.lastIndex, () => `nothing to cut after ${lastIndexKept}`);
@@ -172,14 +143,11 @@ export class SegmentStore {
     return this.#publish(begun);
   }
 
-  /**
-   * Copies the units of `old` up to `lastIndexKept` and syncs the copy. Verifies each record again.
-   */
   async #copy(old: Segment, copy: Segment, lastIndexKept: Index): Promise<void> {
     const scanner = new SegmentScanner(old.file, { end: old.end });
     for (let position = SEGMENT_HEADER_BYTES; copy.lastIndex < lastIndexKept;) {
       const place = { seed: old.seed, position };
-      // Avoid an `await` if the data is already loaded, because there can be many small units.
+      // Avoid an `await` if possible, because there can be many small units.
       if (!scanner.holds(position, UNIT_HEADER_BYTES)) {
         await scanner.load(position, UNIT_HEADER_BYTES);
       }
@@ -204,7 +172,7 @@ export class SegmentStore {
     await syncFile(copy.file);
   }
 
-  /** Removes segments in order. Each removal is durable before the next starts. */
+  /** Each removal is durable before the next starts. */
   async remove(names: readonly string[]): Promise<void> {
     const { logDirectory } = this.#options;
     for (const name of names) {
@@ -214,7 +182,6 @@ export class SegmentStore {
     }
   }
 
-  /** Returns a new sequence number. Numbers are never reused. */
   #takeSequence(): number {
     const sequence = this.#nextSequence;
     assert(sequence < Number.MAX_SAFE_INTEGER, "the sequence number is {}", sequence);
@@ -222,10 +189,6 @@ export class SegmentStore {
     return sequence;
   }
 
-  /**
-   * Takes a spare file and durably writes a segment header to it. The file stays in the spare
-   * directory.
-   */
   async #begin(
     { firstIndex, previousChecksum, startsLog }: Omit<NewSegmentOptions, "recordBytes">,
     bytesMin: number,
@@ -244,10 +207,7 @@ export class SegmentStore {
     return begun;
   }
 
-  /**
-   * Runs `step` on a segment that is still in the spare directory. If the disk is full, removes the
-   * file and throws a NoRoomError.
-   */
+  /** Runs `step`. If the disk is full, removes the file and throws a NoRoomError. */
   async #undoWithoutRoom(begun: BegunSegment, step: () => Promise<void>): Promise<void> {
     try {
       await step();
@@ -259,7 +219,6 @@ export class SegmentStore {
     }
   }
 
-  /** Durably renames a segment into the log directory. */
   async #publish(begun: BegunSegment): Promise<Segment> {
     const { logDirectory, spareDirectory } = this.#options;
     const { files } = this.#runtime;
@@ -276,7 +235,7 @@ export class SegmentStore {
   }
 }
 
-/** Returns the minimum size of a segment that can hold `recordBytes` in one write unit. */
+/** The minimum size of a segment that holds `recordBytes` in one write unit. */
 function bytesFor(recordBytes: number): number {
   const needed = SEGMENT_HEADER_BYTES + unitBytesFor(recordBytes) + SEAL_BYTES;
   return Math.ceil(needed / 4096) * 4096;

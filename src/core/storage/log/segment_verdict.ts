@@ -1,13 +1,7 @@
 /**
- * Checks a segment: its relation to the other segments, and the data after its last valid write
- * unit (unit.ts). Problems are returned as values. Recovery turns them into errors, and the log
- * inspection tools list them. log_recovery.ts describes the rules for the relation between
- * segments.
- *
- * # The tail
- *
- * The last valid unit of the last segment is followed by nothing, by a torn write (a write that a
- * crash interrupted), or by corrupt data that may have been acknowledged.
+ * Checks a segment against its neighbors (see log_recovery.ts), and classifies the data after its
+ * last valid write unit (unit.ts). That data is either a torn write (a write that a crash
+ * interrupted) or corrupt data that may have been acknowledged.
  *
  * A segment contains only zeros before it is written. After a crash, any sector of an
  * unacknowledged unit may be missing, and a missing sector reads as zeros. All earlier units are
@@ -15,19 +9,15 @@
  *
  * - A valid unit header follows it: *corruption*, because the later unit was started after this
  *   unit was durable.
- * - Its header is all zeros, and data follows within the maximum size of a unit: *torn*, because
- *   the header's sector is missing.
+ * - Its header is all zeros, and data follows within the maximum size of a unit: *torn*.
  * - Its header is invalid but not all zeros: *corruption*, because a header lies within one sector.
  * - The file is shorter than its preallocated size: *corruption*, because that size was durable
  *   before the file was renamed into the log.
- * - Its header is valid, and its part of some sector is all zeros: *torn*. Weak sectors (see
- *   unit.ts) are excluded, because their data may really be zeros.
- * - Its header is valid, and its trailer is all zeros: *torn*, because a trailer is never zero. The
- *   kernel copies a write from start to end, and process termination or a full disk can stop it
- *   anywhere, even within a sector.
+ * - Its header is valid, and its part of some sector is all zeros: *torn*. Weak sectors (unit.ts)
+ *   are excluded, because their data may really be zeros.
+ * - Its header is valid, and its trailer is all zeros: *torn*. A killed process or a full disk can
+ *   stop a write anywhere, even within a sector.
  * - Anything else: *corruption*. The whole unit was written, so it may have been acknowledged.
- *
- * @module
  */
 import { assert } from "../../../base/assert.ts";
 import { isZero } from "../../../base/bytes.ts";
@@ -47,24 +37,19 @@ import {
 } from "./unit.ts";
 import { type ScanEnd, type SegmentScanner, WINDOW_BYTES } from "./unit_cursor.ts";
 
-/** The state of the end of the last segment. */
 export type EndVerdict =
   | { readonly state: "clean" }
-  /** The bytes from the end of the last valid unit up to `end` must be discarded. */
+  /** The bytes after the last valid unit must be discarded up to `end`. */
   | { readonly state: "torn"; readonly end: number }
   | {
     readonly state: "corrupt";
     readonly fault: string;
-    /**
-     * The first unit after the invalid unit, which proves that the invalid unit was durable. Null
-     * if there is none.
-     */
+    /** A later unit proves that the invalid unit was durable. */
     readonly laterUnit: UnitHeader | null;
   }
   /** The segment is sealed, so a later segment must have existed. */
   | { readonly state: "missing segment"; readonly fault: string };
 
-/** Classifies the end of the last segment, after all its valid units have been read. */
 export async function judgeEnd(
   segment: Segment,
   scan: ScanEnd,
@@ -78,8 +63,6 @@ export async function judgeEnd(
   const verdict = await judgeTail(segment, { ...scan, stop: scan.stop }, scanner);
   const { segmentBytes } = segment.header;
   if (verdict.state === "corrupt" || scanner.end >= segmentBytes) return verdict;
-  // A crash cannot shorten the file, because its full size was durable before it was renamed into
-  // the log.
   return corrupt(
     `the file is truncated at ${scanner.end} of ${segmentBytes} bytes, and the missing part may ` +
       "have contained acknowledged writes",
@@ -128,10 +111,7 @@ async function judgeTail(
   );
 }
 
-/**
- * Returns true if the unit's part of some sector is all zeros, although non-zero data was written
- * there.
- */
+/** True if the unit's part of a sector that is not weak is all zeros. */
 function hasMissingSector(unit: Uint8Array, header: UnitHeader): boolean {
   assert(unit.length === unitBytes(header), () => `the unit has ${unit.length} bytes`);
   const mapStart = header.position + UNIT_HEADER_BYTES + header.recordBytes;
@@ -139,8 +119,7 @@ function hasMissingSector(unit: Uint8Array, header: UnitHeader): boolean {
   const sectors = sectorOf(header.position + unit.length - 1) - firstSector + 1;
   const map = unitMap(unit, header);
   const weak = map === null ? null : readWeakSectors(map, sectors);
-  // If the map of weak sectors is unreadable, check only from the start of the map on. The map
-  // contains no zero bytes, so its sectors are never weak.
+  // Without a readable map, check only from the start of the map on. Those sectors are never weak.
   const start = weak === null ? sectorOf(mapStart) - firstSector : 0;
   for (let sector = start; sector < sectors; sector += 1) {
     if (weak?.[sector]) continue;
@@ -152,8 +131,7 @@ function hasMissingSector(unit: Uint8Array, header: UnitHeader): boolean {
 }
 
 /**
- * Scans the segment after its valid units. Returns the end of the non-zero data. Stops at the first
- * header of a later unit and returns that header too.
+ * Finds the end of the non-zero data after the valid units. Stops at the header of a later unit.
  */
 export async function surveyRest(
   { end: position, seed }: Segment,
@@ -179,12 +157,11 @@ export async function surveyRest(
   return { end, laterUnit: null };
 }
 
-/** Returns true if two segments belong to the same log. */
 export function isSameLog(one: DecodedSegmentHeader, other: DecodedSegmentHeader): boolean {
   return one.logId.every((byte, at) => other.logId[at] === byte);
 }
 
-/** Separates the live segments from the obsolete segments, preserving their order. */
+/** Separates the live segments from the obsolete ones, preserving their order. */
 export function selectSegments<S extends { readonly header: DecodedSegmentHeader }>(
   found: readonly S[],
 ): { readonly segments: S[]; readonly obsolete: S[] } {
@@ -204,14 +181,13 @@ export function selectSegments<S extends { readonly header: DecodedSegmentHeader
   return { segments, obsolete };
 }
 
-/** A missing segment between two segments, or corruption at the end of the first segment. */
 interface SuccessorFault {
   readonly fault: string;
   /** True if the first segment is intact and its successor is missing. */
   readonly isMissing: boolean;
 }
 
-/** Checks that `next` continues the valid units of `segment`. Returns the problem, or null. */
+/** Returns null if `next` continues the valid units of `segment`. */
 export function successorFault(
   segment: Segment,
   next: Pick<Segment, "header" | "name" | "firstIndex">,

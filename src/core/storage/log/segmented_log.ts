@@ -9,55 +9,32 @@
  * DATA/spare/3.spare                       zero-filled, becomes the next segment
  * ```
  *
- * A segment (segment.ts) consists of a header and a sequence of write units (unit.ts). A unit is
- * the data that one fsync makes durable: a header, records (record.ts) and a trailer. After the
- * last unit, the file contains zeros up to its preallocated size. A unit never spans segments.
- *
- * Every unit and every segment header has a sequence number that is unique in this log, and records
- * the checksum of its predecessor. A unit is valid only as part of this chain. For how the effects
- * of a crash are distinguished from corruption, see segment_verdict.ts (units) and log_recovery.ts
- * (segments).
+ * A segment (segment.ts) consists of a header, write units (unit.ts), and zeros up to its
+ * preallocated size. A unit holds the records (record.ts) that one fsync makes durable. For how a
+ * crash is distinguished from corruption, see segment_verdict.ts and log_recovery.ts.
  *
  * # Operations and crash safety
  *
- * - **append, sync**: One unit is in progress at a time. It is written with one call and then
- *   synced. Entries appended in the meantime form the next unit. After a crash, the unit is
- *   complete, torn or absent. This is safe because it was not yet reported as durable.
- * - **roll**: If the next record does not fit, a header is written to a spare file and synced. The
- *   file is renamed into the log directory, and the directory is synced. The old segment is sealed
- *   and synced. Only then is the first unit written. A crash before the rename leaves an extra
- *   spare file. A crash after it leaves an empty last segment, and the previous segment may lack
- *   its seal. No entries are affected.
- * - **truncateSuffix**: The segment that contains the truncation point is copied up to that point
- *   into a spare file. The copy replaces the segment by a rename and a directory sync. Then the
- *   later segments are removed. A crash before the rename changes nothing. After the rename, the
- *   truncation is permanent, because the copy's higher sequence number makes the later segments
- *   obsolete. Zeroing in place would not be atomic: a unit that is cut in the middle would need a
- *   new header.
- * - **truncatePrefix**: Whole segments are removed, oldest first. Each removal is durable before
- *   the next starts, so no gap can appear. To truncate past the end, a segment with the `startsLog`
- *   flag is created. That atomically makes all other segments obsolete, and they are then removed.
+ * - **append, sync**: One unit is written and synced at a time. Entries appended in the meantime
+ *   form the next unit. A crash can tear only a unit that was not yet reported as durable.
+ * - **roll**: If the next record does not fit, a spare file gets a header and is durably renamed
+ *   into the log directory. The old segment is then sealed, before the first unit is written.
+ * - **truncateSuffix**: A shortened copy replaces the segment that contains the truncation point.
+ *   The rename is the commit point, because the copy's higher sequence number makes the later
+ *   segments obsolete. Zeroing in place would not be atomic: a shortened unit needs a new header.
+ * - **truncatePrefix**: Whole segments are durably removed, oldest first, so no gap can appear. To
+ *   truncate past the end, a segment with the `startsLog` flag is created, which atomically makes
+ *   all other segments obsolete.
  *
  * # Disk full
  *
- * Only a new segment needs disk space, because units are written into preallocated files. Each
- * operation that needs space (a roll, the copy for a truncation, a restart at a later index) first
- * allocates a whole spare file. If that fails, the file is removed and the log is unchanged. The
- * operation then waits (see `RoomWatch`), and so do all later syncs and operations. The exception
- * is `truncatePrefix`, which frees space. The spare file is allocated early, so `shortage` reports
- * a full disk while the active segment still has space.
+ * Only a new segment needs disk space. If the allocation of its spare file fails, the log is
+ * unchanged. The operation then waits (see `SpaceWatch`), and so do all later syncs and operations
+ * except `truncatePrefix`. The spare is allocated early, so `shortage` reports a full disk while
+ * the active segment still has space.
  *
- * If any other write or sync fails, its effect is unknown. A full disk can cause such a failure on
- * file systems that allocate space for overwrites (copy-on-write, volume snapshots). The node then
- * stops, and its data stays intact.
- *
- * # In-memory state
- *
- * The log keeps the records that are not written yet, and a sparse index of file positions: one per
- * 64 KiB, plus the ends of recent reads. Reads use both. After a failed write or sync, the state of
- * the files is unknown, and the log can only be closed.
- *
- * @module
+ * If any other write or sync fails, its effect is unknown, and the node stops. A full disk can
+ * cause this on file systems that allocate space for overwrites (copy-on-write, volume snapshots).
  */
 import { assert } from "../../../base/assert.ts";
 import { BadDataError, StorageError } from "../../../base/errors.ts";
@@ -84,26 +61,22 @@ import { recordBytesFor } from "./unit.ts";
 interface SegmentedLogOptions {
   /** The path of the data directory. The log uses its subdirectories `log` and `spare`. */
   readonly path: string;
-  /**
-   * The size in bytes to which segment files grow (see spare_segments.ts). It must be a multiple of
-   * 512.
-   */
+  /** The size in bytes to which segment files grow. It must be a multiple of 512. */
   readonly segmentBytes?: number;
   /** If true, a missing log is created. If false, a missing log is an error. */
   readonly create: boolean;
   /** True if this process has just created the log and nothing has been written to it. */
   readonly isNew?: boolean;
   /**
-   * True if the log is usually small and often emptied, like the log of a witness. Segments then
-   * restart at the minimum size each time, to avoid writing megabytes of unused zeros.
+   * True for a small log that is often emptied, like that of a witness. Segments then restart at
+   * the minimum size, to avoid writing unused zeros.
    */
   readonly isOftenEmptied?: boolean;
 }
 
 /**
- * The fraction of the active segment that must be filled before the first spare segment is
- * preallocated. A short-lived node, as in a test, never reaches it, which halves its disk writes
- * and disk usage.
+ * The first spare is prepared after this fraction of the active segment is filled. A short-lived
+ * node never reaches it, which halves its disk writes and disk usage.
  */
 const UNPREPARED_PART = 1 / 16;
 
@@ -114,37 +87,27 @@ export class SegmentedLog implements Log {
   readonly #runtime: Runtime;
   readonly #store: SegmentStore;
   readonly #isOftenEmptied: boolean;
-  /** The segments in ascending order. New write units go to the last segment. */
   readonly #segments: Segment[];
   readonly #pending = new PendingRecords();
   readonly #queue = new WorkQueue();
   readonly #window = new ReadWindow();
-  /** The new first index while a truncation past the end of the log is pending, otherwise null. */
+  /** The new first index while a truncation past the end of the log is pending. */
   #startsAt: Index | null = null;
   #lastIndex: Index;
-  /** The last index that has been written to a file, even if it is not synced yet. */
+  /** The last index that has been written to a file, synced or not. */
   #writtenIndex: Index;
-  /** The last index that is durable. Invariant: durable ≤ written ≤ last. */
+  /** Invariant: durable ≤ written ≤ last. */
   #durableIndex: Index;
-  /**
-   * True while sync callbacks are running. A callback may request more work, which must wait until
-   * the remaining callbacks have run.
-   */
+  /** Work that a sync callback requests must wait until the remaining callbacks have run. */
   #isAnswering = false;
-  /**
-   * True while a write unit or an operation is in progress. Nothing else may modify the files
-   * during that time.
-   */
+  /** True while a write unit or an operation is in progress. Nothing else may modify the files. */
   #isBusy = false;
   readonly #room: RoomWatch;
-  /** True if the next write or operation is waiting for disk space. */
   #isWaitingForRoom = false;
   #shortageChanged: (() => void) | null = null;
-  /** True after the first spare segment has been requested. */
   #preparesSpares = false;
   #failure: StorageError | null = null;
   #isClosed = false;
-  /** Called when no write or operation is in progress any more. */
   #onIdle: (() => void) | null = null;
 
   private constructor(
@@ -177,8 +140,7 @@ export class SegmentedLog implements Log {
   /**
    * Opens the log, or creates it if `options.create` is set.
    *
-   * @throws {BadDataError} If the log is corrupt, or if it is missing and `options.create` is
-   *   false.
+   * @throws {BadDataError} If the log is corrupt or unexpectedly missing.
    * @throws {StorageError} If the files cannot be read or written.
    */
   static async open(runtime: Runtime, options: SegmentedLogOptions): Promise<SegmentedLog> {
@@ -229,8 +191,7 @@ export class SegmentedLog implements Log {
     let first = lastIndex + 1;
     for (const { firstIndex, header } of [...this.#segments].reverse()) {
       if (firstIndex > lastIndex) continue;
-      // The segment that contains `lastIndex` is not counted, because it also has later entries or
-      // is the active segment.
+      // The segment that contains `lastIndex` is not counted, because it cannot be removed.
       if (first <= lastIndex) bytes += header.segmentBytes;
       if (bytes > bytesMax) break;
       first = firstIndex;
@@ -244,18 +205,14 @@ export class SegmentedLog implements Log {
   }
 
   /**
-   * Registers a callback for the start and end of a shortage. After this call, operations that lack
-   * disk space wait instead of failing.
+   * Registers a callback for the start and end of a shortage. See {@linkcode Log.watchShortage}.
    */
   watchShortage(changed: () => void): void {
     assert(this.#shortageChanged === null, "the room is watched already");
     this.#shortageChanged = changed;
   }
 
-  /**
-   * Leaves `bytes` of disk space for other uses. During a shortage, immediately retries the
-   * allocation with the new value.
-   */
+  /** Leaves `bytes` of disk space for other uses. During a shortage, retries the allocation. */
   keepFree(bytes: number): void {
     assert(bytes >= 0, () => `${bytes} bytes are kept free`);
     this.#store.spares.keptFreeBytes = bytes;
@@ -322,9 +279,8 @@ export class SegmentedLog implements Log {
     this.#writtenIndex = lastIndex;
     this.#durableIndex = lastIndex;
     if (!this.#isOftenEmptied) return this.#enqueue(() => this.#restart(firstIndexKept));
-    // The log's own entries may have filled the disk, and nothing else removes them. Remove the old
-    // segments first, to free space for the new segment. Work that was waiting for space has been
-    // discarded or is retried.
+    // The log's own entries may have filled the disk, so remove the old segments first. Work that
+    // was waiting for space has been discarded or is retried.
     this.#isWaitingForRoom = false;
     return this.#enqueue(() =>
       this.#cutPrefix(firstIndexKept).then(() => this.#restart(firstIndexKept))
@@ -375,7 +331,6 @@ export class SegmentedLog implements Log {
     for (const segment of this.#segments) await segment.retire();
   }
 
-  /** The segment that receives the next write unit. */
   get #active(): Segment {
     return this.#segments.at(-1)!;
   }
@@ -385,10 +340,7 @@ export class SegmentedLog implements Log {
     assert(!this.#isClosed, "the log is closed");
   }
 
-  /**
-   * If the log is idle, completes the syncs whose entries are durable, and starts the next write or
-   * operation.
-   */
+  /** If the log is idle, completes the finished syncs and starts the next write or operation. */
   #pump(): void {
     if (this.#isBusy || this.#isAnswering || this.#failure !== null) return;
     this.#isAnswering = true;
@@ -428,18 +380,12 @@ export class SegmentedLog implements Log {
     });
   }
 
-  /**
-   * Returns true if the error only reports a lack of space and a shortage callback is registered,
-   * so the work can wait.
-   */
+  /** Work waits for free space only if a shortage callback is registered. */
   #mayWait(error: unknown): error is NoRoomError {
     return error instanceof NoRoomError && this.#shortageChanged !== null;
   }
 
-  /**
-   * Handles the result of preallocating the next segment. On success, resumes the work that was
-   * waiting for space.
-   */
+  /** Handles the result of preallocating the next segment. */
   #prepared(error: NoRoomError | null): void {
     if (error !== null) return this.#room.lacks(error);
     if (!this.#isWaitingForRoom) return this.#room.found();
@@ -447,10 +393,6 @@ export class SegmentedLog implements Log {
     this.#pump();
   }
 
-  /**
-   * Preallocates the first spare segment after `UNPREPARED_PART` of the active segment has been
-   * filled.
-   */
   #prepareFirstSpare(): void {
     const { end, header } = this.#active;
     if (this.#preparesSpares || end < header.segmentBytes * UNPREPARED_PART) return;
@@ -458,7 +400,6 @@ export class SegmentedLog implements Log {
     this.#store.spares.prepare();
   }
 
-  /** Preallocates the next segment, unless it is already prepared. */
   #prepareSpare(): void {
     if (this.#isClosed || this.#failure !== null) return;
     if (this.#store.spares.isReady) this.#prepared(null);
@@ -483,8 +424,7 @@ export class SegmentedLog implements Log {
       this.#writtenIndex = segment.lastIndex;
       this.#prepareFirstSpare();
       segment.file.sync((error) => {
-        // Use the current `#writtenIndex`, because a truncation may have lowered it during the
-        // sync.
+        // A truncation may have lowered `#writtenIndex` during the sync.
         if (error === null) this.#durableIndex = this.#writtenIndex;
         this.#settle(error);
       });
@@ -493,7 +433,6 @@ export class SegmentedLog implements Log {
     }
   }
 
-  /** Ends the write or operation in progress, and starts the next one. */
   #settle(error: unknown): void {
     assert(this.#isBusy, "nothing was under way");
     this.#isBusy = false;
@@ -505,21 +444,16 @@ export class SegmentedLog implements Log {
     if (!this.#isBusy && this.#onIdle !== null) this.#onIdle();
   }
 
-  /**
-   * Marks the log as failed, because the state of its files is unknown. All pending and future
-   * calls fail.
-   */
+  /** Fails all pending and future calls, because the state of the files is unknown. */
   #fail(error: unknown): void {
     assert(this.#failure === null, "the log failed before");
     const failure = storageError("Cannot write the log", error);
     this.#failure = failure;
     this.#queue.failOperations(failure);
-    // Defer the callbacks, so that a `sync` that fails immediately does not call back before it
-    // returns.
+    // A `sync` that fails immediately must not call back before it returns.
     this.#runtime.clock.defer(() => this.#queue.fail(failure));
   }
 
-  /** Creates the next segment and seals the current segment. */
   async #roll(): Promise<void> {
     const old = this.#active;
     const recordBytes = this.#pending.firstRecordBytes;
@@ -527,8 +461,7 @@ export class SegmentedLog implements Log {
     const isEmpty = old.lastIndex < old.firstIndex;
     assert(recordBytes > 0, "nothing is to be written");
     assert(recordBytesFor(old.bytesLeft) < recordBytes, () => `${recordBytes} bytes fit still`);
-    // If the segment is empty but too small for this record, a larger segment with the same name
-    // replaces it.
+    // A larger segment with the same name replaces an empty one that is too small for the record.
     const previousChecksum = isEmpty ? old.header.previousChecksum : old.lastChecksum;
     const startsLog = isEmpty && old.header.startsLog;
     const segment = await this.#store.create({
@@ -571,8 +504,7 @@ export class SegmentedLog implements Log {
       try {
         await this.#store.remove([first.name]);
       } catch (error) {
-        // Skip the removal if the data directory has disappeared. Keeping extra entries is
-        // harmless.
+        // The data directory has disappeared. Keeping extra entries is harmless.
         if (error instanceof LostDirectoryError) return;
         throw error;
       }
@@ -595,22 +527,16 @@ export class SegmentedLog implements Log {
 }
 
 interface RoomWatchOptions {
-  /** A directory on the file system to monitor. */
   readonly directory: string;
-  /**
-   * Called when space may be available again. The retry must end with a call to `lacks` or `found`.
-   */
+  /** The retry must end with a call to `failed` or `succeeded`. */
   readonly retry: () => void;
-  /** Called when a shortage begins and when it ends. */
   readonly changed: () => void;
 }
 
 /**
- * Tracks a shortage of disk space for the next segment, and retries the allocation periodically.
- *
- * While the file system reports too little free space, polling is cheap because nothing is written.
- * If it reports enough space but the allocation still fails (for example because of a quota),
- * retries use exponential backoff, because each attempt may write a whole segment.
+ * Tracks a shortage of disk space for the next segment, and polls the free space. If there is
+ * enough but the allocation still fails (for example because of a quota), retries back off
+ * exponentially, because each attempt may write a whole segment.
  */
 class RoomWatch {
   readonly #runtime: Runtime;
@@ -625,25 +551,22 @@ class RoomWatch {
     this.#options = options;
   }
 
-  /** The current shortage, or null. */
   get shortage(): LogShortage | null {
     return this.#shortage;
   }
 
-  /** Records a failed allocation and schedules a retry. */
   lacks({ message: reason, isDisk, lacksInodes, neededBytes }: NoRoomError): void {
     assert(neededBytes > 0, () => `${neededBytes} bytes are lacking`);
     const isNew = this.#shortage === null;
     const freeBytes = this.#shortage?.freeBytes ?? null;
     this.#shortage = { reason, isDisk, lacksInodes, neededBytes, freeBytes };
     if (this.#isClosed) return;
-    // Use the current delay for now. It is adjusted after the free space has been queried.
+    // The delay is adjusted after the free space has been queried.
     if (this.#timer === null) this.#arm();
     if (isNew) this.#options.changed();
     void this.#look();
   }
 
-  /** Ends the shortage after a segment was allocated. */
   found(): void {
     this.#clear();
     this.#pauseMs = ROOM_RETRY_MS;
@@ -657,7 +580,7 @@ class RoomWatch {
     this.#clear();
   }
 
-  /** Queries the free space. Returns true if the file system reports less than is needed. */
+  /** Updates `freeBytes`. Returns true if it is less than is needed. */
   async #look(): Promise<boolean> {
     const { directory } = this.#options;
     const freeBytes = await this.#runtime.files.freeBytes(directory).catch(() => null);
@@ -676,8 +599,7 @@ class RoomWatch {
     this.#timer = null;
     const isFull = await this.#look();
     if (this.#isClosed || this.#shortage === null || this.#timer !== null) return;
-    // No backoff is needed if inodes are exhausted, because such an attempt fails before it writes
-    // anything.
+    // No backoff is needed without inodes, because such an attempt fails before it writes.
     if (isFull || this.#shortage.lacksInodes === true) this.#pauseMs = ROOM_RETRY_MS;
     else this.#pauseMs = Math.min(2 * this.#pauseMs, ROOM_RETRY_MS_MAX);
     if (isFull) this.#arm();

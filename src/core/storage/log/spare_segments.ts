@@ -1,25 +1,16 @@
 /**
  * Preallocates segment files ("spares") before the log needs them.
  *
- * An fsync is cheapest on a file whose blocks are already written. So each spare is filled with
- * zeros and synced in advance, in slices that yield to the event loop. This writes every byte
- * twice. If the write units are so large that the cheaper fsync is not worth that cost, the space
- * is only reserved, provided that the OS supports it. A reserved file also reads as zeros, and a
- * write to it cannot run out of disk space. (A sparse file could run out in the middle of a write,
- * with an unknown result.)
+ * An fsync is cheapest on a file whose blocks are already written, so each spare is filled with
+ * zeros in advance. This writes every byte twice. For large write units that is not worth the cost,
+ * and the space is only reserved if the OS supports that. A sparse file would be unsafe, because it
+ * could run out of disk space in the middle of a write.
  *
- * Many logs stay small, and one process may have a hundred logs. So the first segment of a log is
- * small, and each roll to a new segment doubles the size of the spares, up to the full segment
- * size.
+ * One process may have a hundred small logs. So the first segment is small, and each roll doubles
+ * the size of the spares, up to the full segment size.
  *
- * A spare has a numbered name in the spare directory until the log writes its header and renames
- * it. Files in that directory are never read, and opening the log removes them all.
- *
- * If there is not enough disk space for a spare, its file is removed. The log can still use the
- * rest of its last segment, which leaves time to report the shortage (segmented_log.ts). The same
- * happens if the process has no file descriptors left after opening the spare.
- *
- * @module
+ * A spare is removed if disk space or file descriptors run out. The log can still use the rest of
+ * its last segment, which leaves time to report the shortage.
  */
 import { assert } from "../../../base/assert.ts";
 import { SEGMENT_BYTES_MIN, SEGMENT_BYTES_STEP, SEGMENT_FIRST_PART } from "../../../base/limits.ts";
@@ -28,7 +19,7 @@ import { type File, FileError, type Runtime } from "../../../base/runtime/runtim
 import { isShortage, NoRoomError } from "../storage_errors.ts";
 import { syncFile, ZERO_SLICE_BYTES } from "../sync_file.ts";
 
-/** A preallocated file that reads as zeros. Its contents are durable, but its name is not yet. */
+/** A file that reads as zeros. Its contents are durable, but its name is not yet. */
 interface SpareSegment {
   readonly file: File;
   readonly path: string;
@@ -45,24 +36,17 @@ export class SpareSegments {
   readonly #runtime: Runtime;
   readonly #directory: string;
   readonly #fullBytes: number;
-  /** The size of the next spare. It grows up to `#fullBytes`. */
   #bytes: number;
-  /** If true, spares are only reserved instead of filled with zeros, if the OS supports that. */
+  /** If true, spares are reserved instead of filled with zeros. */
   areReserved = false;
   /** The disk space that spares must leave free, so that a snapshot can be written. */
   keptFreeBytes = 0;
-  /**
-   * True if `keptFreeBytes` is enforced. This starts once the disk has had that much free space.
-   */
+  /** `keptFreeBytes` is enforced only after the disk has had that much free space. */
   #isRoomKept = false;
-  /**
-   * Called after each attempt to prepare a spare, with the error if it lacked space, or else null.
-   */
+  /** Called after each attempt to prepare a spare, with the error if it lacked space. */
   onPrepared: (error: NoRoomError | null) => void = () => {};
   #number = 0;
-  /**
-   * The spare that is ready or being prepared, if any. Resolves to null if the preparation fails.
-   */
+  /** The spare that is ready or being prepared. Resolves to null on failure. */
   #prepared: Promise<SpareSegment | null> | null = null;
   #isReady = false;
   #isUrgent = false;
@@ -77,13 +61,11 @@ export class SpareSegments {
     this.growTo(fullBytes * SEGMENT_FIRST_PART);
   }
 
-  /** Raises the size of future spares to at least `bytes`, but not above the full segment size. */
   growTo(bytes: number): void {
     const wholeBytes = Math.ceil(bytes / SEGMENT_BYTES_STEP) * SEGMENT_BYTES_STEP;
     this.#bytes = Math.min(this.#fullBytes, Math.max(this.#bytes, wholeBytes));
   }
 
-  /** Resets the size of future spares to the minimum. The size can grow again afterwards. */
   shrink(): void {
     this.#bytes = Math.min(this.#fullBytes, SEGMENT_BYTES_MIN);
   }
@@ -92,7 +74,6 @@ export class SpareSegments {
     return this.#isReady;
   }
 
-  /** Removes the spare files that an earlier process left in the directory. */
   async clear(): Promise<void> {
     assert(this.#prepared === null, "a spare is being prepared");
     const { files } = this.#runtime;
@@ -101,10 +82,7 @@ export class SpareSegments {
     assert(this.#number === 0, () => `${this.#number} spares were made before`);
   }
 
-  /**
-   * Starts preparing the next spare, unless one is ready or in progress. If this fails, `take`
-   * tries again and throws the error.
-   */
+  /** Starts preparing the next spare. If this fails, `take` tries again and throws the error. */
   prepare(): void {
     assert(!this.#isClosed, "the log is closed");
     if (this.#prepared !== null) return;
@@ -116,19 +94,13 @@ export class SpareSegments {
       return spare;
     }, (error) => {
       if (this.#prepared === prepared) this.#prepared = null;
-      // Report only shortages. `take` tries again, and throws any other error.
       if (!this.#isClosed) this.onPrepared(error instanceof NoRoomError ? error : null);
       return null;
     });
     this.#prepared = prepared;
   }
 
-  /**
-   * Returns a spare of at least `bytes`. Uses the prepared spare if it is large enough, and
-   * otherwise creates a new one.
-   *
-   * @throws {NoRoomError} If there is not enough disk space, or too many files are open.
-   */
+  /** Returns a spare of at least `bytes`. Throws a NoRoomError during a shortage. */
   async take(bytes: number): Promise<SpareSegment> {
     assert(!this.#isClosed, "the log is closed");
     this.#isUrgent = true;
@@ -140,12 +112,11 @@ export class SpareSegments {
     this.#isReady = false;
     const spare = await prepared;
     if (spare !== null && spare.bytes >= bytes) return spare;
-    // Discard a spare that is too small. Keeping it would block the preparation of a larger one.
+    // A spare that is too small would block the preparation of a larger one.
     if (spare !== null) await this.discard(spare);
     return await this.#make(this.#bytes);
   }
 
-  /** Stops any preparation and closes the prepared spare. */
   async close(): Promise<void> {
     assert(!this.#isClosed, "the spares are closed already");
     this.#isClosed = true;
@@ -174,9 +145,8 @@ export class SpareSegments {
   }
 
   /**
-   * Throws ENOSPC if a new spare would use the space that is kept free for a snapshot. The check is
-   * skipped if the disk never had that space, or if less than half of it is left. The snapshot
-   * would not fit then anyway, so the log may use the rest.
+   * Throws ENOSPC if a new spare would use the space that is kept free for a snapshot. If less than
+   * half of that space is left, the snapshot would not fit anyway, so the log may use the rest.
    */
   async #checkFreeBytes(neededBytes: number): Promise<void> {
     const path = this.#directory;
@@ -189,16 +159,14 @@ export class SpareSegments {
     throw new FileError("ENOSPC", path, `Cannot write to "${path}": ${reason}`);
   }
 
-  /** Closes and removes a spare file to free its disk space. */
   async discard({ file, path }: Pick<SpareSegment, "file" | "path">): Promise<void> {
     await file.close();
-    // Ignore a failed removal, so that it does not hide the error that caused the discard.
+    // A failed removal must not hide the error that caused the discard.
     if (!this.#isClosed) await this.#runtime.files.remove(path).catch(() => {});
   }
 
   /**
-   * Throws unless the process can open `OPEN_FILES_SPARE` more files. A roll opens directories to
-   * sync them after its rename, and a failure at that point would stop the node. Writing a
+   * A roll opens directories after its rename, and a failure at that point would stop the node. A
    * snapshot, which lets the log free space, also needs a file descriptor.
    */
   async #checkOpenFiles(path: string): Promise<void> {

@@ -71,20 +71,16 @@ export const UNIT_HEADER_BYTES = 64;
 
 export const UNIT_TRAILER_BYTES = 8;
 
-/** The size of a seal, the unit without records that ends a segment. */
 export const SEAL_BYTES = alignUnit(UNIT_HEADER_BYTES + UNIT_TRAILER_BYTES);
 
-/** The maximum total size of the records in one unit. */
 export const UNIT_RECORD_BYTES_MAX = Math.max(UNIT_BYTES_MAX, recordBytes(ENTRY_BYTES_MAX));
 
 const MAGIC = 0x74696e75;
 
-/** A unit either holds records or is a seal, which marks the end of a segment. */
 export const UnitKind = { records: 1, seal: 2 } as const;
 
 export type UnitKind = (typeof UnitKind)[keyof typeof UnitKind];
 
-/** A decoded and validated unit header. The top of this file describes the fields. */
 export interface UnitHeader {
   readonly checksum: number;
   readonly sequence: number;
@@ -100,7 +96,6 @@ export interface UnitHeader {
 }
 
 interface UnitOptions {
-  /** The checksum seed of the segment, from {@linkcode placeSeed}. */
   readonly seed: number;
   readonly sequence: number;
   readonly position: number;
@@ -111,15 +106,11 @@ interface UnitOptions {
   readonly parts: readonly Uint8Array[];
 }
 
-/** A unit ready to be written. */
 export interface EncodedUnit {
-  /** The buffers to write, in order. The record buffers are the caller's, not copies. */
+  /** The record buffers are the caller's, not copies. */
   readonly parts: readonly Uint8Array[];
-  /** The total size of the unit. */
   readonly bytes: number;
-  /** The header checksum, which the next unit stores as `previousChecksum`. */
   readonly checksum: number;
-  /** The offset in the segment at which the records end. */
   readonly recordsEnd: number;
 }
 
@@ -127,7 +118,7 @@ function alignUnit(bytes: number): number {
   return Math.ceil(bytes / UNIT_HEADER_BYTES) * UNIT_HEADER_BYTES;
 }
 
-/** Returns the seed for the header checksums of all units in one segment. */
+/** The seed for the header checksums of all units in one segment. */
 export function placeSeed(logId: Uint8Array, segmentFirstIndex: Index): number {
   assert(logId.length === 16, () => `the log id has ${logId.length} bytes, want 16`);
   assert(segmentFirstIndex >= 1, () => `the first index is ${segmentFirstIndex}`);
@@ -137,31 +128,29 @@ export function placeSeed(logId: Uint8Array, segmentFirstIndex: Index): number {
   return crc32(place);
 }
 
-/** Returns the total size of the unit that `header` describes, including padding and trailer. */
 export function unitBytes(header: Pick<UnitHeader, "recordBytes" | "mapBytes">): number {
   const mapEnd = UNIT_HEADER_BYTES + header.recordBytes + align8(header.mapBytes);
   return alignUnit(mapEnd + UNIT_TRAILER_BYTES);
 }
 
 /**
- * The maximum size of a unit, not counting its records and one map byte per sector of records. One
- * byte per sector is the worst case: if every second sector is weak, the map has two bytes for
- * every two sectors.
+ * The maximum size of a unit without its records and its map. In the worst case, every second
+ * sector is weak, and the map has one byte per sector.
  */
 const UNIT_OVERHEAD_BYTES = UNIT_HEADER_BYTES + 16 + UNIT_TRAILER_BYTES + UNIT_HEADER_BYTES;
 
-/** Returns an upper bound on the size of a unit that has `recordBytes` of records. */
+/** An upper bound on the size of a unit with `recordBytes` of records. */
 export function unitBytesFor(recordBytes: number): number {
   return recordBytes + Math.ceil(recordBytes / SECTOR_BYTES) + 8 + UNIT_OVERHEAD_BYTES;
 }
 
-/** Returns how many bytes of records always fit into a unit of `unitBytes`. May be negative. */
+/** How many bytes of records always fit into a unit of `unitBytes`. May be negative. */
 export function recordBytesFor(unitBytes: number): number {
   const bytes = (unitBytes - UNIT_OVERHEAD_BYTES) * (SECTOR_BYTES / (SECTOR_BYTES + 1));
   return Math.floor(bytes / 8) * 8;
 }
 
-/** Adds a header and a trailer to the records. Without records, the result is a seal. */
+/** Without records, the result is a seal. */
 export function encodeUnit(options: UnitOptions): EncodedUnit {
   const { seed, sequence, position, parts } = options;
   assert(position % UNIT_HEADER_BYTES === 0, "the position {} is not aligned", position);
@@ -195,7 +184,6 @@ export function encodeUnit(options: UnitOptions): EncodedUnit {
   return { parts: [header, ...parts, tail], bytes, checksum, recordsEnd };
 }
 
-/** Encodes the bytes after the records: the weak sector map, the padding and the trailer. */
 function encodeTail(
   bytes: number,
   { map, checksum }: { map: Uint8Array; checksum: number },
@@ -209,12 +197,7 @@ function encodeTail(
   return tail;
 }
 
-/**
- * Decodes and validates the unit header at `offset` in `bytes`.
- *
- * @param place The segment's checksum seed, and the header's expected position in the segment.
- * @returns The header, `blank` if the bytes are all zeros, or `bad` if they are invalid.
- */
+/** Returns `blank` if the bytes at `offset` are all zeros, or `bad` if they are invalid. */
 export function decodeUnitHeader(
   bytes: Uint8Array,
   offset: number,
@@ -245,7 +228,7 @@ export function decodeUnitHeader(
   return header.position === place.position && isPlausible(header) ? header : "bad";
 }
 
-/** True if all header fields are within their limits, so that the sizes in it are safe to use. */
+/** True if the sizes in the header are safe to use. */
 function isPlausible(header: UnitHeader): boolean {
   if (header.sequence < 1 || header.sequence > INTEGER_MAX) return false;
   if (header.firstIndex < 1 || header.firstIndex > INTEGER_MAX) return false;
@@ -255,12 +238,7 @@ function isPlausible(header: UnitHeader): boolean {
   return header.kind === UnitKind.records && header.recordCount >= 1;
 }
 
-/**
- * Verifies the records, map, padding and trailer of a unit against its header. Returns a
- * description of the first problem, or null if there is none.
- *
- * @param unit The whole unit, including the header.
- */
+/** Verifies a whole unit against its header. Returns the first problem, or null. */
 export function unitBodyFault(unit: Uint8Array, header: UnitHeader): string | null {
   assert(unit.length === unitBytes(header), () => `the unit has ${unit.length} bytes`);
   const recordsEnd = UNIT_HEADER_BYTES + header.recordBytes;
@@ -276,7 +254,7 @@ export function unitBodyFault(unit: Uint8Array, header: UnitHeader): string | nu
   return null;
 }
 
-/** Returns the unit's map of weak sectors, or null if the map's checksum is wrong. */
+/** Returns null if the checksum of the weak sector map is wrong. */
 export function unitMap(unit: Uint8Array, header: UnitHeader): Uint8Array | null {
   const start = UNIT_HEADER_BYTES + header.recordBytes;
   assert(start + header.mapBytes <= unit.length, () => `the map ends behind ${unit.length}`);
@@ -289,7 +267,6 @@ function align8(bytes: number): number {
   return (bytes + 7) & ~7;
 }
 
-/** The size of a disk sector. A disk writes a sector completely or not at all. */
 export const SECTOR_BYTES = 512;
 
 const NO_MAP = new Uint8Array(0);
@@ -297,17 +274,13 @@ const NO_MAP = new Uint8Array(0);
 /** The minimum number of non-zero bytes in a sector that is not weak. */
 const EVIDENCE_BYTES = 2;
 
-/** Returns the number of the sector that contains the byte at `position`. */
 export function sectorOf(position: number): number {
   return Math.floor(position / SECTOR_BYTES);
 }
 
 /**
- * Builds the map of a unit's weak sectors (sectors with fewer than two non-zero bytes).
- *
- * @param parts The encoded records of the unit, in order.
- * @param recordsPosition The offset in the segment at which the first record will be written.
- * @returns The encoded map, which is empty if no sector is weak.
+ * Encodes the weak sector map for the records in `parts`, which will be written at the offset
+ * `recordsPosition` of the segment.
  */
 export function mapWeakSectors(
   parts: readonly Uint8Array[],
@@ -333,13 +306,7 @@ export function mapWeakSectors(
   return map.length === 0 ? NO_MAP : Uint8Array.from(map);
 }
 
-/**
- * Decodes a map of weak sectors.
- *
- * @param map The encoded map, whose checksum the caller has verified.
- * @param sectors The number of sectors that the unit spans.
- * @returns One flag per sector, true for a weak sector. Null if the map is malformed.
- */
+/** Returns one flag for each of the unit's `sectors`, or null if the map is malformed. */
 export function readWeakSectors(map: Uint8Array, sectors: number): readonly boolean[] | null {
   const weak: boolean[] = new Array(sectors).fill(false);
   let sector = 0;
@@ -375,11 +342,9 @@ function pushRun(map: number[], gap: number, length: number): void {
 
 /** Checks sectors in ascending order, without concatenating the record buffers. */
 class WeakSectorFinder {
-  /** The offset in the segment at which the last buffer ends. */
   readonly end: number;
   readonly #parts: readonly Uint8Array[];
   #part = 0;
-  /** The offset in the segment at which the current buffer starts. */
   #partPosition: number;
 
   constructor(parts: readonly Uint8Array[], position: number) {
@@ -388,7 +353,7 @@ class WeakSectorFinder {
     this.end = parts.reduce((sum, part) => sum + part.length, position);
   }
 
-  /** True if the sector that starts at `position` is weak. Calls must have ascending positions. */
+  /** Calls must have ascending positions. */
   isWeak(position: number): boolean {
     let seen = 0;
     let at = position;
@@ -409,7 +374,6 @@ class WeakSectorFinder {
   }
 }
 
-/** Counts the non-zero bytes in a range, and stops counting at `EVIDENCE_BYTES`. */
 function countEvidence(bytes: Uint8Array, start: number, end: number): number {
   let seen = 0;
   for (let i = start; i < end && seen < EVIDENCE_BYTES; i += 1) {

@@ -1,11 +1,6 @@
 /**
  * A cursor over the write units (unit.ts) of one segment. It stops at the first unit that is
- * invalid or not chained to the previous unit.
- *
- * The caller decides how to handle corruption. Recovery (log_recovery.ts) refuses to open the log.
- * The reader that can run next to a live node (log_walk.ts) reports the corruption instead.
- *
- * @module
+ * invalid or not chained to the previous unit. The caller decides how to handle corruption.
  */
 import { assert } from "../../../base/assert.ts";
 import { getUint32, getUint64 } from "../../../base/bytes.ts";
@@ -30,31 +25,27 @@ import {
   UnitKind,
 } from "./unit.ts";
 
-/** Describes where and why the valid units of a segment end. */
+/** Where and why the valid units of a segment end. */
 export interface ScanEnd {
   /** The sequence number of the last valid unit, or of the segment header if there is no unit. */
   readonly sequence: number;
-  /**
-   * The reason for stopping: zeros (`blank`), the end of the file (`cut`), an invalid header, or a
-   * seal. If a unit has a valid header but an invalid body, this is its header.
-   */
+  /** `blank` means zeros and `cut` the end of the file. A header means that its body is invalid. */
   readonly stop: "blank" | "cut" | "bad header" | "seal" | UnitHeader;
-  /** A description of the problem, for error messages. Empty for a seal. */
+  /** Empty for a seal. */
   readonly fault: string;
 }
 
 /** A unit that has valid checksums and is chained to the previous unit. */
 export interface GoodUnit {
   readonly header: UnitHeader;
-  /** The whole unit. The buffer is valid only until the cursor advances. */
+  /** The whole unit, valid only until the cursor advances. */
   readonly bytes: Uint8Array;
 }
 
-/** The result of {@linkcode UnitCursor.next}. */
 type CursorStep =
   | { readonly type: "unit"; readonly unit: GoodUnit }
   | { readonly type: "end"; readonly end: ScanEnd }
-  /** More data must be read from the file. Call `load`, then call `next` again. */
+  /** Call `load`, then call `next` again. */
   | { readonly type: "load" };
 
 const HEADER_FAULTS = {
@@ -65,19 +56,14 @@ const HEADER_FAULTS = {
 
 const LOAD: CursorStep = { type: "load" };
 
-/**
- * Iterates over the units of a segment. The cursor's position is `segment.end`, the offset at which
- * the next unit starts.
- */
+/** The cursor's position is `segment.end`. */
 export class UnitCursor {
   readonly #segment: Segment;
   readonly #scanner: SegmentScanner;
   #sequence: number;
   #neededBytes = 0;
 
-  /**
-   * Starts at `segment.end`. `sequence` belongs to the unit or segment header before that offset.
-   */
+  /** `sequence` belongs to the unit or segment header before `segment.end`. */
   constructor(segment: Segment, scanner: SegmentScanner, sequence = segment.header.sequence) {
     assert(sequence >= 1, () => `the sequence is ${sequence}`);
     this.#segment = segment;
@@ -85,12 +71,11 @@ export class UnitCursor {
     this.#sequence = sequence;
   }
 
-  /** The sequence number of the last valid unit, or of the segment header if there is no unit. */
   get sequence(): number {
     return this.#sequence;
   }
 
-  /** Peeks at the next unit without doing I/O. Returns the same unit until `take` is called. */
+  /** Peeks without doing I/O. Returns the same unit until `take` is called. */
   next(): CursorStep {
     const segment = this.#segment;
     if (!this.#holds(UNIT_HEADER_BYTES)) return LOAD;
@@ -114,13 +99,12 @@ export class UnitCursor {
     return { type: "unit", unit: { header, bytes: unit } };
   }
 
-  /** Reads more of the file after `next` has returned a `load` step. */
   load(): Promise<void> {
     assert(this.#neededBytes > 0, "nothing has to be read");
     return this.#scanner.load(this.#segment.end, this.#neededBytes);
   }
 
-  /** Advances the segment's end past a unit. `lastIndex` is the index of the unit's last entry. */
+  /** Advances the segment past a unit whose last entry is `lastIndex`. */
   take(header: UnitHeader, lastIndex: number): void {
     const segment = this.#segment;
     assert(header.position === segment.end, () => `unit at ${header.position}, not ${segment.end}`);
@@ -140,7 +124,6 @@ export class UnitCursor {
     return this.#scanner.holds(this.#segment.end, bytes);
   }
 
-  /** Decodes the unit header at the cursor, or returns the reason why there is no valid header. */
   #viewHeader(): UnitHeader | "blank" | "cut" | "bad header" {
     const { end: position, seed } = this.#segment;
     const bytes = this.#scanner.view(position, UNIT_HEADER_BYTES);
@@ -160,26 +143,21 @@ export class RecoveredEntries {
   readonly #termRuns: TermRun[] = [];
   readonly #configurations: { index: Index; payload: Uint8Array }[] = [];
 
-  /**
-   * Expects the first entry at `firstIndex`. `term` is the previous entry's term, or 0 if unknown.
-   */
+  /** `term` is the previous entry's term, or 0 if unknown. */
   constructor(firstIndex: Index, term: Term = 0) {
     assert(firstIndex >= 1, () => `the first index is ${firstIndex}`);
     this.#nextIndex = firstIndex;
     this.#term = term;
   }
 
-  /** The index that the next entry must have. */
   get nextIndex(): Index {
     return this.#nextIndex;
   }
 
-  /** The term of the last entry that was added. Initially the term passed to the constructor. */
   get term(): Term {
     return this.#term;
   }
 
-  /** Returns the summary of all entries added so far. */
   recovery(tornTailBytes: number): LogRecovery {
     assert(tornTailBytes >= 0, () => `the torn tail has ${tornTailBytes} bytes`);
     const held = { bytes: this.#bytes, firstTimestampMs: this.#firstTimestampMs };
@@ -193,13 +171,8 @@ export class RecoveredEntries {
   }
 
   /**
-   * Adds the records of a unit whose checksums are valid, and notes their positions in `index`.
-   *
-   * The checksums of the individual records are not verified here, because the unit's checksum
-   * covers every byte. They are verified when the records are read.
-   *
-   * @param unit The whole unit. No reference to this buffer is kept.
-   * @returns A description of the first invalid record, or null if all records are valid.
+   * Adds the records of a valid unit, and their positions to `index`. Returns the first problem, or
+   * null. Record checksums are not verified here, because the unit's checksum covers every byte.
    */
   addUnit(
     unit: Uint8Array,
@@ -236,10 +209,7 @@ export class RecoveredEntries {
       : `it contains ${count}, expected ${header.recordCount}`;
   }
 
-  /**
-   * Adds the record at `offset`. Returns a description of the problem if its header is invalid, or
-   * else null.
-   */
+  /** Returns the problem if the record's header is invalid, or else null. */
   addRecord(bytes: Uint8Array, offset: number): string | null {
     const index = getUint64(bytes, offset + 8);
     const term = getUint64(bytes, offset + 16);
@@ -272,27 +242,18 @@ export class RecoveredEntries {
   }
 }
 
-/** The default size of one read when scanning a segment. */
 export const WINDOW_BYTES = 1024 * 1024;
 
-/**
- * Reads a segment sequentially through a single buffer (the window), so that memory use does not
- * depend on the size of the log.
- */
+/** Reads a segment through a single buffer, so that memory use does not depend on the log size. */
 export class SegmentScanner {
   readonly #file: File;
   #end: number;
   #buffer: Uint8Array;
-  /** The file offset at which the buffer starts. `#filled` is the number of valid bytes in it. */
+  /** The file offset at which the buffer starts. */
   #start = 0;
   #filled = 0;
 
-  /**
-   * Creates a scanner that reads `file` up to the offset `end`.
-   *
-   * @param options.windowBytes The size of one read.
-   * @param options.buffer A buffer to reuse, of at least that size. Default: a new buffer.
-   */
+  /** Reads `file` up to the offset `end`, in reads of `windowBytes`. */
   constructor(
     file: File,
     options: {
@@ -309,15 +270,13 @@ export class SegmentScanner {
     this.#buffer = buffer?.subarray(0, bytes) ?? new Uint8Array(bytes);
   }
 
-  /** The offset at which the file ends. */
   get end(): number {
     return this.#end;
   }
 
   /**
-   * True if the requested range is already in the buffer, ignoring any part beyond the end of the
-   * file. By checking this before it awaits `load`, a caller can process a whole window
-   * synchronously.
+   * True if the range is buffered, ignoring any part beyond the end of the file. A caller that
+   * checks this before `load` can process a whole window synchronously.
    */
   holds(position: number, bytes: number): boolean {
     const wanted = Math.max(0, Math.min(bytes, this.#end - position));
@@ -325,9 +284,7 @@ export class SegmentScanner {
     return offset >= 0 && offset + wanted <= this.#filled;
   }
 
-  /**
-   * Fills the buffer starting at `position`. Reads at least `bytes`, unless the file ends earlier.
-   */
+  /** Reads at least `bytes`, unless the file ends earlier. */
   async load(position: number, bytes: number): Promise<void> {
     assert(position >= 0, () => `the position is ${position}`);
     assert(!this.holds(position, bytes), () => `the bytes at ${position} were read already`);
@@ -343,16 +300,12 @@ export class SegmentScanner {
     if (this.#filled < window.length) this.#end = Math.min(this.#end, position + this.#filled);
   }
 
-  /** Discards the buffered data, so that the next access reads the file again. */
   forget(): void {
     this.#start = 0;
     this.#filled = 0;
   }
 
-  /**
-   * Returns the buffered bytes at `position`, or fewer at the end of the file. The result is valid
-   * until the next `load`.
-   */
+  /** Returns fewer bytes at the end of the file. The result is valid until the next `load`. */
   view(position: number, bytes: number): Uint8Array {
     const offset = position - this.#start;
     assert(offset >= 0, () => `the window starts at ${this.#start}, behind ${position}`);

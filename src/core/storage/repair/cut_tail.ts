@@ -1,15 +1,9 @@
 /**
- * Repairs a log by cutting off a torn or damaged tail. Holds the lock of the data directory.
+ * Repairs a log by cutting off a torn or damaged tail. The tail is first copied durably to
+ * `DATA/cut/`, and then overwritten with zeros.
  *
- * The tail is first copied durably to `DATA/cut/`. It is then overwritten with zeros, as recovery
- * does with a torn tail. A crash between the two steps leaves the tail unchanged, possibly with a
- * copy.
- *
- * A *torn* tail was never acknowledged, so cutting it loses nothing. A *damaged* tail may have been
- * acknowledged. If the node continues without it, the cluster may lose committed entries. The
- * caller must warn the operator and get confirmation.
- *
- * @module
+ * A *torn* tail was never acknowledged, so cutting it loses nothing. Cutting a *damaged* tail may
+ * lose committed entries, so the caller must warn the operator and get confirmation.
  */
 import { assert } from "../../../base/assert.ts";
 import {
@@ -27,14 +21,12 @@ import type { Problem } from "../inspection/problem.ts";
 import { readSegmentHeader, segmentFirstIndex } from "../log/segment.ts";
 import { syncFile, ZERO_SLICE_BYTES, zeroFile } from "../sync_file.ts";
 
-/** A torn or damaged end of the log that can be cut off. */
 export interface BadTail extends LogTail {
   readonly state: "torn" | "damaged";
-  /** The last entry that remains after the cut. If none remains, the log's first index minus 1. */
+  /** If no entry remains, the log's first index minus 1. */
   readonly lastIndexKept: Index;
 }
 
-/** The result of examining the tail of the log. */
 export type TailFinding =
   | { readonly type: "clean"; readonly lastIndex: Index }
   | { readonly type: "bad tail"; readonly tail: BadTail }
@@ -42,17 +34,13 @@ export type TailFinding =
   | { readonly type: "elsewhere"; readonly problems: readonly Problem[] };
 
 interface CutTailOptions extends Pick<SummarizeOptions, "onProgress"> {
-  /** Called with the result of the examination. The tail is cut only if this returns true. */
+  /** The tail is cut only if this returns true. */
   readonly decide: (finding: TailFinding) => boolean;
 }
 
 /**
- * Locks the data directory at `path`, examines the tail of its log, and cuts off a bad tail if
- * `decide` returns true.
- *
- * @returns The path of the saved copy of the tail, relative to the data directory. Null if nothing
- *   was cut.
- * @throws {BadDataError} If the directory is in use.
+ * Takes the directory lock. Returns the relative path of the saved copy, or null if nothing was
+ * cut.
  */
 export async function cutTail(
   runtime: Runtime,
@@ -91,7 +79,6 @@ async function findTail(
   }
 }
 
-/** Saves a copy of the tail, then overwrites the tail with zeros. Returns the name of the copy. */
 async function cut(files: FileSystem, path: string, tail: BadTail): Promise<string> {
   const { segment, offset: start, bytes } = tail;
   const end = start + bytes;
@@ -107,7 +94,7 @@ async function cut(files: FileSystem, path: string, tail: BadTail): Promise<stri
   }
 }
 
-/** Durably extends a truncated segment file to the size recorded in its header. */
+/** Extends a truncated segment file to the size in its header. */
 async function restoreSize(file: File, segment: string): Promise<void> {
   const header = await readSegmentHeader(file, segmentFirstIndex(segment) ?? 0);
   assert("segmentBytes" in header, () => `"${file.path}" has no good header`);
@@ -116,7 +103,6 @@ async function restoreSize(file: File, segment: string): Promise<void> {
   await syncFile(file);
 }
 
-/** Durably copies the tail of `file` to a new file in `cut/`, and returns the new file's name. */
 async function keepCopy(
   files: FileSystem,
   path: string,
@@ -141,7 +127,6 @@ async function keepCopy(
   return name;
 }
 
-/** Creates a new file named `base`. If that name is taken, appends a number. */
 async function createCopy(
   files: FileSystem,
   path: string,

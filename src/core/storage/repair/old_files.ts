@@ -61,24 +61,21 @@ type AsideReason = "damaged" | "removed";
 
 const NOTE = /^(damaged|removed)-at-(\d+)$/;
 
-/** A quarantine folder (`replaced-…/`) that the node created automatically. */
+/** A `replaced-…/` folder that the node created automatically. `atMs` is Unix time. */
 interface Aside {
   readonly name: string;
   readonly reason: AsideReason;
-  /** The time of the quarantine, in milliseconds since the Unix epoch. */
   readonly atMs: number;
-  /** True if the folder contains an identity file. */
   readonly hasIdentity: boolean;
 }
 
-/** Lists the quarantine folders that the node created automatically, newest first. */
+/** Returns the newest first. */
 export async function findAsides(files: FileSystem, path: string): Promise<Aside[]> {
   const found: Aside[] = [];
   for (const name of await files.readDirectory(path)) {
     if (!name.startsWith(asideName(""))) continue;
     const names = await files.readDirectory(`${path}/${name}`).catch(unless("ENOTDIR")) ?? [];
-    // Each interrupted attempt leaves its own note. If any note has the reason `damaged`, that
-    // reason wins.
+    // Each interrupted attempt leaves its own note. The reason `damaged` takes precedence.
     const notes = names.map((one) => NOTE.exec(one)).filter((note) => note !== null);
     if (notes.length === 0) continue;
     found.push({
@@ -110,7 +107,7 @@ export async function listQuarantined(runtime: Runtime, path: string): Promise<Q
   const names = (await files.readDirectory(path)).filter((name) => QUARANTINE_NAME.test(name));
   if (names.length === 0) return [];
   const times = new Map((await findAsides(files, path)).map(({ name, atMs }) => [name, atMs]));
-  // A folder without a time was created by an operator. Sort such folders last.
+  // A folder without a time was created by an operator, and sorts last.
   const timeOf = (name: string): number => times.get(name) ?? Number.MAX_SAFE_INTEGER;
   const found: Quarantined[] = [];
   for (const name of names.sort((a, b) => timeOf(a) - timeOf(b))) {
@@ -128,10 +125,7 @@ export async function listQuarantined(runtime: Runtime, path: string): Promise<Q
   return found;
 }
 
-/**
- * Deletes the log and the snapshots in a quarantine folder. The identity file and the note with the
- * time stay, because they are needed to limit self-repair to once a day.
- */
+/** The identity file and the note stay, because they limit self-repair to once a day. */
 export async function deleteQuarantinedData(files: FileSystem, path: string): Promise<void> {
   for (const name of await files.readDirectory(path)) {
     if (!SUBDIRECTORIES.some((folder) => folder === name)) continue;
@@ -140,7 +134,6 @@ export async function deleteQuarantinedData(files: FileSystem, path: string): Pr
   }
 }
 
-/** Reads the identity file in a folder. Returns null if the file is missing or damaged. */
 async function readIfIntact(runtime: Runtime, path: string): Promise<Identity | null> {
   if (await runtime.files.size(identityPath(path)) === null) return null;
   return await readIdentity(runtime, path).catch((error) => {
@@ -150,9 +143,8 @@ async function readIfIntact(runtime: Runtime, path: string): Promise<Identity | 
 }
 
 /**
- * Creates the quarantine folder `name`, and removes other quarantine folders to stay within
- * `ASIDES_MAX`. Folders without data are removed first, then the oldest. Data of another cluster is
- * never removed here, because it may be the only copy.
+ * Creates the folder `name`, and removes others to stay within `ASIDES_MAX`: first those without
+ * data, then the oldest. Data of another cluster is never removed, because it may be the only copy.
  */
 export async function beginAside(
   runtime: Runtime,
@@ -173,15 +165,14 @@ export async function beginAside(
   }
   await files.makeDirectory(`${path}/${name}`);
   await files.syncDirectory(path);
-  // A killed process may have deleted files in this folder without syncing it. Sync now, so that
-  // those files cannot reappear next to the new note after a crash.
+  // Files that a killed process deleted must not reappear next to the new note after a crash.
   await files.syncDirectory(`${path}/${name}`);
   await setMark(files, `${path}/${name}`, `${reason}-at-${Math.floor(clock.wallMs())}`);
 }
 
 /**
- * True if the folder has no useful data because its node was removed before it joined the cluster.
- * This can happen repeatedly to a node that starts slowly.
+ * True if the node was removed before it joined the cluster, so the folder has no useful data. This
+ * can happen repeatedly to a node that starts slowly.
  */
 async function isBlank(runtime: Runtime, path: string, aside: Aside): Promise<boolean> {
   if (aside.reason !== "removed") return false;
@@ -197,9 +188,8 @@ async function isBlank(runtime: Runtime, path: string, aside: Aside): Promise<bo
 }
 
 /**
- * Deletes a quarantine folder: first the data, then the identity, and last the notes. With this
- * order, the remains after a crash are found and deleted next time, and are never mixed with newer
- * files. If the folder contains unknown files, those files and the folder stay.
+ * Deletes the notes last, so that the remains after a crash are found and deleted next time.
+ * Unknown files stay.
  */
 async function removeAside(files: FileSystem, path: string): Promise<void> {
   await deleteQuarantinedData(files, path);
@@ -209,13 +199,9 @@ async function removeAside(files: FileSystem, path: string): Promise<void> {
   await files.removeDirectory?.(path).catch(unless(...NOT_REMOVABLE));
 }
 
-/**
- * Error codes for removing a folder that is not empty or is a symlink, or for removing a file that
- * is actually a folder.
- */
+/** The folder is not empty or is a symlink, or the file is actually a folder. */
 const NOT_REMOVABLE: readonly string[] = ["ENOTEMPTY", "EEXIST", "ENOTDIR", "EISDIR", "EPERM"];
 
-/** Durably removes the files in a folder whose names match the predicate. */
 async function removeFiles(
   files: FileSystem,
   path: string,
@@ -227,24 +213,18 @@ async function removeFiles(
   await files.syncDirectory(path);
 }
 
-/**
- * Returns an error handler that ignores file errors with one of these codes and rethrows others.
- */
 function unless(...codes: readonly string[]): (error: unknown) => undefined {
   return (error) => {
     if (!(error instanceof FileError) || !codes.includes(error.code)) throw error;
   };
 }
 
-/** The top-level files of a data directory that are quarantined, in addition to the identity. */
+/** The top-level files that are quarantined, besides the identity. */
 const OWN_FILES: readonly string[] = ["hard_state", "state-machine"];
 
 /**
- * Quarantines the contents of a data directory, and resets it to an uninitialized node that will
- * not bootstrap a cluster.
- *
- * @param path The data directory. Its node is no longer a member, or its identity is damaged.
- * @returns The path of the quarantine folder.
+ * Resets the directory of a removed or damaged node to an uninitialized node that will not
+ * bootstrap a cluster. Returns the path of the quarantine folder.
  */
 export async function makeNewcomer(
   runtime: Runtime,
@@ -276,11 +256,8 @@ export async function makeNewcomer(
 }
 
 /**
- * Quarantines the contents of a data directory and writes the new `identity`, so that the node can
- * rejoin as the same member. The caller must then complete the rejoin (rejoin_directory.ts).
- *
- * @param path The data directory, whose identity file is damaged.
- * @returns The path of the quarantine folder.
+ * Replaces a damaged identity, so that the node can rejoin as the same member. The caller must
+ * complete the rejoin (rejoin_directory.ts). Returns the path of the quarantine folder.
  */
 export async function makeSuccessor(
   runtime: Runtime,
@@ -302,9 +279,8 @@ export async function makeSuccessor(
 }
 
 /**
- * Cleans up after a crash in {@linkcode makeSuccessor} that happened after the new identity was
- * written. The damaged identity is lost in that case. An empty identity file takes its place, to
- * mark the quarantine folder as complete.
+ * A crash in `resetForRejoin` can lose the damaged identity. An empty identity file then marks the
+ * quarantine folder as complete.
  */
 export async function completeAsides(files: FileSystem, path: string): Promise<void> {
   for (const { name, hasIdentity } of await findAsides(files, path)) {
@@ -313,7 +289,6 @@ export async function completeAsides(files: FileSystem, path: string): Promise<v
   }
 }
 
-/** Moves all files except the identity to a quarantine folder, and returns the folder's path. */
 async function putAside(runtime: Runtime, path: string, reason: AsideReason): Promise<string> {
   const { files } = runtime;
   // Changes made by a killed process can be visible but not yet durable.
@@ -329,10 +304,7 @@ async function putAside(runtime: Runtime, path: string, reason: AsideReason): Pr
   return aside;
 }
 
-/**
- * Marks the identity as removed, so that no node can start with it. Returns the name of the
- * quarantine folder, which is the same on every retry.
- */
+/** Marks the identity as removed. Returns the quarantine folder's name, the same on every retry. */
 async function retire(runtime: Runtime, path: string): Promise<string> {
   try {
     const identity = await readIdentity(runtime, path);
@@ -341,8 +313,8 @@ async function retire(runtime: Runtime, path: string): Promise<string> {
   } catch (error) {
     if (!(error instanceof BadDataError) || error instanceof NewerFormatError) throw error;
   }
-  // The identity is damaged, so the instance id is unknown. Reuse the folder of an interrupted
-  // attempt, or else take the first numbered folder that has no identity file.
+  // The instance id is unknown. Reuse the folder of an interrupted attempt, or else take a new
+  // number.
   const unknown = asideName("unknown");
   const asides = await findAsides(runtime.files, path);
   const begun = asides.find(({ name, hasIdentity }) => name.startsWith(unknown) && !hasIdentity);

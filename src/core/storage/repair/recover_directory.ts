@@ -75,21 +75,15 @@ interface RecoverOptions {
   readonly path: string;
   readonly nodeId: NodeId;
   /**
-   * The operator's confirmation: the id of the cluster to abandon. The cluster name is also
-   * accepted if the cluster was never recovered before.
+   * The id of the cluster to abandon. Its name is also accepted if it was never recovered before.
    */
   readonly confirm: string;
-  /**
-   * New revisions must be higher than this, because another cluster that was recovered from the
-   * same old cluster may have used it.
-   */
+  /** New revisions must be higher than this, which an earlier recovery may have used. */
   readonly above?: Index;
   /**
-   * Computes another lower bound like `above` from the stored state, whose revisions can be higher
-   * than the log indexes.
+   * Computes another such bound from the stored state, whose revisions can exceed the log indexes.
    */
   readonly aboveOf?: (kept: KeptState) => Promise<Index>;
-  /** The size of new log segments. */
   readonly segmentBytes?: number;
 }
 
@@ -97,22 +91,19 @@ export interface RecoverOutcome {
   readonly clusterId: ClusterId;
   readonly clusterName: string;
   readonly formerClusterId: ClusterId;
-  /** The index of the last entry that is kept from the old cluster. */
+  /** The last entry that is kept from the old cluster. */
   readonly lastIndex: Index;
-  /** The term of the entry at `lastIndex`. */
   readonly lastTerm: Term;
-  /** The other members of the old cluster, which cannot connect to the new cluster. */
+  /** The other members of the old cluster. */
   readonly lockedOut: readonly NodeId[];
   /**
-   * The revision at which the new cluster starts. Null if the node has already been started since
-   * the recovery.
+   * The first revision of the new cluster. Null if the node has been started since the recovery.
    */
   readonly revision: Index | null;
-  /** True if the directory was already recovered, so this call changed nothing. */
+  /** True if the directory was already recovered. */
   readonly wasDone: boolean;
 }
 
-/** The open stores of the directory that is being recovered. */
 interface Parts {
   readonly directory: DataDirectory;
   readonly log: SegmentedLog;
@@ -120,13 +111,12 @@ interface Parts {
   readonly snapshot: SnapshotMeta | null;
 }
 
-/** The last entry and the latest configuration, taken from the log or else from the snapshot. */
+/** The last entry and the latest configuration, from the log or else from the snapshot. */
 interface Extent {
   readonly lastIndex: Index;
   readonly lastTerm: Term;
   readonly logTimeMs: LogTimeMs;
   readonly configuration: Configuration;
-  /** True if `configuration` comes from a log entry, and false if it comes from the snapshot. */
   readonly isInLog: boolean;
 }
 
@@ -142,7 +132,7 @@ export async function recoverDirectory(
   options: RecoverOptions,
 ): Promise<RecoverOutcome> {
   const { path, nodeId } = options;
-  // Read the identity first, because opening would create the directory if it does not exist.
+  // Read the identity first, because opening would create a missing directory.
   refuseWitness(path, await readOwner(runtime, path));
   const directory = await openDataDirectory(runtime, { path, nodeId, isRecovering: true });
   const opened: { close(): Promise<void> }[] = [directory];
@@ -171,9 +161,6 @@ export async function recoverDirectory(
   }
 }
 
-/**
- * Verifies the stores as a node does at startup. Returns the last entry and latest configuration.
- */
 async function verify(runtime: Runtime, parts: Parts): Promise<Extent> {
   const { directory: { path, identity }, log, hardState, snapshot } = parts;
   if (snapshot !== null) {
@@ -213,14 +200,13 @@ async function verify(runtime: Runtime, parts: Parts): Promise<Extent> {
   };
 }
 
-/** Throws if the recovery is not possible, not needed, or not confirmed by the operator. */
 function checkWanted(identity: Identity, extent: Extent, options: RecoverOptions): void {
   const { path, nodeId, confirm } = options;
   const { clusterId, clusterName, recovery } = identity;
   const { lastIndex, lastTerm, configuration: { voters, votersOld } } = extent;
   const ids = [...voters, ...votersOld].map(({ id }) => id);
-  // Allow recovering a cluster that was bootstrapped by mistake, so that the operator can read its
-  // data. The same applies to the retired side of a fork.
+  // Allow this for a cluster that was bootstrapped by mistake or is the retired side of a fork, so
+  // that the operator can read its data.
   const wasMistake = identity.earlierCluster !== null || identity.isRetired === true;
   if ((identity.removed && !wasMistake) || !identity.born) {
     const what = identity.removed ? "was removed from its cluster" : "never joined a cluster";
@@ -236,8 +222,8 @@ function checkWanted(identity: Identity, extent: Extent, options: RecoverOptions
     );
   }
   if (confirm === clusterId) return;
-  // A recovered cluster keeps its name. So accept the name only for the first recovery. Otherwise
-  // repeating the same command would abandon the new cluster too.
+  // A recovered cluster keeps its name. If the name were accepted again, repeating the command
+  // would abandon the new cluster too.
   const isFirst = identity.formerClusterIds.length === 0;
   if (isFirst && confirm === clusterName && clusterName !== "") return;
   const wanted = isFirst ? "id or its name" : "id, because it was recovered before";
@@ -254,7 +240,7 @@ function checkWanted(identity: Identity, extent: Extent, options: RecoverOptions
   );
 }
 
-/** Runs the steps of the recovery, skipping those that an earlier attempt completed. */
+/** Skips the steps that an earlier attempt completed. */
 async function apply(
   runtime: Runtime,
   parts: Parts,
@@ -300,7 +286,7 @@ async function apply(
     ...target,
     members: [self],
     recovery: null,
-    // Clear the divergence flag, because there is no other member to diverge from.
+    // There is no other member to diverge from.
     deviatesSince: 0,
     removed: false,
     earlierCluster: null,
@@ -311,10 +297,7 @@ async function apply(
   return outcomeOf(recovered, extent, { former: identity.clusterId, wasDone: false });
 }
 
-/**
- * Appends the configuration with only this node, in a new term. Does nothing if an earlier attempt
- * already appended it.
- */
+/** Appends the configuration in a new term, unless an earlier attempt already did. */
 async function appendConfiguration(
   { log, hardState, directory }: Parts,
   { lastIndex, lastTerm, logTimeMs, configuration, isInLog }: Extent,

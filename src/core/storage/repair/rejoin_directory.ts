@@ -1,46 +1,32 @@
 /**
  * Repairs a damaged data directory so that its node can rejoin the cluster. The node returns as a
- * new instance without a vote, and fetches the lost data from the other members.
+ * new instance without a vote, and fetches the lost data from the other members. The new identity
+ * lists the instances that it replaces, which lets the leader recognize the node.
  *
- * Nothing is deleted. The log, the hard state and the snapshots are quarantined in the subfolder
- * `replaced-INSTANCE/`, with a copy of the identity. That folder is itself a data directory, which
- * every tool can read. Data that is provably intact is copied back, so that the other members need
- * not send it again. The new identity lists the instances that it replaces, which lets the leader
- * recognize the node.
+ * Nothing is deleted. The old files are quarantined in `replaced-INSTANCE/`, which is itself a
+ * complete data directory.
  *
  * # Data that is copied back
  *
  * The repair copies the newest snapshot that passes full verification, and the entries after it up
- * to the first corruption.
+ * to the first corruption. It copies nothing if the node's state had diverged.
  *
- * The new instance has no vote, and counts towards no quorum until the cluster has bound the node
- * id to it. So the copied data only has to be correct. It does not have to be complete:
+ * The new instance counts towards no quorum until the cluster has bound the node id to it. So the
+ * copied data has to be correct, but not complete:
  *
- * - A snapshot contains only committed data, and records its cluster id. Snapshots of other
- *   clusters are skipped, so data from before a `recover apply` never reappears in the new cluster.
+ * - A snapshot contains only committed data. Snapshots of other clusters are skipped, so data from
+ *   before a `recover apply` never reappears.
  * - Write units are checksummed and chained, so the entries before the first corruption are a
- *   prefix of a log that this node once had. By the Log Matching property, an entry's index and
- *   term determine all earlier entries. Entries that the cluster has since replaced have a
- *   different term, and the leader removes them as it does for any follower. Entries after the
- *   corruption are skipped, because the gap before them cannot be verified.
- * - Log files do not record their cluster id, and files of another cluster may be present by
- *   mistake. So the last configuration in the copied entries (or, if there is none, in the
- *   snapshot) must list this directory's instance for the node (log_owner.ts). Otherwise no entries
- *   are kept.
- * - The log must continue from the snapshot. It must contain the snapshot's last entry with the
- *   same term, or start directly after that entry. Without a snapshot, the log must start at index
- *   1.
- * - Acknowledged entries in the damaged part are lost on this node. That is why the node loses its
- *   vote.
+ *   prefix of a log that this node once had. By the Log Matching property, the leader can replace
+ *   outdated entries as it does for any follower.
+ * - Log files do not record their cluster id. So the last configuration must list this directory's
+ *   instance for the node (log_owner.ts). Otherwise no entries are kept.
+ * - The log must contain the snapshot's last entry with the same term, or start directly after that
+ *   entry. Without a snapshot, it must start at index 1.
+ * - Acknowledged entries in the damaged part are lost on this node. That is why it loses its vote.
  * - The term never decreases, and the vote is kept with it if it is still readable. If it is not,
  *   the membership change ensures safety, as it does for an empty directory: a candidate from an
  *   earlier configuration has a shorter log than the log that the new instance has received.
- *
- * If the node's state had diverged from the other members, its data cannot be trusted, and nothing
- * is copied back.
- *
- * Data is copied, never moved back. The quarantine folder therefore stays a complete data
- * directory, from which the repair can start again after a crash.
  *
  * # Crash safety
  *
@@ -52,12 +38,9 @@
  * 4. Create the snapshot, the log and the hard state.
  * 5. Remove the marker file.
  *
- * No node can start while the marker exists, and running the repair again completes it. Before the
- * commit point, a `replaced-` folder of the current instance exists, and the retry moves the
- * remaining files there. After the commit point, the retry recreates the new files from the
- * quarantined files, which never change.
- *
- * @module
+ * No node can start while the marker exists. Before the commit point, a `replaced-` folder of the
+ * current instance exists, and a retry moves the remaining files there. After the commit point, a
+ * retry recreates the new files from the quarantined files, which never change.
  */
 import { RECOVERING_FIX, REJOIN_ROOM_FIX, REJOIN_UNNEEDED_FIX } from "../storage_advice.ts";
 import { assert } from "../../../base/assert.ts";
@@ -101,32 +84,25 @@ export interface RejoinOptions {
   readonly path: string;
   /** True if damage was found, or the operator forces the rejoin. */
   readonly isNeeded: boolean;
-  /**
-   * If set, this error is thrown instead of starting a rejoin. An interrupted rejoin is still
-   * completed.
-   */
+  /** Thrown instead of starting a rejoin. An interrupted rejoin is still completed. */
   readonly objection?: RefusedError | null;
-  /** If true, no snapshot or log entry is copied back, even if it is intact. */
+  /** If true, even intact data is not copied back. */
   readonly keepsNothing?: boolean;
   /** If true, a drained node stays drained after the rejoin. */
   readonly keepsDrain?: boolean;
-  /** The size of new log segments. */
   readonly segmentBytes?: number;
-  /** Reports the progress of copying the intact log entries. */
   readonly onProgress?: (doneBytes: number, totalBytes: number) => void;
 }
 
-/** Thrown if there is not enough disk space to copy the intact data. Nothing has been changed. */
+/** The disk is too full to copy the intact data. Nothing has been changed. */
 export class NoRoomToKeepError extends RefusedError {}
 
-/** Thrown if the data directory is intact, so the node can start without a rejoin. */
 export class RejoinUnneededError extends RefusedError {}
 
 export interface RejoinOutcome {
   readonly identity: Identity;
-  /** The path of the quarantine folder with the old files. */
   readonly asidePath: string;
-  /** The data that was copied back. Null if the directory was already prepared to rejoin. */
+  /** Null if the directory was already prepared to rejoin. */
   readonly kept: SoundParts | null;
 }
 
@@ -134,8 +110,7 @@ export interface RejoinOutcome {
  * Prepares the data directory to rejoin its cluster, or completes an interrupted attempt.
  *
  * @throws {BadDataError} If the identity is damaged, or the directory is in use.
- * @throws {RefusedError} If no rejoin is needed, the node never joined a cluster, or `objection` is
- *   set. The subclass `NoRoomToKeepError` is thrown if the disk is too full for the copy.
+ * @throws {RefusedError} If a rejoin is not needed or not possible.
  * @throws {FileError} If the directory does not exist.
  */
 export async function rejoinDirectory(
@@ -144,8 +119,7 @@ export async function rejoinDirectory(
 ): Promise<RejoinOutcome> {
   const { path, objection = null } = options;
   const { files } = runtime;
-  // Check the identity before locking, so that no lock file is left in an unrelated directory. It
-  // is read again under the lock.
+  // Check before locking too, so that no lock file is left in an unrelated directory.
   await readIdentity(runtime, path);
   const lock = await takeLock(files, path);
   try {
@@ -165,7 +139,6 @@ export async function rejoinDirectory(
   }
 }
 
-/** Returns the name of the quarantine folder for the files of a replaced instance. */
 export function asideName(instanceId: InstanceId): string {
   return `replaced-${instanceId}`;
 }
@@ -174,17 +147,13 @@ function outcomeOf(path: string, identity: Identity, kept: SoundParts | null): R
   return { identity, asidePath: `${path}/${asideName(replacedBy(identity))}`, kept };
 }
 
-/** Returns the id of the previous instance, which this identity replaces. */
 function replacedBy({ instanceId, replaces }: Identity): InstanceId {
   const replaced = replaces.at(-1);
   assert(replaced !== undefined, () => `instance ${instanceId} takes nobody's place`);
   return replaced;
 }
 
-/**
- * True if the directory is already prepared to rejoin. Throws if a rejoin is not possible or not
- * needed.
- */
+/** True if the directory is already prepared. Throws if a rejoin is not possible or not needed. */
 function isDone(identity: Identity, { path, isNeeded }: RejoinOptions): boolean {
   const { nodeId, born, removed, recovery, replaces, deviatesSince } = identity;
   const isRejoining = replaces.length > 0;
@@ -209,7 +178,6 @@ function isDone(identity: Identity, { path, isNeeded }: RejoinOptions): boolean 
   );
 }
 
-/** Quarantines the old files and writes an identity with a new instance id. */
 async function replace(
   runtime: Runtime,
   before: Identity,
@@ -240,10 +208,7 @@ async function replace(
   return identity;
 }
 
-/**
- * Moves the files of the subdirectory `name` to the quarantine folder. Syncs the destination before
- * the source, so that a crash loses no file.
- */
+/** Syncs the destination before the source, so that a crash loses no file. */
 export async function moveFiles(
   files: FileSystem,
   path: string,
@@ -260,16 +225,12 @@ export async function moveFiles(
   await files.syncDirectory(`${path}/${name}`);
 }
 
-/**
- * Throws if the disk is too full to copy the intact data. This is checked first, because a rejoin
- * that has started must be completed.
- */
+/** The space is checked first, because a rejoin that has started must be completed. */
 async function checkRoom(runtime: Runtime, options: RejoinOptions): Promise<void> {
   const { path, keepsNothing = false, segmentBytes = SEGMENT_BYTES_DEFAULT } = options;
   if (keepsNothing) return;
   const freeBytes = await runtime.files.freeBytes(path);
-  // Add one segment for new writes, and one replacement segment in case the copied log is
-  // truncated.
+  // Add one segment for new writes, and one for a truncation of the copied log.
   const neededBytes = await soundBytesMax(runtime, path) + 2 * segmentBytes;
   if (freeBytes === null || freeBytes >= neededBytes) return;
   throw new NoRoomToKeepError(
@@ -282,7 +243,7 @@ async function checkRoom(runtime: Runtime, options: RejoinOptions): Promise<void
   );
 }
 
-/** Creates the new snapshot, log and hard state, replacing any left by an interrupted attempt. */
+/** Creates the snapshot, log and hard state, replacing those of an interrupted attempt. */
 async function makeNew(
   runtime: Runtime,
   identity: Identity,
@@ -312,7 +273,7 @@ async function makeNew(
   }
   const takeOver = { from, path, segmentBytes, onProgress };
   const { parts, term } = await takeOverSoundParts(runtime, before, takeOver);
-  // Keep the saved term and vote, unless that term is lower than the term of the last entry.
+  // The saved term must not be lower than the term of the last entry.
   const isKnown = hardState.currentTerm >= term;
   await makeHardState(runtime, path, isKnown ? hardState : { currentTerm: term, votedFor: 0 });
   return parts;
@@ -324,25 +285,21 @@ interface DamagedPlace {
   readonly offset: number;
 }
 
-/** Describes the intact data that a rejoin copied back from the old files. */
 export interface SoundParts {
-  /** The last index that the copied snapshot covers, or 0 if no snapshot was copied. */
+  /** Both indexes are 0 if nothing was copied. */
   readonly snapshotIndex: Index;
-  /** The index of the last entry in the copied log or snapshot, or 0 if nothing was copied. */
   readonly lastIndex: Index;
-  /** The location of the corruption that stopped the log copy, or null if there was none. */
   readonly damage: DamagedPlace | null;
-  /** Explains why data was left out for a reason other than corruption. Otherwise empty. */
+  /** Why data was left out, if the reason is not corruption. */
   readonly reason: string;
 }
 
 interface TakeOverOptions {
-  /** The quarantine folder to copy from. It is only read. */
+  /** The quarantine folder, which is only read. */
   readonly from: string;
-  /** The data directory to copy to. Its `log`, `spare` and `snapshots` folders are empty. */
+  /** The data directory, whose subdirectories are empty. */
   readonly path: string;
   readonly segmentBytes: number;
-  /** Called for each write unit that is read from the old log. */
   readonly onProgress?: (doneBytes: number, totalBytes: number) => void;
 }
 
@@ -351,7 +308,6 @@ interface Position {
   readonly term: Term;
 }
 
-/** Estimates the maximum number of bytes to copy: the size of all log and snapshot files. */
 async function soundBytesMax(runtime: Runtime, path: string): Promise<number> {
   const { files } = runtime;
   let bytes = 0;
@@ -364,10 +320,7 @@ async function soundBytesMax(runtime: Runtime, path: string): Promise<number> {
 }
 
 /**
- * Durably copies the intact snapshot and log entries from the quarantine folder to the data
- * directory. `identity` is the identity of the old instance.
- *
- * @returns A description of the copied data, and the term of its last entry.
+ * `identity` belongs to the old instance. The result includes the term of the last copied entry.
  */
 async function takeOverSoundParts(
   runtime: Runtime,
@@ -393,7 +346,6 @@ async function takeOverSoundParts(
   return { parts, term: last.term };
 }
 
-/** Reads the hard state in `path`. Returns null if the file is missing or has no intact copy. */
 async function soundHardState(runtime: Runtime, path: string): Promise<HardState | null> {
   const file = await openIfThere(runtime, `${path}/hard_state`);
   if (file === null) return null;
@@ -422,7 +374,6 @@ async function newestSnapshot(
   return null;
 }
 
-/** Copies the intact entries after `start` into the new log. */
 async function copyLog(
   runtime: Runtime,
   { start, owner }: { readonly start: Position; readonly owner: LogOwner },
@@ -451,18 +402,13 @@ async function copyLog(
   }
 }
 
-/**
- * True if the log starts directly after `index`, so it continues from that entry without containing
- * it.
- */
+/** True if the log starts directly after `index`. */
 function startsBehind({ segments, bad }: LogView, index: Index): boolean {
   const first = segments[0];
   return first?.firstIndex === index + 1 && bad.every(({ firstIndex }) => firstIndex > index);
 }
 
-/** Appends the intact entries of an old log to a new log. */
 class LogCopy {
-  /** The location of the corruption that stopped the copy, or null. */
   damage: DamagedPlace | null = null;
   reason = "";
   readonly #log: SegmentedLog;
@@ -470,10 +416,7 @@ class LogCopy {
   readonly #owner: LogOwner;
   /** True once the old log is known to continue from `#start`, the snapshot's last entry. */
   #isJoined: boolean;
-  /**
-   * The first corruption seen while `#isJoined` was false. It is reported only if the old log never
-   * connects to `#start`.
-   */
+  /** Corruption seen while `#isJoined` was false. It is reported only if the log never joins. */
   #damageBefore: DamagedPlace | null = null;
   #unsyncedBytes = 0;
 
@@ -491,7 +434,7 @@ class LogCopy {
     this.#isJoined = isJoined;
   }
 
-  /** Processes one event from the scan of the old log. Returns false if the copy must stop. */
+  /** Returns false if the copy must stop. */
   async take(event: LogEvent): Promise<boolean> {
     if (event.type === "problem") {
       const { segment: file, offset } = event.problem;
@@ -509,10 +452,7 @@ class LogCopy {
     return event.type !== "unit" || await this.#takeUnit(event.unit);
   }
 
-  /**
-   * Syncs the new log and returns its last entry. Discards the copied entries if they belong to
-   * another instance.
-   */
+  /** Syncs the new log and returns its last entry. Discards the entries of another instance. */
   async end(): Promise<Position> {
     const { lastIndex } = this.#log;
     if (!this.#isJoined) {
@@ -566,9 +506,6 @@ class LogCopy {
     return true;
   }
 
-  /**
-   * Skips the records that the snapshot covers. Returns the offset of the first record after them.
-   */
   #skip(bytes: Uint8Array, end: number): number {
     const { index, term } = this.#start;
     let offset = UNIT_HEADER_BYTES;

@@ -1,16 +1,10 @@
 /**
- * Creates a data directory from a snapshot file. The directory belongs to the first node of a new
- * cluster, which starts with the state of the old cluster.
+ * Creates the data directory of the first node of a new cluster from a snapshot file.
  *
- * The new cluster gets a new id, so that no member of the old cluster can take part in it. Keys,
- * revisions, leases, sessions and the deduplication cache come from the snapshot.
- *
- * The new log starts at an index that the old cluster cannot have used (`leapFrom`), and the
- * snapshot is stored with the index just before it. The state machine jumps to the new revision
- * when the node first starts (restore_state.ts).
- *
- * This node is the only member. Its address is not known yet, so it is left empty. The node sets it
- * after becoming leader.
+ * The new cluster gets a new id, so that no member of the old cluster can take part in it. Its log
+ * starts at an index that the old cluster cannot have used (`leapFrom`). The state machine jumps to
+ * the new revision when the node first starts (restore_state.ts). The node's address is left empty,
+ * and the node sets it after becoming leader.
  *
  * # Crash safety
  *
@@ -21,14 +15,10 @@
  * 3. Write the identity. This is the commit point.
  * 4. Remove `restoring`.
  *
- * A directory with `restoring` but no identity is unfinished. No node can start in it, and another
- * restore starts from the beginning. A directory with both files is complete.
- *
- * The marker differs from the `creating` marker of a new directory, so that an interrupted restore
- * never turns into an empty node. A manual restore writes text into the marker, so that `--restore
+ * No node can start in a directory with `restoring` but no identity, and another restore starts
+ * from the beginning. The marker differs from `creating`, so that an interrupted restore never
+ * turns into an empty node. A manual restore writes text into the marker, so that `--restore
  * latest` does not replace the backup that the operator chose.
- *
- * @module
  */
 import { assert } from "../../../base/assert.ts";
 import { RefusedError } from "../../../base/errors.ts";
@@ -75,32 +65,22 @@ export interface RestoreOptions {
   readonly nodeId: NodeId;
   readonly clusterName: string;
   /**
-   * True for an automatic restore. No operator has confirmed that the old cluster is lost, so the
-   * new cluster never makes the old nodes stop.
+   * True if no operator has confirmed that the old cluster is lost. The new cluster then never
+   * makes the old nodes stop.
    */
   readonly isAutomatic?: boolean;
-  /**
-   * New revisions must be higher than this, because another cluster that was restored from the same
-   * file may have used it.
-   */
+  /** New revisions must be higher than this, which an earlier restore may have used. */
   readonly above?: Index;
-  /**
-   * Computes another lower bound like `above` from the snapshot's state, whose revisions can be
-   * higher than the log indexes.
-   */
+  /** Computes another such bound from the snapshot, whose revisions can exceed the log indexes. */
   readonly aboveOf?: (kept: KeptState) => Promise<Index>;
-  /** The size of the first log segment. */
   readonly segmentBytes?: number;
-  /** Reports the progress of verifying the snapshot, and then of copying it. */
   readonly progressed?: (step: "verify" | "copy", progress: BackupProgress) => void;
 }
 
 export interface RestoredDirectory {
-  /** The metadata of the source snapshot. */
   readonly from: SnapshotMeta;
-  /** The revision at which the new cluster starts. It is also the first index of the new log. */
+  /** The first revision and the first log index of the new cluster. */
   readonly revision: Index;
-  /** The size of the source snapshot file. */
   readonly totalBytes: number;
   readonly clusterId: ClusterId;
 }
@@ -129,8 +109,7 @@ export async function restoreDirectory(
   const given = await options.aboveOf?.({ snapshotFile: file, log: null }) ?? 0;
   const revision = leapFrom(verified.meta.lastIncludedIndex, Math.max(options.above ?? 0, given));
   await files.makeDirectory(path);
-  // Check before locking, so that no lock file is left in an unrelated directory. The check is
-  // repeated under the lock.
+  // Check before locking too, so that no lock file is left in an unrelated directory.
   await checkEmpty(files, path);
   const lock = await takeLock(files, path);
   try {
@@ -159,7 +138,7 @@ async function make(
   const clusterId = randomHexId(random);
   const instanceId = randomHexId(random);
   const members = [{ id: nodeId, address: "", instanceId }];
-  // The new cluster starts without a vote. Its term must not be lower than the snapshot's term.
+  // The term must not be lower than the snapshot's term.
   await makeHardState(runtime, path, { currentTerm: from.lastIncludedTerm, votedFor: 0 });
   await createLog(runtime, { path, segmentBytes, firstIndex: revision });
   const { format } = from.configuration;
@@ -189,7 +168,7 @@ async function make(
     born: true,
     renumberTo: revision,
     members,
-    // Lets this node inform members of the old cluster, if they connect, that it was restored.
+    // Lets this node notify members of the old cluster that it was restored.
     formerClusterIds: [from.clusterId],
     ...(options.isAutomatic === true && { automaticOriginId: from.clusterId }),
   });
@@ -207,7 +186,7 @@ async function markAsManual(files: FileSystem, path: string): Promise<void> {
   }
 }
 
-/** True if the directory has the marker of an automatic restore, which a node may run again. */
+/** A node may repeat an automatic restore, but not a manual one. */
 export async function hasAutomaticRestoreMark(files: FileSystem, path: string): Promise<boolean> {
   return await files.size(`${path}/${RESTORING_MARK}`) === 0;
 }

@@ -1,23 +1,13 @@
 /**
- * Reads the surviving data directories of a cluster that has lost its quorum, and chooses the
- * directory to recover from. This takes no lock and changes nothing.
+ * Chooses the data directory from which to recover a cluster that has lost its quorum. This takes
+ * no lock and changes nothing.
  *
- * # Choosing the directory
+ * The best directory is the undamaged one with the most up-to-date log (§5.4.1 of the Raft paper).
+ * If every majority of the voters includes a survivor, no acknowledged write is lost. Otherwise the
+ * lost voters may have committed an unknown number of writes that no survivor has.
  *
- * The best directory is the undamaged one with the most up-to-date log. Logs are compared by the
- * term of their last entry, and then by its index (§5.4.1 of the Raft paper). A log whose last
- * entry has a later term contains everything that was committed in earlier terms. If the last terms
- * are equal, the longer log contains the shorter one.
- *
- * So if every majority of the voters includes at least one survivor, no acknowledged write is lost.
- * Otherwise the lost voters may have committed writes that no survivor has, and the amount cannot
- * be determined.
- *
- * A witness has no state machine data, so its directory is never chosen. It does count when
- * checking whether the survivors still form a quorum, in which case no recovery is needed. In a
- * recovery, entries that only the witness has are lost.
- *
- * @module
+ * A witness has no state machine data, so its directory is never chosen, and entries that only the
+ * witness has are lost. It does count when checking whether the survivors still form a quorum.
  */
 import { hasQuorum, majority } from "../../consensus/quorum.ts";
 import { counted } from "../../../base/counted.ts";
@@ -41,33 +31,30 @@ import {
 import type { StoredConfiguration } from "../inspection/log_summary.ts";
 import { type DirectoryReport, verifyDirectory } from "../inspection/verify_directory.ts";
 
-/** A summary of one surviving data directory. */
 export interface Survivor {
   readonly path: string;
   readonly identity: Identity;
   readonly term: Term;
-  /** The node that received this node's vote in `term`, or 0 if it did not vote. */
   readonly votedFor: NodeId;
-  /** The index of the last entry that is known to be intact, in the log or the snapshot. */
+  /** The last entry that is known to be intact, in the log or the snapshot. */
   readonly lastIndex: Index;
   readonly lastTerm: Term;
-  /** The last index that the newest snapshot covers, or 0 if there is no snapshot. */
   readonly snapshotIndex: Index;
   readonly configuration: StoredConfiguration | null;
-  /** Descriptions of the damage found. A directory with any damage is never chosen. */
+  /** A directory with any damage is never chosen. */
   readonly problems: readonly string[];
-  /** The reason why the directory cannot be chosen even if it is intact, or null. */
+  /** Why the directory cannot be chosen even if it is intact. */
   readonly excluded: string | null;
-  /** True if a process is using the directory, so its contents may still change. */
+  /** If true, the contents may still change. */
   readonly isInUse: boolean;
 }
 
 export interface RecoveryPlan {
   /** The directory to recover from, or null if none is usable. */
   readonly keep: Survivor | null;
-  /** The witness, if it has entries that `keep` lacks. Otherwise null. */
+  /** The witness, if it has entries that `keep` lacks. */
   readonly witnessAhead: Survivor | null;
-  /** The configuration from the most up-to-date log. Quorums are computed from its voters. */
+  /** The configuration from the most up-to-date log. */
   readonly configuration: StoredConfiguration | null;
   /** True if the usable directories form a quorum, so no recovery is needed. */
   readonly hasQuorum: boolean;
@@ -77,11 +64,6 @@ export interface RecoveryPlan {
   readonly missing: readonly NodeId[];
 }
 
-/**
- * Reads and verifies the whole data directory at `path`.
- *
- * @throws {BadDataError} If the path is not a data directory, or its identity is unusable.
- */
 export async function readSurvivor(
   runtime: Runtime,
   path: string,
@@ -110,10 +92,7 @@ export async function readSurvivor(
   };
 }
 
-/**
- * Chooses the directory to recover from. All survivors must belong to the same cluster, and no
- * member may appear twice.
- */
+/** All survivors must belong to the same cluster, and no member may appear twice. */
 export function planRecovery(survivors: readonly Survivor[]): RecoveryPlan {
   const usable = survivors.filter(({ problems, excluded, configuration }) =>
     problems.length === 0 && excluded === null && configuration !== null
@@ -127,8 +106,8 @@ export function planRecovery(survivors: readonly Survivor[]): RecoveryPlan {
     const nothing = { keep: null, witnessAhead: null, configuration: null };
     return { ...nothing, hasQuorum: false, mayLose: true, missing: [] };
   }
-  // Use the newest log's configuration even if that log is a witness's. It may show that the chosen
-  // server has lost its vote.
+  // Use the newest configuration even if it is a witness's. The chosen server may have lost its
+  // vote.
   const newest = sorted[0]!;
   const { configuration } = newest.configuration!;
   const { voters, votersOld } = configuration;
@@ -154,7 +133,6 @@ export function planRecovery(survivors: readonly Survivor[]): RecoveryPlan {
   };
 }
 
-/** Returns the sorted ids of all voters, including the old voters during joint consensus. */
 export function votersOf({ voters, votersOld }: Configuration): NodeId[] {
   const ids = new Set([...voters, ...votersOld].map(({ id }) => id));
   return [...ids].toSorted((a, b) => a - b);
@@ -177,30 +155,26 @@ function exclusionOf(identity: Identity): string | null {
 }
 
 /**
- * Describes whether the other members could repair a node, according to the latest configuration in
- * its data directory. If they cannot, the node's data may be the only copy and must not be
- * discarded.
+ * Whether the other members could repair a node. If they cannot, its data may be the only copy and
+ * must not be discarded.
  */
 export interface Menders {
-  /** True if this node is known to be the only voter, so no other voter has its data. */
+  /** True if this node is known to be the only voter. */
   readonly isAlone: boolean;
-  /** True if the other voters form a majority without this node. */
   readonly areMajority: boolean;
-  /** Text for the operator that states how many other voters exist and how many are needed. */
+  /** Text that states how many other voters exist and how many are needed. */
   readonly numbers: string;
 }
 
 /**
- * Determines whether the other members could repair the node of a data directory. Returns null if
- * the identity is unreadable. Also returns null if the directory is already prepared to rejoin,
- * because it then has no votes or acknowledged writes to lose.
+ * Returns null if the identity is unreadable, or if the directory is already prepared to rejoin and
+ * so has nothing to lose.
  */
 export function mendersOf({ identity, log, snapshots }: DirectoryReport): Menders | null {
   if (identity === null || identity.replaces.length > 0) return null;
   const { nodeId, members } = identity;
   const stored = latestConfiguration(log, snapshots);
-  // The identity lists only the initial members. Use it only if the log and the snapshots contain
-  // no configuration.
+  // The identity lists only the initial members, so it is the last resort.
   const configuration = stored?.configuration ?? configurationOf(members, FORMAT_MIN);
   if (configuration.voters.length === 0) {
     const numbers = "it has no readable membership configuration, so the other members are unknown";

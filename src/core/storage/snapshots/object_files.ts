@@ -34,9 +34,6 @@ import { checkFormatVersion } from "../storage_errors.ts";
 import type { ObjectStore } from "./object_store.ts";
 import { SnapshotDirectory, type SnapshotFiles } from "./snapshot_directory.ts";
 
-/**
- * The format version of the list and the parts. This build writes it, and reads no newer version.
- */
 const OBJECT_FILES_FORMAT_VERSION = 1;
 
 const MAGIC = "objfiles";
@@ -44,7 +41,6 @@ const LIST = "files";
 const PART_BYTES = 1024 * 1024;
 const PART_NAME = /^(\d+)-\d+$/;
 
-/** An entry in the file list. */
 interface FileEntry {
   name: string;
   /** The prefix of the names of the file's parts. It is not reused while the store is open. */
@@ -53,13 +49,7 @@ interface FileEntry {
   bytes: number;
 }
 
-/**
- * Opens the snapshots in `store`. The store is closed when the returned directory is closed, or
- * immediately if opening fails.
- *
- * @throws {BadDataError} If the newest snapshot is damaged or has a newer format.
- * @throws {StorageError} If the store fails.
- */
+/** The store is closed with the returned directory, or immediately if opening fails. */
 export async function openSnapshotObjects(
   clock: Clock,
   store: ObjectStore,
@@ -73,16 +63,13 @@ export async function openSnapshotObjects(
 }
 
 class ObjectFiles implements SnapshotFiles {
-  /** The store writes each object atomically and durably. */
   readonly isDurable = true;
   readonly #store: ObjectStore;
   #entries: FileEntry[] = [];
   #lastNumber = 0;
-  /** The numbers of the open files, once per handle. The parts of an open file are not removed. */
+  /** One number per open handle. The parts of an open file are not removed. */
   readonly #open: number[] = [];
-  /**
-   * The queue that runs changes one at a time. Resolves after the last change, and never rejects.
-   */
+  /** The queue that runs changes one at a time. Never rejects. */
   #changes: Promise<unknown> = Promise.resolve();
   /** Resolves after all `get` calls so far have finished. Never rejects. */
   #gets: Promise<unknown> = Promise.resolve();
@@ -110,7 +97,7 @@ class ObjectFiles implements SnapshotFiles {
     await this.#removeUnused();
   }
 
-  /** Does nothing, because every change of the file list is already durable. */
+  /** Every change of the file list is already durable. */
   async syncDirectory(): Promise<void> {}
 
   async readDirectory(): Promise<string[]> {
@@ -153,14 +140,13 @@ class ObjectFiles implements SnapshotFiles {
     await this.#removeUnused();
   }
 
-  /** Waits for running operations, then closes the store. Later reads fail. */
+  /** Waits for running operations. */
   async close(): Promise<void> {
     this.#isClosed = true;
     await Promise.all([this.#changes, this.#gets]);
     await this.#store.close();
   }
 
-  /** Reads an object. Returns null if it does not exist. */
   get(name: string): Promise<Uint8Array | null> {
     const got = this.#attempt(`read object "${name}"`, () => this.#store.get(name));
     const others = this.#gets;
@@ -168,12 +154,12 @@ class ObjectFiles implements SnapshotFiles {
     return got;
   }
 
-  /** Stores an object after all previously queued changes have finished. */
+  /** Calls `bytes` after all previously queued changes have finished. */
   put(name: string, bytes: () => Bytes): Promise<void> {
     return this.#change(`store object "${name}"`, async () => this.#store.put(name, bytes()));
   }
 
-  /** Queues a write of the file list. `change` runs just before the list is serialized. */
+  /** `change` runs just before the list is serialized. */
   saveList(change: () => void = () => {}): Promise<void> {
     return this.put(LIST, () => {
       change();
@@ -181,16 +167,12 @@ class ObjectFiles implements SnapshotFiles {
     });
   }
 
-  /** Releases a file handle. Removes the file's parts if it was deleted and is no longer open. */
   async closeFile(number: number): Promise<void> {
     this.#open.splice(this.#open.indexOf(number), 1);
     if (!this.#entries.some((entry) => entry.number === number)) await this.#removeUnused();
   }
 
-  /**
-   * Removes the parts of files that are neither listed nor open. Errors are ignored, because
-   * leftover parts are harmless.
-   */
+  /** Errors are ignored, because leftover parts are harmless. */
   #removeUnused(): Promise<void> {
     const removed = this.#change("remove objects", async () => {
       for (const name of await this.#store.list()) {
@@ -209,7 +191,6 @@ class ObjectFiles implements SnapshotFiles {
     return changed;
   }
 
-  /** Calls the store, and converts any error to a {@linkcode FileError}. */
   async #attempt<T>(what: string, step: () => Promise<T>): Promise<T> {
     try {
       if (this.#isClosed) throw new Error("the store is closed");
@@ -226,18 +207,17 @@ class ObjectFiles implements SnapshotFiles {
   }
 }
 
-/** A file in the object store. Writes can only append. */
+/** Writes can only append. */
 class ObjectFile implements File {
   readonly path: string;
   readonly #entry: FileEntry;
   readonly #files: ObjectFiles;
-  /** The number of bytes written, including those that the file list does not record yet. */
+  /** Includes the bytes that the file list does not record yet. */
   #bytes = 0;
-  /** The buffer for the last part, which is not full yet. */
+  /** The last part, which is not full yet. */
   #tail = new Uint8Array(0);
-  /** The first error from storing a part, or null. */
   #failure: unknown = null;
-  /** A cache of the part that was read last, because sequential reads need it again. */
+  /** The part that was read last, cached for sequential reads. */
   #latest: { readonly part: number; readonly bytes: Promise<Uint8Array> } | null = null;
 
   constructor(path: string, entry: FileEntry, files: ObjectFiles) {
@@ -287,7 +267,7 @@ class ObjectFile implements File {
     return this.#entry.bytes;
   }
 
-  /** Truncates the file. The next write must start at the new end. */
+  /** The next write must start at the new end. */
   async truncate(bytes: number): Promise<void> {
     assert(bytes <= this.#entry.bytes, () => `${bytes} of ${this.#entry.bytes} bytes`);
     const rest = bytes % PART_BYTES;
@@ -297,7 +277,6 @@ class ObjectFile implements File {
     await this.#count(bytes);
   }
 
-  /** Returns false, because an object store cannot reserve space. */
   async reserve(): Promise<boolean> {
     return false;
   }
@@ -322,7 +301,7 @@ class ObjectFile implements File {
     });
   }
 
-  /** Reads a part. Returns an empty array if the part is missing. */
+  /** Returns an empty array if the part is missing. */
   #get(part: number): Promise<Uint8Array> {
     if (this.#latest?.part !== part) {
       const got = this.#files.get(`${this.#entry.number}-${part}`);
@@ -332,7 +311,6 @@ class ObjectFile implements File {
   }
 }
 
-/** Extracts the message and the error code from any thrown value. The default code is EIO. */
 function asError(error: unknown): { readonly code: string; readonly message: string } {
   const code = error instanceof Error && "code" in error ? String(error.code) : "EIO";
   return { code, message: error instanceof Error ? error.message : String(error) };

@@ -40,7 +40,7 @@ export interface ObjectStore {
   /** Returns the names of all objects, in any order. */
   list(): Promise<string[]>;
 
-  /** Returns the free space in bytes. Omit this method or return null if the space is unknown. */
+  /** Returns the free space in bytes, or null if it is unknown. */
   freeBytes?(): Promise<number | null>;
 
   /** Releases the store's resources. Called once, after all other calls have finished. */

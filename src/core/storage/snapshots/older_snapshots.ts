@@ -1,11 +1,6 @@
 /**
- * Retention of snapshots older than the newest one. A node can keep them, with the log entries that
- * follow them, so that a rehearsal has more commands to replay.
- *
- * Older snapshots are not loaded at startup and are never sent to followers. A node removes them
- * when it takes its next snapshot, unless it is configured to keep them.
- *
- * @module
+ * Retention of older snapshots and the log entries after them, so that a rehearsal has more
+ * commands to replay. They are not loaded at startup and are never sent to followers.
  */
 import { OLDER_SNAPSHOTS_MAX } from "../../../base/limits.ts";
 import {
@@ -17,7 +12,6 @@ import {
 import type { Log } from "../log/log.ts";
 import type { StoredSnapshot } from "./snapshot_store.ts";
 
-/** The older snapshots and log entries that are retained when a new snapshot is taken. */
 export interface KeptPast {
   readonly snapshots: readonly StoredSnapshot[];
   /** The log retains the entries after this index. */
@@ -27,11 +21,10 @@ export interface KeptPast {
 const indexOf = ({ meta }: StoredSnapshot): Index => meta.lastIncludedIndex;
 
 /**
- * Returns the longest history whose snapshots and log files together fit into `bytesMax`, or null
- * if none fits. Some intermediate snapshots are retained too, because the history will start at
- * them after older data is dropped.
+ * Returns the longest history that fits into `bytesMax`, or null. It includes some intermediate
+ * snapshots, at which the history will start after older data is dropped.
  *
- * @param snapshots The existing snapshots, oldest first.
+ * @param snapshots Oldest first.
  * @param index The last index that the new snapshot covers.
  */
 export function pastWithin(
@@ -55,8 +48,8 @@ export function pastWithin(
 }
 
 /**
- * Returns the array position of the snapshot whose removal leaves the smallest gap. Never chooses
- * the first snapshot.
+ * Returns the position of the snapshot, other than the first, whose removal leaves the smallest
+ * gap.
  */
 function leastMissed(snapshots: readonly StoredSnapshot[], index: Index): number {
   const indexes = [...snapshots.map(indexOf), index];
@@ -65,11 +58,9 @@ function leastMissed(snapshots: readonly StoredSnapshot[], index: Index): number
 }
 
 /**
- * Returns the oldest snapshot from which the log can be replayed by a state machine that supports
- * only `version` and later. Falls back to the newest snapshot. Returns null if there is no
- * snapshot, or if the log can be replayed from index 1.
- *
- * @param snapshots The existing snapshots, oldest first.
+ * Returns the oldest of `snapshots` (oldest first) from which a state machine that supports only
+ * `version` and later can replay the log, or else the newest. Returns null if there is no snapshot,
+ * or if the log can be replayed from index 1.
  */
 export function earliestStart(
   snapshots: readonly StoredSnapshot[],

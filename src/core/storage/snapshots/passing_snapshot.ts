@@ -1,14 +1,10 @@
 /**
- * A snapshot that is streamed instead of stored: its bytes are generated while they are read. It
- * lets a client save the state elsewhere if this node cannot write to its own disk.
+ * A snapshot whose bytes are generated while they are read. It lets a client save the state
+ * elsewhere if this node cannot write to its own disk.
  *
- * It uses very little memory. That matters because the node's memory may hold the only remaining
- * copy of the state, and a second copy could exhaust the memory.
- *
- * The total size is needed before the first byte is sent, so the state is serialized twice. The
- * state must not change in between.
- *
- * @module
+ * The node's memory may then hold the only copy of the state, and a second copy could exhaust it.
+ * The total size is needed in advance, so the state is serialized twice and must not change in
+ * between.
  */
 import { assert } from "../../../base/assert.ts";
 import { StorageError } from "../../../base/errors.ts";
@@ -20,16 +16,13 @@ import { writeSnapshotFile } from "./snapshot_writer.ts";
 interface PassingSnapshotOptions {
   readonly clock: Clock;
   readonly meta: SnapshotMeta;
-  /** Returns the current state. Called twice, and must produce the same data both times. */
+  /** Called twice, and must produce the same data both times. */
   readonly takeChunks: () => StateChunks;
-  /** Checked after each time slice. Returning true aborts the snapshot. */
+  /** Checked after each time slice. */
   readonly isStopped: () => boolean;
 }
 
-/**
- * Opens a streamed snapshot. It can be read only once, from start to end. Reads may be concurrent,
- * but must be issued in order. Rejects if `takeChunks` throws or the node stops.
- */
+/** The snapshot can be read only once. Reads may be concurrent, but must be issued in order. */
 export async function openPassingSnapshot(
   options: PassingSnapshotOptions,
 ): Promise<SnapshotReader> {
@@ -55,17 +48,13 @@ export async function openPassingSnapshot(
   };
 }
 
-/** A read that is waiting for data. */
 interface Reader {
   readonly bytes: number;
   readonly resolve: (bytes: Uint8Array) => void;
   readonly reject: (error: unknown) => void;
 }
 
-/**
- * An in-memory pipe that acts as a file. For backpressure, `sync` completes only after the reader
- * has consumed the written data.
- */
+/** An in-memory pipe. For backpressure, `sync` completes only after the data has been read. */
 class PassingFile implements File {
   readonly path = "the snapshot";
   /** If false, written data is discarded and only its length is counted. */
@@ -91,7 +80,7 @@ class PassingFile implements File {
     for (const part of parts) {
       this.#writtenBytes += part.length;
       if (!this.#isRead) continue;
-      // Copy the data, because the writer reuses its buffer.
+      // The writer reuses its buffer.
       this.#parts.push(part.slice());
       this.#heldBytes += part.length;
     }
@@ -103,7 +92,7 @@ class PassingFile implements File {
     this.#serve();
   }
 
-  /** Reads the next `bytes` bytes. `offset` must be the end of the previous read. */
+  /** `offset` must be the end of the previous read. */
   take(offset: number, bytes: number): Promise<Uint8Array> {
     if (offset !== this.#askedBytes) {
       const message = `Cannot read offset ${offset} of the snapshot: a streamed snapshot can be ` +
@@ -117,7 +106,7 @@ class PassingFile implements File {
     });
   }
 
-  /** Closes the pipe and discards buffered data. Pending and later reads reject with `error`. */
+  /** Pending and later reads reject with `error`. */
   fail(error: unknown): void {
     this.#failure ??= error;
     this.#parts = [];
@@ -141,7 +130,6 @@ class PassingFile implements File {
     done(null);
   }
 
-  /** Removes `bytes` bytes from the front of the buffer and returns them. */
   #cut(bytes: number): Uint8Array {
     const target = new Uint8Array(bytes);
     for (let at = 0; at < bytes;) {

@@ -1,18 +1,16 @@
 /**
- * Stores a node's snapshots as files in `DATA/snapshots`. The contract is in snapshot_store.ts. The
- * file format and the file names are in snapshot_format.ts.
+ * Stores a node's snapshots as files in `DATA/snapshots`. The contract is in snapshot_store.ts, and
+ * the file format is in snapshot_format.ts.
  *
  * # Crash safety
  *
  * A snapshot is written or received under a temporary name, and synced. It is then renamed to its
- * final name, and the directory is synced. The rename is the commit point.
+ * final name, and the directory is synced. The rename is the commit point, so an incomplete file
+ * under a final name indicates corruption.
  *
- * A crash before the rename leaves a temporary file. The next start removes a partly written file,
- * but keeps a partly received file so that the transfer can resume. A crash after the rename may
- * leave older snapshots, which are removed when the next snapshot is stored
- * ({@linkcode removeOldSnapshots}).
- *
- * So a crash never leaves an incomplete file under a final name. Such a file indicates corruption.
+ * After a crash, the next start removes a partly written file, but keeps a partly received file so
+ * that the transfer can resume. Leftover older snapshots are removed when the next snapshot is
+ * stored.
  *
  * @module
  */
@@ -48,10 +46,7 @@ import type {
 } from "./snapshot_store.ts";
 import { TimeSlice, writeSnapshotFile } from "./snapshot_writer.ts";
 
-/**
- * The file system operations that snapshots need. Implemented by the runtime's file system and by
- * object_files.ts.
- */
+/** Implemented by the runtime's file system and by object_files.ts. */
 export interface SnapshotFiles extends
   Pick<
     FileSystem,
@@ -64,7 +59,6 @@ export interface SnapshotFiles extends
   close?(): Promise<void>;
 }
 
-/** The clock and the file system that snapshot storage uses. */
 interface SnapshotRuntime {
   readonly clock: Clock;
   readonly files: SnapshotFiles;
@@ -76,7 +70,6 @@ export class SnapshotDirectory implements SnapshotStore {
   #latest: StoredSnapshot | null = null;
   #older: readonly StoredSnapshot[] = [];
   #receiver: SnapshotFileReceiver | null = null;
-  /** The snapshot write in progress, or null. */
   #writing: Promise<unknown> | null = null;
   /** Serializes calls to `receive`. */
   #receiving: Promise<unknown> = Promise.resolve();
@@ -119,20 +112,15 @@ export class SnapshotDirectory implements SnapshotStore {
     }
   }
 
-  /** The newest complete snapshot, or null if there is none. */
   get latest(): StoredSnapshot | null {
     return this.#latest;
   }
 
-  /** The retained snapshots before `latest`, oldest first. */
   get older(): readonly StoredSnapshot[] {
     return this.#older;
   }
 
-  /**
-   * Removes all snapshots before `latest`. Errors are ignored, because storing the next snapshot
-   * removes any leftovers.
-   */
+  /** Ignores errors, because storing the next snapshot removes any leftovers. */
   async removeOlder(): Promise<void> {
     const older = this.#older;
     this.#older = [];
@@ -141,12 +129,10 @@ export class SnapshotDirectory implements SnapshotStore {
     }
   }
 
-  /** Returns the free disk space in bytes, or null if it is unknown. */
   freeBytes(): Promise<number | null> {
     return this.#runtime.files.freeBytes(this.#path).catch(() => null);
   }
 
-  /** Writes a snapshot to a temporary file, then publishes it as the newest snapshot. */
   async write(
     meta: SnapshotMeta,
     chunks: StateChunks,
@@ -166,7 +152,6 @@ export class SnapshotDirectory implements SnapshotStore {
     }
   }
 
-  /** Opens a snapshot file to read its raw bytes, for example to send them to a follower. */
   async openReader(snapshot: StoredSnapshot): Promise<SnapshotReader> {
     const file = await this.#openFile(snapshot);
     const { path } = file;
@@ -188,7 +173,6 @@ export class SnapshotDirectory implements SnapshotStore {
     };
   }
 
-  /** Yields the state machine data of a snapshot in verified chunks. */
   async *state(snapshot: StoredSnapshot): AsyncGenerator<Uint8Array, void> {
     const file = await this.#openFile(snapshot);
     const reading = readSnapshotState(file, snapshot.totalBytes);
@@ -204,14 +188,12 @@ export class SnapshotDirectory implements SnapshotStore {
     }
   }
 
-  /** Starts or resumes receiving a snapshot from another node. */
   receive(reception: Reception): Promise<SnapshotReceiver> {
     const begun = this.#receiving.then(() => this.#receive(reception));
     this.#receiving = begun.catch(() => {});
     return begun;
   }
 
-  /** Stops any snapshot write or transfer in progress, and closes the store. */
   async close(): Promise<void> {
     assert(!this.#isClosed, () => `"${this.#path}" is closed already`);
     this.#isClosed = true;
@@ -285,12 +267,9 @@ export class SnapshotDirectory implements SnapshotStore {
     }
   }
 
-  /**
-   * Throws if the rest of the snapshot does not fit on the disk. Failing early keeps the free space
-   * available for other writes.
-   */
+  /** Fails early if the snapshot does not fit, to keep the free space for other writes. */
   async #checkRoom({ totalBytes, storedBytes }: SnapshotFileReceiver): Promise<void> {
-    // Free the space of the older snapshots now. They would be removed after the transfer anyway.
+    // The older snapshots would be removed after the transfer anyway.
     if (this.#older.length > 0) await this.removeOlder();
     const freeBytes = await this.freeBytes();
     const neededBytes = totalBytes - storedBytes;
@@ -352,7 +331,6 @@ export class SnapshotDirectory implements SnapshotStore {
     }
   }
 
-  /** Reads and checks the header and the trailer of a snapshot file. */
   async #inspect(name: SnapshotName): Promise<StoredSnapshot> {
     const file = await this.#runtime.files.open(this.#pathOf(name), "read");
     try {
@@ -368,7 +346,7 @@ interface Replacement {
   readonly path: string;
   /** The snapshot that replaces the others. It must already be durable under its final name. */
   readonly newest: SnapshotName;
-  /** Older snapshots to retain. Default: none. */
+  /** Older snapshots to retain. */
   readonly kept?: readonly SnapshotName[];
   /** True if the other files belong to a former cluster. Incomplete files are then removed too. */
   readonly isNewCluster?: boolean;

@@ -1,7 +1,6 @@
 /**
- * Reads and verifies snapshot files, either completely or only the header and the trailer. Nothing
- * is modified, so this code serves a node, tools that run next to a live node, and backups
- * (snapshot files that were copied elsewhere).
+ * Reads and verifies snapshot files and backups, which have the same format. This code modifies
+ * nothing, so tools can use it next to a running node.
  *
  * @module
  */
@@ -29,15 +28,13 @@ import {
 } from "./snapshot_format.ts";
 import type { StoredSnapshot } from "./snapshot_store.ts";
 
-/** The size of one read when verifying a snapshot file. */
 export const SNAPSHOT_READ_BYTES: number = 256 * 1024;
 
 /**
- * Reads and checks only the header and the trailer of a snapshot. Use {@linkcode readSnapshotState}
- * to verify the whole file.
+ * Reads and checks only the header and the trailer of a snapshot.
  *
  * @param name The id and index from the file name, which the header must match. Null for a file
- *   outside a data directory.
+ * outside a data directory.
  * @throws {BadDataError} If the file is damaged, truncated or has a newer format.
  * @throws {StorageError} If the file cannot be read.
  */
@@ -61,10 +58,9 @@ export async function readSnapshotEnds(
 }
 
 /**
- * Yields the state machine data of a snapshot, verifying each chunk first. The caller must iterate
- * to the end, because only then is the snapshot known to be complete.
+ * Yields the state machine data of a snapshot, verifying each chunk first. The snapshot is known to
+ * be complete only after the caller has iterated to the end.
  *
- * @param totalBytes The size of the file.
  * @throws {BadDataError} If the file is damaged or truncated.
  * @throws {StorageError} If the file cannot be read.
  */
@@ -89,12 +85,9 @@ export async function* readSnapshotState(
   }
 }
 
-/** Thrown if a snapshot file or a backup is damaged. */
 export class DamagedSnapshotError extends BadDataError {
-  /** The path of the damaged file. */
   readonly path: string;
 
-  /** Creates the error for the file at `path`. `fix` lists the suggested repair steps. */
   constructor(
     message: string,
     { path, fix, cause }: { path: string; fix: readonly Words[]; cause: unknown },
@@ -104,10 +97,7 @@ export class DamagedSnapshotError extends BadDataError {
   }
 }
 
-/**
- * Converts a {@linkcode SnapshotFault} or a file error to an error for the user that names the
- * file. Returns other errors unchanged.
- */
+/** Converts a fault or a file error to an error for the user. Returns other errors unchanged. */
 export function snapshotError(path: string, error: unknown): unknown {
   if (!(error instanceof SnapshotFault)) return asStorageError(`Cannot read "${path}"`, error);
   const { newerVersion, offset, message } = error;
@@ -123,12 +113,11 @@ export function snapshotError(path: string, error: unknown): unknown {
 /** Wraps a FileError in a StorageError, prefixed with `what`. Returns other errors unchanged. */
 export function asStorageError(what: string, error: unknown): unknown {
   if (!(error instanceof FileError)) return error;
-  // Do not repeat the prefix if the message already starts with it.
   const message = error.message.startsWith(what) ? error.message : `${what}: ${error.message}`;
   return new StorageError(message, { cause: error });
 }
 
-/** Reads the header bytes. The result is shorter if the file is truncated. */
+/** The result is shorter than the header if the file is truncated. */
 async function readHeader(file: File): Promise<Uint8Array> {
   const first = new Uint8Array(CHECKED_HEADER_BYTES);
   const count = await file.read(first, 0);
@@ -149,8 +138,8 @@ async function checkTrailer(file: File, totalBytes: number): Promise<void> {
 }
 
 /**
- * Incrementally verifies the bytes of a snapshot from a file or a connection, and extracts the
- * state machine data. Buffers at most one incomplete part (header, chunk or trailer).
+ * Incrementally verifies the bytes of a snapshot, and extracts the state machine data. Buffers at
+ * most one incomplete part (header, chunk or trailer).
  */
 export class SnapshotScanner {
   #meta: SnapshotMeta | null = null;
@@ -163,10 +152,9 @@ export class SnapshotScanner {
   /** The buffered bytes, which start at `#offset`. */
   #held: Uint8Array[] = [];
   #heldBytes = 0;
-  /** The number of buffered bytes needed before parsing can continue. */
   #needed: number = CHECKED_HEADER_BYTES;
 
-  /** The snapshot's metadata, or null until the header has been parsed. */
+  /** Null until the header has been parsed. */
   get meta(): SnapshotMeta | null {
     return this.#meta;
   }
@@ -176,7 +164,6 @@ export class SnapshotScanner {
     return this.#offset;
   }
 
-  /** True after the trailer has been received and verified. */
   get isComplete(): boolean {
     return this.#isComplete;
   }
@@ -217,10 +204,7 @@ export class SnapshotScanner {
     this.#needed = this.#meta === null ? CHECKED_HEADER_BYTES : PART_HEADER_BYTES;
   }
 
-  /**
-   * Returns the length of the part at the start of `rest`. If `rest` is too short to contain that
-   * length, returns the number of bytes needed to read it.
-   */
+  /** Returns the length of the next part, or the number of bytes needed to read that length. */
   #partBytes(rest: Uint8Array): number {
     if (this.#meta === null) {
       return rest.length < CHECKED_HEADER_BYTES ? CHECKED_HEADER_BYTES : headerBytes(rest);
@@ -276,7 +260,6 @@ export class SnapshotScanner {
   }
 }
 
-/** The progress of reading a snapshot file, in bytes. */
 export interface BackupProgress {
   readonly bytes: number;
   readonly totalBytes: number;
@@ -284,15 +267,12 @@ export interface BackupProgress {
 
 export type BackupListener = (progress: BackupProgress) => void;
 
-/** Advice for a damaged backup. */
 const FIX = ["use another copy of this file, or one that was saved at another time"];
 
 /**
- * Yields the state machine data of the snapshot file at `path`, verifying each chunk first. The
- * file is known to be intact only after the caller has iterated to the end.
+ * Like {@linkcode readSnapshotState}, for the file at `path`.
  *
- * @throws {BadDataError} If the file is damaged, incomplete or has a newer format.
- * @throws {FileError} If the file cannot be opened. Later I/O failures throw a StorageError.
+ * @throws {FileError} If the file cannot be opened.
  */
 export async function* readBackup(
   runtime: Runtime,
@@ -335,7 +315,6 @@ export async function readBackupEnds(runtime: Runtime, path: string): Promise<St
 /**
  * Verifies every byte of the snapshot file at `path`.
  *
- * @returns The snapshot's metadata and file size.
  * @throws {BadDataError} If the file is damaged, incomplete or has a newer format.
  */
 export async function verifyBackup(

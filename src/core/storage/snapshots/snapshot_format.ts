@@ -62,30 +62,26 @@ import {
 import { decodeSnapshotHeader, encodeSnapshotHeader } from "../../wire/messages/storage_codec.ts";
 import { checkedBytes, decodeChecked, encodeChecked } from "../checked_message.ts";
 
-/** The format version of snapshot files. This build writes it, and reads no newer version. */
+/** This build writes this format version, and reads no newer one. */
 export const SNAPSHOT_FORMAT_VERSION = 1;
 
-/** The size of the header that precedes the body of each chunk and of the trailer. */
 export const PART_HEADER_BYTES = 16;
 
 export const TRAILER_BYTES: number = PART_HEADER_BYTES + 32;
 
-/** The maximum size of the file header. A larger size is treated as corruption. */
+/** A larger file header is treated as corruption. */
 const SNAPSHOT_HEADER_BYTES_MAX: number = 64 * 1024;
 
 const MAGIC = "snapshot";
 const CHUNK = 1;
 const TRAILER = 2;
 
-/** The metadata in the header of a snapshot. */
 export interface SnapshotMeta {
   /** 16 random bytes in hexadecimal, generated when the snapshot was taken. */
   readonly snapshotId: SnapshotId;
   /** The id of the cluster in which the snapshot was taken. */
   readonly clusterId: string;
-  /** The index of the last log entry that the snapshot covers. */
   readonly lastIncludedIndex: Index;
-  /** The term of the entry at `lastIncludedIndex`. */
   readonly lastIncludedTerm: Term;
   /** The log time of the entry at `lastIncludedIndex`. */
   readonly logTimeMs: LogTimeMs;
@@ -93,14 +89,10 @@ export interface SnapshotMeta {
   readonly configurationIndex: Index;
   /** The latest configuration at or before `lastIncludedIndex`. */
   readonly configuration: Configuration;
-  /**
-   * True for a "base": a witness's snapshot, which records a log position but contains no state.
-   * Omitted for a normal snapshot.
-   */
+  /** True for a "base": a witness's snapshot, which records a log position but no state. */
   readonly isBase?: true;
 }
 
-/** The decoded header of a chunk or of the trailer. */
 interface PartHeader {
   readonly kind: "chunk" | "trailer";
   readonly checksum: number;
@@ -118,7 +110,6 @@ interface Trailer {
 /** Thrown if the bytes of a snapshot are corrupt or have an unsupported format version. */
 export class SnapshotFault extends Error {
   override readonly name = "SnapshotFault";
-  /** The file offset of the problem. */
   readonly offset: number;
   /** The file's format version if it is too new for this build. Otherwise null. */
   readonly newerVersion: number | null;
@@ -189,7 +180,6 @@ export function decodeHeader(bytes: Uint8Array): SnapshotMeta {
   );
 }
 
-/** Encodes the part header that precedes `body` in the file. */
 export function encodeChunkHeader(
   body: Uint8Array,
   { number, previousChecksum }: { readonly number: number; readonly previousChecksum: number },
@@ -219,9 +209,7 @@ export function encodeTrailer(trailer: Trailer): Uint8Array {
   return bytes;
 }
 
-/**
- * Encodes the snapshot file of a witness (a "base"), which has a header and a trailer but no state.
- */
+/** Encodes the snapshot file of a witness (a "base"). */
 export function encodeBase(meta: Omit<SnapshotMeta, "isBase">): Uint8Array {
   const header = encodeHeader({ ...meta, isBase: true });
   const totalBytes = header.length + TRAILER_BYTES;
@@ -232,9 +220,7 @@ export function encodeBase(meta: Omit<SnapshotMeta, "isBase">): Uint8Array {
   ]);
 }
 
-/**
- * Decodes the header of a chunk or of the trailer. Returns null if its kind or length is invalid.
- */
+/** Returns null if the kind or the length in the header is invalid. */
 export function decodePartHeader(bytes: Uint8Array): PartHeader | null {
   assert(bytes.length >= PART_HEADER_BYTES, () => `${bytes.length} bytes in front of a part`);
   const length = getUint32(bytes, 4);
@@ -250,12 +236,11 @@ export function decodePartHeader(bytes: Uint8Array): PartHeader | null {
   };
 }
 
-/** Computes the checksum of a complete part, including its part header. */
 export function partChecksum(part: Uint8Array, previousChecksum: number): number {
   return crc32(part.subarray(4), previousChecksum);
 }
 
-/** Decodes a trailer. The caller must verify its checksum. */
+/** The caller must verify the trailer's checksum. */
 export function decodeTrailer(bytes: Uint8Array): Trailer {
   assert(bytes.length === TRAILER_BYTES, () => `a trailer of ${bytes.length} bytes`);
   return {
@@ -266,7 +251,6 @@ export function decodeTrailer(bytes: Uint8Array): Trailer {
   };
 }
 
-/** The information encoded in the name of a snapshot file. */
 export interface SnapshotName {
   readonly lastIncludedIndex: Index;
   readonly snapshotId: SnapshotId;
@@ -282,7 +266,6 @@ export function snapshotName({ lastIncludedIndex, snapshotId, state }: SnapshotN
   return name;
 }
 
-/** Returns the path of a snapshot file in the data directory at `dataPath`. */
 export function snapshotPath(
   dataPath: string,
   { lastIncludedIndex, snapshotId }: Omit<SnapshotName, "state">,
@@ -291,7 +274,6 @@ export function snapshotPath(
   return `${dataPath}/snapshots/${snapshotName({ lastIncludedIndex, snapshotId, state })}`;
 }
 
-/** Parses a file name. Returns null if it is not the name of a snapshot file. */
 export function parseSnapshotName(name: string): SnapshotName | null {
   const match = PATTERN.exec(name);
   if (match === null) return null;

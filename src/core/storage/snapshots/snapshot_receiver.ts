@@ -4,12 +4,10 @@
  *
  * # Crash safety
  *
- * A crash leaves a partial file. When the transfer resumes, the receiver reads that file, keeps the
- * complete parts, truncates the rest, and continues from there.
- *
- * Readable data is not necessarily durable. A killed process leaves pages that exist only in the
- * page cache, and after a failed fsync the kernel never writes the affected pages. So the kept data
- * is rewritten and synced before it counts as stored.
+ * A crash leaves a partial file, and the transfer resumes after its last complete part. Readable
+ * data is not necessarily durable: a killed process leaves pages that exist only in the page cache,
+ * and after a failed fsync the kernel never writes the affected pages. So the kept data is
+ * rewritten and synced before it counts as stored.
  *
  * @module
  */
@@ -30,7 +28,7 @@ interface SnapshotFileReceiverOptions {
   readonly isDurable: boolean;
   /** Durably renames the file to its final name. Called after the file is synced and closed. */
   readonly publish: (meta: SnapshotMeta) => Promise<StoredSnapshot>;
-  /** Removes the file. Called after the file is closed. */
+  /** Called after the file is closed. */
   readonly remove: () => Promise<void>;
 }
 
@@ -42,7 +40,7 @@ export class SnapshotFileReceiver implements SnapshotReceiver {
   #scanner = new SnapshotScanner();
   #storedBytes = 0;
   #syncedBytes = 0;
-  /** The sync in progress, or null. Never rejects. */
+  /** The sync in progress. It never rejects. */
   #syncing: Promise<unknown> | null = null;
   #isOver = false;
 
@@ -56,7 +54,6 @@ export class SnapshotFileReceiver implements SnapshotReceiver {
     this.totalBytes = totalBytes;
   }
 
-  /** The offset at which the transfer continues. */
   get storedBytes(): number {
     return this.#storedBytes;
   }
@@ -93,7 +90,6 @@ export class SnapshotFileReceiver implements SnapshotReceiver {
     this.#syncedBytes = kept;
   }
 
-  /** Verifies and writes the next bytes. */
   async append(offset: number, bytes: Uint8Array): Promise<void> {
     assert(offset === this.#storedBytes, () => `bytes at ${offset} come to ${this.#storedBytes}`);
     if (this.#isOver) throw new StorageError("Cannot continue a snapshot transfer that has ended");
@@ -112,7 +108,6 @@ export class SnapshotFileReceiver implements SnapshotReceiver {
     }
   }
 
-  /** Makes the snapshot durable and publishes it as the newest snapshot. */
   async finish(): Promise<StoredSnapshot> {
     if (this.#isOver) throw new StorageError("Cannot finish a snapshot transfer that has ended");
     assert(this.#syncing === null, "the reception is finished while bytes are appended");
@@ -129,13 +124,11 @@ export class SnapshotFileReceiver implements SnapshotReceiver {
     }
   }
 
-  /** Stops the transfer and deletes the partial file. */
   async abort(): Promise<void> {
     await this.close();
     await this.#options.remove();
   }
 
-  /** Stops the transfer, but keeps the partial file so that it can resume after a restart. */
   async close(): Promise<void> {
     if (this.#isOver) return;
     this.#isOver = true;

@@ -1,8 +1,7 @@
 /**
  * Writes snapshot files. A large state takes seconds to write, and the node must keep serving
- * requests during that time. So the writer works in time slices of a few milliseconds and yields to
- * the event loop between them. It also sleeps between slices, to leave CPU time for more urgent
- * work by other threads and nodes on the host.
+ * requests. So the writer works in time slices of a few milliseconds, and sleeps between them to
+ * leave CPU time for other threads and nodes on the host.
  *
  * The file is synced every few MiB. Otherwise the kernel would throttle the next write after too
  * many dirty pages, and that write would block the event loop.
@@ -55,11 +54,9 @@ export async function writeSnapshotFile(options: WriteSnapshotOptions): Promise<
 }
 
 interface CopySnapshotOptions {
-  /** The path of the source snapshot file. */
   readonly from: string;
   /** The path of the destination data directory. */
   readonly path: string;
-  /** The metadata for the header of the copy. */
   readonly meta: SnapshotMeta;
   readonly progressed?: BackupListener;
 }
@@ -111,7 +108,6 @@ function drawSlice(
   return false;
 }
 
-/** Appends the header, the chunks and the trailer of a snapshot to a file. */
 class SnapshotFileWriter {
   readonly #file: File;
   #bytes = 0;
@@ -126,7 +122,6 @@ class SnapshotFileWriter {
     this.#write([header]);
   }
 
-  /** The number of bytes written so far. */
   get bytes(): number {
     return this.#bytes;
   }
@@ -135,7 +130,6 @@ class SnapshotFileWriter {
     return this.#bytes - this.#syncedBytes;
   }
 
-  /** Appends state machine data, split into chunks of at most `SNAPSHOT_CHUNK_BYTES_MAX`. */
   put(state: Uint8Array): void {
     for (let at = 0; at < state.length; at += SNAPSHOT_CHUNK_BYTES_MAX) {
       const body = state.subarray(at, at + SNAPSHOT_CHUNK_BYTES_MAX);
@@ -148,7 +142,6 @@ class SnapshotFileWriter {
     }
   }
 
-  /** Writes the trailer. */
   finish(): void {
     this.#write([encodeTrailer({
       chunkCount: this.#chunkCount,
@@ -185,9 +178,7 @@ const REST_MS_MIN = 1;
 const REST_MS_MAX = 50;
 
 /**
- * Splits long work into slices of a few milliseconds, and yields to the event loop between them. A
- * large state takes seconds to write or read, and the node must keep serving requests during that
- * time.
+ * Splits long work into slices of a few milliseconds, and yields to the event loop between them.
  */
 export class TimeSlice {
   readonly #clock: Clock;
