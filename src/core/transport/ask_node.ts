@@ -13,13 +13,11 @@ import type { ClientMessage } from "../wire/messages/client_messages.ts";
 import type { Hello, HelloReply } from "../wire/messages/hello.ts";
 import { type AnsweredConnection, Dial } from "./dial.ts";
 
-/** The target, the request and the timeouts for {@linkcode askNode}. */
 export interface Question {
   readonly address: Address;
   readonly hello: Hello;
   /** Builds the request from the node's handshake response. Returning null sends no request. */
   readonly ask: (reply: HelloReply) => ClientMessage | null;
-  /** The timeout for establishing the connection. */
   readonly connectTimeoutMs: number;
   /** The total timeout for the handshake and the response, counted after connecting. */
   readonly timeoutMs: number;
@@ -30,8 +28,8 @@ export interface Question {
 /**
  * Connects to a node, performs the handshake, sends one request, and closes the connection.
  *
- * @returns The handshake response (`reply`) and the response to the request (`answer`). `answer` is
- *   null if no request was sent.
+ * @returns The handshake response (`reply`), and the response to the request (`answer`), which is
+ * null if no request was sent.
  * @throws {NetworkError} If the node is unreachable.
  * @throws {ProtocolError} If the response times out, or the other side is not a Raft node.
  */

@@ -7,17 +7,16 @@
 import { assert } from "../../base/assert.ts";
 import type { Random } from "../../base/runtime/runtime.ts";
 
-/** The upper bounds of the first delay and of all later delays, in milliseconds. */
+/** The upper bounds of the first delay and of all later delays. */
 export interface BackoffOptions {
   readonly firstMs: number;
   readonly maxMs: number;
-  /** If true, the first delay is 0, so the first attempt runs immediately. */
+  /** If true, the first delay is 0. */
   readonly isFirstAtOnce?: boolean;
 }
 
 const TWO_POW_32 = 4294967296;
 
-/** Generates the delays for one series of attempts. */
 export class Backoff {
   readonly #random: Random;
   readonly #options: BackoffOptions;
@@ -32,10 +31,7 @@ export class Backoff {
     this.reset();
   }
 
-  /**
-   * Returns the next delay: a random value between 50% and 100% of a bound that doubles with each
-   * call, up to `maxMs`.
-   */
+  /** Returns a random delay between 50% and 100% of a bound that doubles with each call. */
   nextMs(): number {
     const boundMs = this.#nextMs;
     const { firstMs, maxMs } = this.#options;
@@ -43,7 +39,6 @@ export class Backoff {
     return boundMs * (0.5 + this.#random.uint32() / TWO_POW_32 / 2);
   }
 
-  /** Restarts from the first delay. Call this after a successful attempt. */
   reset(): void {
     this.#nextMs = this.#options.isFirstAtOnce === true ? 0 : this.#options.firstMs;
   }

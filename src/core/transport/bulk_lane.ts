@@ -28,23 +28,20 @@ import type { PeerAddress, PeerCounts, TransportHandler } from "./transport.ts";
 /** A message that must be delivered in order with other messages of its type. */
 export type OrderedMessage = AppendEntriesRequest | InstallSnapshotRequest;
 
-/** `silenceMs` divided by this is the maximum queueing delay: a quarter of an election timeout. */
+/** The maximum queueing delay is `livenessMs` divided by this: a quarter of an election timeout. */
 const DELAYS_PER_SILENCE = 12;
 
-/**
- * While entries are in flight on the bulk lane, this many heartbeats per `silenceMs` are sent ahead
- * of them on the main connection.
- */
+/** The number of heartbeats per `livenessMs` that are sent ahead of the entries in flight. */
 const AHEAD_PER_SILENCE = 30;
 
-/** The bulk connection is closed after being idle for this many times `silenceMs`. */
+/** The bulk connection is closed after being idle for this many times `livenessMs`. */
 const UNUSED_SILENCES = 5;
 
 export interface BulkLaneOptions {
   readonly runtime: Runtime;
   readonly peer: PeerAddress;
   readonly counts: PeerCounts;
-  /** The liveness timeout. A connection is closed after this long without a keepalive. */
+  /** A connection is closed after this long without a keepalive. */
   readonly silenceMs: number;
   /** Entries use the bulk lane if the main connection would have more bytes than this in flight. */
   readonly unreceivedBytesMax: number;
@@ -53,22 +50,15 @@ export interface BulkLaneOptions {
   readonly broken: (error: Error) => void;
 }
 
-/**
- * Sends large messages to one peer over a second connection, so that they do not delay heartbeats.
- */
 export class BulkLane implements PeerConnectionOwner {
   readonly #options: BulkLaneOptions;
   #connection: PeerConnection | null = null;
   /** Messages that are waiting for the bulk connection to be established. */
   #held: { readonly message: OrderedMessage; readonly records: readonly Uint8Array[] }[] = [];
-  /**
-   * The main connection. Held messages are sent there if the bulk connection cannot be established.
-   */
+  /** Held messages are sent here if the bulk connection cannot be established. */
   #first: PeerConnection | null = null;
-  /** After a failed dial, the bulk connection is not dialed again before this time. */
   #refusedUntilMs = -Infinity;
   #usedAtMs = 0;
-  /** The error that is ending the bulk connection, or null if none was reported. */
   #failure: Error | null = null;
   /**
    * The log position just before the entries in flight on the bulk lane, and the term of the leader
@@ -96,7 +86,6 @@ export class BulkLane implements PeerConnectionOwner {
     return first.givesSigns && this.#nowMs >= this.#refusedUntilMs;
   }
 
-  /** Queues a message on the bulk connection, and dials that connection if necessary. */
   send(first: PeerConnection, message: OrderedMessage, records: readonly Uint8Array[]): void {
     this.#first = first;
     const nowMs = this.#nowMs;
@@ -115,10 +104,7 @@ export class BulkLane implements PeerConnectionOwner {
     this.#connection?.flush();
   }
 
-  /**
-   * Closes the bulk connection if it is unresponsive, is too slow to connect, or has been idle for
-   * long.
-   */
+  /** Closes the bulk connection if it is unresponsive, too slow to connect, or idle. */
   checkSilence(): void {
     const { silenceMs } = this.#options;
     const connection = this.#connection;
@@ -132,9 +118,7 @@ export class BulkLane implements PeerConnectionOwner {
     this.#forget();
   }
 
-  /**
-   * Drops the bulk connection and all held messages. Called after the main connection has ended.
-   */
+  /** Drops the bulk connection and all held messages, after the main connection has ended. */
   reset(): void {
     this.#connection?.abandon();
     this.#forget();
@@ -153,8 +137,7 @@ export class BulkLane implements PeerConnectionOwner {
   }
 
   connectionAnswered(connection: PeerConnection): void {
-    // Defer sending the held messages, because the connection counts as established only after this
-    // callback returns.
+    // The connection counts as established only after this callback returns.
     this.#options.runtime.clock.defer(() => {
       if (connection === this.#connection && connection.isStanding) this.#release(connection);
     });
@@ -191,13 +174,9 @@ export class BulkLane implements PeerConnectionOwner {
     return new PeerConnection({ runtime, peer, counts, owner: this, delayMsMax });
   }
 
-  /**
-   * If a heartbeat is due, sends it on the main connection, where it overtakes the entries in
-   * flight on the bulk lane.
-   */
+  /** If a heartbeat is due, sends it on the main connection, where it overtakes the entries. */
   #sendAhead(first: PeerConnection, message: AppendEntriesRequest): void {
-    // The saved position is valid only within one leader term, because the log may change between
-    // terms.
+    // The saved position is valid only within one term, because the log may change between terms.
     if (this.#start?.leaderTerm !== message.term) {
       const { term: leaderTerm, prevLogIndex: index, prevLogTerm: term } = message;
       this.#start = { leaderTerm, index, term };
@@ -214,9 +193,7 @@ export class BulkLane implements PeerConnectionOwner {
     first.send(heartbeat, []);
   }
 
-  /**
-   * Sends the held messages on the main connection, after the bulk connection failed to connect.
-   */
+  /** Sends the held messages on the main connection, after the bulk dial has failed. */
   #fallBack(): void {
     this.#refusedUntilMs = this.#nowMs + this.#options.silenceMs;
     this.#release(this.#first);
@@ -238,12 +215,9 @@ export class BulkLane implements PeerConnectionOwner {
   }
 }
 
-/** The maximum size of a snapshot that is small enough for the main connection. */
 const SMALL_PIECE_BYTES_MAX = 16 * 1024;
 
-/**
- * True if the request contains a complete, small snapshot file, such as the snapshot of a witness.
- */
+/** True if the request contains a complete, small snapshot, such as that of a witness. */
 function isOneSmallPiece({ data, totalBytes }: InstallSnapshotRequest): boolean {
   return data.length === totalBytes && totalBytes <= SMALL_PIECE_BYTES_MAX;
 }

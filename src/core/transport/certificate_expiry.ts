@@ -10,15 +10,14 @@ const DAY_MS = 24 * HOUR_MS;
 
 /**
  * Renewal is due if the remaining validity is below both `WARN_MS_MAX` and `WARN_SHARE` of the
- * total lifetime. The share matters for certificates that are valid for only hours. Automatic
- * renewal usually happens earlier, when a third of the lifetime is left.
+ * lifetime. The share matters for short-lived certificates. Automatic renewal usually happens
+ * earlier, when a third of the lifetime is left.
  */
 const WARN_MS_MAX = 21 * DAY_MS;
 const WARN_SHARE = 1 / 5;
 /** Warn earlier for a CA certificate, because every node and client must get the new CA first. */
 const AUTHORITY_WARN_MS_MAX = 90 * DAY_MS;
 
-/** True if a certificate or CA certificate expires soon enough to warn the operator. */
 export function isRenewalDue(
   { startsAtMs, expiresAtMs }: { readonly startsAtMs: number; readonly expiresAtMs: number },
   { nowMs, isAuthority }: { readonly nowMs: number; readonly isAuthority: boolean },
@@ -27,7 +26,6 @@ export function isRenewalDue(
   return expiresAtMs - nowMs < Math.min(warnMsMax, (expiresAtMs - startsAtMs) * WARN_SHARE);
 }
 
-/** The reason why the local certificate is not valid at a given time. */
 export interface DateObjection {
   readonly reason: string;
   /** True if the certificate has expired. False if it is not valid yet. */
@@ -36,10 +34,7 @@ export interface DateObjection {
   readonly isOfAuthority: boolean;
 }
 
-/**
- * Checks the validity periods of the local certificate and its CA chain. Returns null if all are
- * valid at `nowMs`.
- */
+/** Returns null if the local certificate and its CA chain are all valid at `nowMs`. */
 export function dateObjection(facts: TlsFacts, nowMs: number): DateObjection | null {
   const { own, signers = [] } = facts;
   // The last item covers CA certificates that are in the chain file but not on the path to the
@@ -67,7 +62,6 @@ export function formatTimeLeft(leftMs: number): string {
   return days > 1 ? `${days} days` : hours > 1 ? `${hours} hours` : "an hour or less";
 }
 
-/** Returns the message for a connection that is closed because this certificate has expired. */
 export function expiryReason(
   { commonName, expiresAtMs }: Pick<PeerCertificate, "commonName" | "expiresAtMs">,
 ): string {

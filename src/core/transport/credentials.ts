@@ -32,10 +32,7 @@ export interface TlsFiles {
    * names `tls.crt` and `tls.key` work for both nodes and clients.
    */
   readonly directory?: string;
-  /**
-   * The file with the trusted CA certificates. The other side's certificate must chain to one of
-   * them.
-   */
+  /** The file with the trusted CA certificates. */
   readonly caFile?: string;
   /** The file with this side's certificate, followed by any intermediate certificates. */
   readonly certificateFile?: string;
@@ -52,7 +49,7 @@ export type TlsSource = TlsOptions | TlsFiles;
 /** The base names of the certificate and key files in a directory, in order of preference. */
 const PAIRS = { node: ["node", "tls", "client"], client: ["client", "tls", "node"] } as const;
 
-/** The maximum number of bytes read from a file. No real certificate file is this large. */
+/** No real certificate file is this large. */
 const FILE_BYTES_MAX = 1024 * 1024;
 
 /** The number of attempts to read a consistent set of files, and the delay between attempts. */
@@ -60,22 +57,17 @@ const READ_AGAIN_TIMES = 3;
 const READ_AGAIN_MS = 50;
 
 export interface CredentialsOptions {
-  /** Selects the preferred file names in a directory (see `PAIRS`). */
   readonly holder: "node" | "client";
   readonly clock: Clock;
   readonly network: Pick<Network, "examineTls">;
   /** The file system to read from, or a function that lazily loads a minimal read-only one. */
   readonly files: FileSystem | (() => Promise<ReadableFiles>);
-  /** Validates newly loaded certificates. Throws to reject them. */
+  /** Throws to reject newly loaded certificates. */
   readonly check?: (facts: TlsFacts) => void;
 }
 
-/** Loads, validates and reloads the TLS credentials of one node or client. */
 export class Credentials {
-  /**
-   * Details of the current certificates. Null before the first read, or if the network
-   * implementation cannot parse certificates.
-   */
+  /** Null before the first read, or if the network implementation cannot parse certificates. */
   facts: TlsFacts | null = null;
   readonly #source: TlsSource;
   readonly #options: CredentialsOptions;
@@ -116,9 +108,6 @@ export class Credentials {
     return this.#current!;
   }
 
-  /**
-   * Registers a callback for changes of the credentials. Returns a function that unregisters it.
-   */
   follow(follower: (current: TlsOptions) => void): () => void {
     this.#followers.add(follower);
     return () => void this.#followers.delete(follower);
@@ -137,8 +126,7 @@ export class Credentials {
         for (const follower of this.#followers) follower(read);
         return true;
       } catch (error) {
-        // Retry, because the files may be in the middle of a rotation, with only some of them
-        // replaced.
+        // Retry, because a rotation may have replaced only some of the files so far.
         if (isTexts(this.#source) || time === READ_AGAIN_TIMES) throw error;
       }
       await sleep(clock, READ_AGAIN_MS);
@@ -186,11 +174,6 @@ export class Credentials {
   }
 }
 
-/**
- * Validates the shape of the `tls` option.
- *
- * @throws {InvalidRequestError} If it specifies neither PEM strings nor files.
- */
 export function checkTlsSource(source: TlsSource): void {
   const wanted = "{ directory }, or { ca, certificate, key } as PEM texts";
   checkObject("tls", source, wanted);
@@ -205,7 +188,6 @@ export function checkTlsSource(source: TlsSource): void {
 const FILES_FIX = "give a directory with ca.crt, node.crt and node.key (for a client: client.crt " +
   "and client.key), or all three files";
 
-/** True if the credentials are PEM strings instead of file paths. */
 function isTexts(source: TlsSource): source is TlsOptions {
   return "ca" in source;
 }
@@ -214,7 +196,6 @@ function isSame(one: TlsOptions, other: TlsOptions): boolean {
   return one.ca === other.ca && one.certificate === other.certificate && one.key === other.key;
 }
 
-/** Adapts a runtime's file system to the `ReadableFiles` interface. */
 function readingFiles(files: FileSystem): ReadableFiles {
   return {
     readDirectory: (path) => files.readDirectory(path),

@@ -1,6 +1,6 @@
 /**
  * Connects to a node and performs the handshake (a hello and its reply), with a timeout for each
- * step. The caller receives the connection with the reply, and then takes over the stream.
+ * step.
  *
  * @module
  */
@@ -29,15 +29,11 @@ export interface DialOptions {
   readonly address: Address;
   /** The timeout for establishing the connection. */
   readonly timeoutMs: number;
-  /**
-   * The timeout for the handshake response. If omitted, the caller must enforce its own timeout
-   * with `abandon`.
-   */
+  /** If omitted, the caller must enforce its own timeout with `abandon`. */
   readonly answerTimeoutMs?: number;
   /**
-   * Called once the connection is established. Returns the first bytes to send: the hello, and any
-   * messages that need not wait for its reply. Returning null closes the connection, and `answered`
-   * never settles.
+   * Called after connecting. Returns the hello, and any messages that need not wait for its reply.
+   * Returning null closes the connection, and `result` never settles.
    */
   readonly greeting: () => Uint8Array | null;
 }
@@ -52,7 +48,7 @@ export interface AnsweredConnection {
   readonly handOver: (handler: ByteStreamHandler) => void;
 }
 
-/** Builds the hello of a client. A `targetNodeId` of 0 accepts any node at the address. */
+/** A `targetNodeId` of 0 accepts any node at the address. */
 export function helloOfClient(
   { clusterId, clusterName }: { readonly clusterId: ClusterId | ""; readonly clusterName: string },
   targetNodeId: NodeId = 0,
@@ -95,19 +91,13 @@ function checkAnswerer({ certificate = null }: ByteStream, reply: HelloReply): v
 
 /** One attempt to connect to a node and complete the handshake. It starts on construction. */
 export class Dial {
-  /**
-   * Resolves to the connection after the handshake response arrives. Rejects with a NetworkError or
-   * a RaftError. Never settles if the dial is abandoned first.
-   */
+  /** Rejects with a NetworkError or a RaftError. Never settles if the dial is abandoned first. */
   readonly answered: Promise<AnsweredConnection>;
-  /** The time at which the connection was established and the hello was sent. Null until then. */
+  /** The time at which the hello was sent. Null until then. */
   reachedAtMs: number | null = null;
   readonly #runtime: DialingRuntime;
   readonly #options: DialOptions;
-  /**
-   * Cancels the connection attempt. Set to null after the attempt ends, to avoid the cost of a
-   * needless abort (some microseconds).
-   */
+  /** Set to null after the connection attempt ends, because a needless abort costs microseconds. */
   #connecting: AbortController | null = new AbortController();
   #isAbandoned = false;
   readonly #decoder = new FrameDecoder();
@@ -115,9 +105,8 @@ export class Dial {
   #timer: TimerHandle | null = null;
   #isAnswered = false;
   #answer: (connection: AnsweredConnection) => void = () => {};
-  /** The error for which this side is closing the connection, or null. */
+  /** The error for which this side is closing the connection. */
   #failure: unknown = null;
-  /** The handler passed to `handOver`, or null before the handover. */
   #handler: ByteStreamHandler | null = null;
 
   constructor(runtime: DialingRuntime, options: DialOptions) {
@@ -137,9 +126,7 @@ export class Dial {
     });
   }
 
-  /**
-   * Cancels the dial and closes its connection, if any. A pending `answered` then never settles.
-   */
+  /** Cancels the dial and closes its connection, if any. */
   abandon(how: "close" | "destroy" = "destroy"): void {
     this.#isAbandoned = true;
     this.#connecting?.abort();
@@ -184,7 +171,7 @@ export class Dial {
     }, answerTimeoutMs);
   }
 
-  /** Parses the handshake response. Later bytes stay in the decoder until the handover. */
+  /** Bytes after the handshake response stay in the decoder until the handover. */
   #listen(stream: ByteStream, chunk: Uint8Array): void {
     const decoder = this.#decoder;
     try {

@@ -11,7 +11,6 @@ import { splitAddress } from "../../base/address.ts";
 import type { PeerCertificate } from "../../base/runtime/runtime.ts";
 import { type Address, ANY_ID, type NodeId } from "../../base/types.ts";
 
-/** Returns N if the certificate's common name is `node-N`, or else null. */
 export function nodeNamedBy({ commonName }: Pick<PeerCertificate, "commonName">): NodeId | null {
   const [, id] = /^node-([1-9]\d*)$/.exec(commonName) ?? [];
   return id === undefined ? null : Number(id);
@@ -20,7 +19,6 @@ export function nodeNamedBy({ commonName }: Pick<PeerCertificate, "commonName">)
 /** `raft tls host` creates certificates whose common name is this prefix followed by the host. */
 export const HOST_NAME_PREFIX = "host-";
 
-/** Returns the host of a certificate created by `raft tls host`, or null for other certificates. */
 export function hostNamedBy(
   { commonName, isForServers }: Pick<PeerCertificate, "commonName" | "isForServers">,
 ): string | null {
@@ -28,10 +26,7 @@ export function hostNamedBy(
   return isNamed ? commonName.slice(HOST_NAME_PREFIX.length) : null;
 }
 
-/**
- * Returns the reason why the certificate's common name or key usage rules out node `id`, or null if
- * both are acceptable.
- */
+/** Returns why the certificate's common name or key usage rules out node `id`, or else null. */
 export function nameObjection(certificate: PeerCertificate, id: NodeId): string | null {
   const named = nodeNamedBy(certificate);
   const what = `the certificate of "${certificate.commonName}"`;
@@ -42,10 +37,7 @@ export function nameObjection(certificate: PeerCertificate, id: NodeId): string 
   return certificate.isForServers ? null : `${what} is for clients, not for a node`;
 }
 
-/**
- * Like {@linkcode nameObjection}, for an incoming connection from the node at `address`. A
- * certificate that is not named `node-N` must also list the host of that address.
- */
+/** Like {@linkcode nameProblem}, for an incoming connection from the node at `address`. */
 export function dialerObjection(
   certificate: PeerCertificate,
   { id, address }: { readonly id: NodeId; readonly address: Address | "" },
@@ -58,9 +50,6 @@ export function dialerObjection(
     : `${host} (the host of node ${id}), and its common name is not node-${id}`;
 }
 
-/**
- * Returns an error message if the certificate is not valid for the host of `address`, or else null.
- */
 export function hostObjection(
   { commonName, hosts }: PeerCertificate,
   address: Address | "",
@@ -71,10 +60,7 @@ export function hostObjection(
     `not for "${host}"`;
 }
 
-/**
- * Returns an error message if two `node-N` certificates name different clusters in their
- * organization field, or else null.
- */
+/** Returns an error message if two `node-N` certificates name different clusters. */
 export function clusterObjection(own: PeerCertificate, other: PeerCertificate): string | null {
   const areNodes = nodeNamedBy(own) !== null && nodeNamedBy(other) !== null;
   const [here, there] = [own.organization, other.organization];
@@ -83,7 +69,7 @@ export function clusterObjection(own: PeerCertificate, other: PeerCertificate): 
     `certificate of "${own.commonName}" for cluster "${here}"`;
 }
 
-/** True if a name in a certificate matches `host`. A leading `*` matches exactly one DNS label. */
+/** A leading `*` matches exactly one DNS label. */
 function isHostOf(pattern: string, host: string): boolean {
   const [name, wanted] = [pattern.toLowerCase(), host.toLowerCase().replace(/\.$/, "")];
   if (name === wanted) return true;

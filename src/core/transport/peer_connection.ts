@@ -37,9 +37,7 @@ import { type AnsweredConnection, Dial } from "./dial.ts";
 import { SendWindow } from "./send_window.ts";
 import type { PeerAddress, PeerCounts } from "./transport.ts";
 
-/** The error for a handshake that the peer rejected. */
 export class HelloRefusedError extends DeniedError {
-  /** The machine-readable reason for the rejection. */
   readonly refusal: HelloRefusal;
 
   constructor({ refusal, reason }: HelloReply) {
@@ -48,10 +46,7 @@ export class HelloRefusedError extends DeniedError {
   }
 }
 
-/**
- * Records of at least this total size are queued by reference instead of copied into the send
- * buffer.
- */
+/** Records of at least this total size are queued by reference instead of copied. */
 const LARGE_RECORDS_BYTES = 64 * 1024;
 
 /** The number of consecutive keepalives that may be missed before the connection is closed. */
@@ -60,9 +55,8 @@ const SIGNS_MISSED_MAX = 4;
 /** The minimum interval over which throughput is measured. */
 const RATE_MS_MIN = 50;
 
-/** Callbacks for the lifecycle events of a {@linkcode PeerConnection}. */
 export interface PeerConnectionOwner {
-  /** Called when the socket is connected. Returns the hello to send. */
+  /** Returns the hello to send. */
   connectionReached(connection: PeerConnection): Hello;
   /**
    * Called with the peer's handshake response. If the response is a refusal, the connection is
@@ -72,8 +66,7 @@ export interface PeerConnectionOwner {
   /** Reports an error for logging. The connection has ended or is about to end. */
   connectionFailed(connection: PeerConnection, error: Error): void;
   /**
-   * Called once when the connection ends or fails to connect. Not called after `close` or
-   * `abandon`.
+   * Called once when the connection ends or fails to connect, except after `close` or `abandon`.
    */
   connectionEnded(connection: PeerConnection): void;
 }
@@ -84,8 +77,8 @@ export interface PeerConnectionOptions {
   readonly owner: PeerConnectionOwner;
   readonly counts: PeerCounts;
   /**
-   * Enables flow control (send_window.ts), which limits the queueing delay on top of the round-trip
-   * time to this value. Works only if the peer sends keepalives. Default: no flow control.
+   * Enables flow control (send_window.ts), which limits the queueing delay to this value. Works
+   * only if the peer sends keepalives.
    */
   readonly delayMsMax?: number;
 }
@@ -97,21 +90,16 @@ export class PeerConnection {
   readonly #dial: Dial;
   /** Null until the handshake response has arrived. */
   #stream: ByteStream | null = null;
-  /** The time at which the peer accepted the handshake, or null if it has not. */
+  /** The time at which the peer accepted the handshake. */
   #acceptedAtMs: number | null = null;
   /** True after the connection has ended or was closed by this side. */
   #isOver = false;
-  /**
-   * Batches the small frames at the end of the send queue, so that a flush needs one system call.
-   */
+  /** Batches small frames at the end of the send queue, so that a flush needs one system call. */
   readonly #builder = new ByteBuilder();
   /** Buffers that are sent before the contents of `#builder`. */
   #queue: Uint8Array[] = [];
   #queuedBytes = 0;
-  /**
-   * The bytes written since the hello. `#receivedBytes` is how many of them the peer has
-   * acknowledged.
-   */
+  /** The bytes written since the hello. The peer has acknowledged `#receivedBytes` of them. */
   #sentBytes = 0;
   #receivedBytes = 0;
   /** The value of `#receivedBytes`, and the time, at the last throughput measurement. */
@@ -119,9 +107,6 @@ export class PeerConnection {
   #ratedAtMs = 0;
   #bytesPerMs = 0;
   #window: SendWindow | null = null;
-  /**
-   * True if the peer sends keepalives. The next field is the maximum interval that it announced.
-   */
   #givesSigns = false;
   #signIntervalMs = 0;
   /** True if a message that expects a response was queued since the last flush. */
@@ -154,7 +139,6 @@ export class PeerConnection {
     return this.#acceptedAtMs !== null && !this.#isOver;
   }
 
-  /** True once the socket has connected and the hello was sent. */
   get isReached(): boolean {
     return this.#dial.reachedAtMs !== null;
   }
@@ -164,29 +148,25 @@ export class PeerConnection {
     return this.#acceptedAtMs !== null;
   }
 
-  /** The time since dialing started. */
   get ageMs(): number {
     return this.#options.runtime.clock.nowMs() - this.#dialedAtMs;
   }
 
-  /** The time since the peer accepted the handshake, or 0 if it has not. */
   get standingMs(): number {
     return this.#acceptedAtMs === null
       ? 0
       : this.#options.runtime.clock.nowMs() - this.#acceptedAtMs;
   }
 
-  /** True if the peer sends keepalives, which acknowledge the bytes that it has received. */
   get givesSigns(): boolean {
     return this.#givesSigns;
   }
 
-  /** The number of bytes that are queued or sent, but not yet acknowledged by the peer. */
   get unreceivedBytes(): number {
     return this.#sentBytes + this.#queuedBytes + this.#builder.length - this.#receivedBytes;
   }
 
-  /** The recent throughput, measured from the byte counts in the peer's keepalives. */
+  /** The recent throughput, measured from the peer's keepalives. */
   get bytesPerMs(): number {
     return this.#bytesPerMs;
   }
@@ -194,8 +174,7 @@ export class PeerConnection {
   /** Queues a message. Drops it if the connection is not established. */
   send(message: PeerWord, records: readonly Uint8Array[]): void {
     if (!this.isStanding) return;
-    // State hashes, `stuck` messages and notices expect no response, so they must not start the
-    // liveness timeout.
+    // Messages that expect no response must not start the liveness timeout.
     const isNotice = message.type === "appendEntriesRequest" && message.isNotice;
     if (message.type !== "stateHash" && message.type !== "stuck" && !isNotice) {
       this.#isAnswerDue = true;
@@ -210,7 +189,6 @@ export class PeerConnection {
     for (const part of encodeAppendEntries({ message, records })) this.#enqueue(part);
   }
 
-  /** Writes the queued messages to the socket, as far as the send window allows. */
   flush(): void {
     const builder = this.#builder;
     if (this.#queue.length === 0 && builder.length === 0) return;
@@ -232,25 +210,18 @@ export class PeerConnection {
     this.#checkWaiting(stream.writeBufferedBytes);
   }
 
-  /**
-   * Records that data from the peer arrived on another connection. This resets the liveness timeout
-   * only for an older peer that sends no keepalives.
-   */
+  /** Records that data from the peer arrived on another connection. */
   heardElsewhere(): void {
     if (this.#givesSigns) return;
     this.#doubtedSinceMs = null;
   }
 
-  /**
-   * Fails the connection if the peer has been unresponsive for `silenceMs`, because it may be half
-   * open.
-   */
+  /** Fails the connection if the peer is unresponsive, because it may be half open. */
   checkSilence(silenceMs: number): void {
     const sinceMs = this.#doubtedSinceMs;
     if (sinceMs === null || !this.isStanding) return;
     const silentMs = this.#options.runtime.clock.nowMs() - sinceMs;
-    // Allow for the peer's keepalive interval, because the peer may use longer timeouts than this
-    // node.
+    // The peer may use longer timeouts than this node, so allow for its keepalive interval.
     if (silentMs < Math.max(silenceMs, SIGNS_MISSED_MAX * this.#signIntervalMs)) return;
     const { id } = this.#options.peer;
     this.fail(
@@ -260,15 +231,13 @@ export class PeerConnection {
     );
   }
 
-  /**
-   * Reports `error` to the owner and destroys the socket. The owner then gets `connectionEnded`.
-   */
+  /** Destroys the socket. The owner gets `connectionFailed`, then `connectionEnded`. */
   fail(error: Error): void {
     this.#options.owner.connectionFailed(this, error);
     this.#stream?.destroy();
   }
 
-  /** Resets the send window. Called after the connection has been idle. */
+  /** Called after the connection has been idle. */
   rested(): void {
     this.#window?.reset();
   }
@@ -303,10 +272,6 @@ export class PeerConnection {
     this.#receive(decoder);
   }
 
-  /**
-   * Processes incoming frames. After the handshake, the peer may send only keepalives on this
-   * connection.
-   */
   #receive(decoder: FrameDecoder): void {
     if (!this.isStanding) return;
     try {
@@ -335,7 +300,7 @@ export class PeerConnection {
     if (!this.#givesSigns) return;
     this.#doubtedSinceMs = this.#acceptedAtMs;
     const { delayMsMax } = this.#options;
-    // Estimate the round-trip time. Connecting and the handshake took two round trips.
+    // Connecting and the handshake took two round trips.
     const wayMs = (this.#acceptedAtMs - this.#dialedAtMs) / 2;
     if (delayMsMax === undefined) return;
     this.#window = new SendWindow(runtime.clock, { wayMs, delayMsMax });
@@ -344,8 +309,7 @@ export class PeerConnection {
   #takeSign({ receivedBytes, intervalMs }: SignOfLife): void {
     this.#signIntervalMs = intervalMs;
     const isNews = receivedBytes > this.#receivedBytes || receivedBytes >= this.#sentBytes;
-    // Count a keepalive only if sent data is arriving, because the network can fail in one
-    // direction.
+    // Count a keepalive only if sent data is arriving, because a link can fail in one direction.
     if (isNews) this.#doubtedSinceMs = this.#options.runtime.clock.nowMs();
     this.#receivedBytes = receivedBytes;
     this.#measureRate();
@@ -354,10 +318,7 @@ export class PeerConnection {
     this.flush();
   }
 
-  /**
-   * Updates the throughput estimate. It drops by at most half per measurement, because a briefly
-   * idle connection is not slower.
-   */
+  /** The estimate drops by at most half each time, because a briefly idle link is not slower. */
   #measureRate(): void {
     const nowMs = this.#options.runtime.clock.nowMs();
     const passedMs = nowMs - this.#ratedAtMs;
@@ -374,7 +335,6 @@ export class PeerConnection {
     this.fail(new Error(`Peer ${id} reads too slowly: closing the connection`));
   }
 
-  /** Writes as much of the queue as the send window allows. */
   #sendWindow(window: SendWindow): void {
     if (this.#builder.length > 0) this.#enqueue(this.#builder.take());
     const queue = this.#queue;

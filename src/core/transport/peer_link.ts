@@ -19,7 +19,6 @@ import { BulkLane, type BulkLaneOptions } from "./bulk_lane.ts";
 import { PeerConnection, type PeerConnectionOwner } from "./peer_connection.ts";
 import type { TransportHandler } from "./transport.ts";
 
-/** The initial and the maximum backoff between dials. */
 const REDIAL_FIRST_MS = 50;
 const REDIAL_MAX_MS = 1_000;
 
@@ -29,18 +28,13 @@ export interface PeerLinkOptions extends Omit<BulkLaneOptions, "handler" | "brok
   readonly failed: (error: Error) => void;
 }
 
-/** Maintains an outgoing connection to one peer, and reconnects until the link is closed. */
 export class PeerLink implements PeerConnectionOwner {
   readonly #options: PeerLinkOptions;
   readonly #backoff: Backoff;
   /** The established connection or the latest dial. Null while waiting to redial. */
   #connection: PeerConnection | null = null;
-  /**
-   * An earlier dial that is still pending. It races with `#connection`, and the first to connect is
-   * used.
-   */
+  /** An earlier dial that is still pending. It races with `#connection`. */
   #hanging: PeerConnection | null = null;
-  /** The second connection, for large messages. */
   readonly #bulk: BulkLane;
   #closed = false;
   #redialTimer: TimerHandle | null = null;
@@ -50,7 +44,6 @@ export class PeerLink implements PeerConnectionOwner {
   /** The round whose round-trip time is being measured (0 if none), and its send time. */
   #timedRound = 0;
   #timedAtMs = 0;
-  /** The peer's latest handshake response, or null if there was none. */
   reply: HelloReply | null = null;
 
   constructor(options: PeerLinkOptions) {
@@ -74,7 +67,6 @@ export class PeerLink implements PeerConnectionOwner {
     return this.#connection !== null && this.#connection.isStanding;
   }
 
-  /** Queues a message. Drops it if there is no established connection. */
   send(message: PeerWord, records: readonly Uint8Array[]): void {
     const connection = this.#connection;
     if (connection === null || !connection.isStanding) {
@@ -114,9 +106,9 @@ export class PeerLink implements PeerConnectionOwner {
   }
 
   /**
-   * Reconnects early, because the peer has just connected to this node and so is running. Skips the
-   * backoff. Also starts a new dial if the current dial or handshake seems stuck, because it may
-   * have started while the peer's host was down.
+   * Skips the backoff, because the peer has just connected to this node and so is running. Also
+   * replaces a dial or handshake that seems stuck, because it may have started while the peer's
+   * host was down.
    */
   hurry(): void {
     const connection = this.#connection;
@@ -139,7 +131,7 @@ export class PeerLink implements PeerConnectionOwner {
     this.#dial();
   }
 
-  /** Validates the peer's handshake response again, and closes the connection if `check` throws. */
+  /** Closes the connection if `check` throws for the peer's handshake response. */
   recheck(check: (reply: HelloReply) => void): void {
     if (!this.isConnected || this.reply === null) return;
     try {
@@ -149,13 +141,11 @@ export class PeerLink implements PeerConnectionOwner {
     }
   }
 
-  /** Closes connections that are unresponsive and may be half open. */
   checkSilence(): void {
     this.#connection?.checkSilence(this.#options.silenceMs);
     this.#bulk.checkSilence();
   }
 
-  /** Closes the link permanently. */
   close(): void {
     this.#closed = true;
     this.#endPause();
@@ -203,10 +193,9 @@ export class PeerLink implements PeerConnectionOwner {
   }
 
   /**
-   * Starts a round-trip measurement if none is running. Only a heartbeat that is the first message
-   * of its round is timed, so that a response to an earlier message cannot be mistaken for its
-   * response. Requests with entries are not timed, because their response waits for the peer's
-   * disk.
+   * Starts a round-trip measurement if none is running. Only the first heartbeat of a round is
+   * timed, so that a response to an earlier message cannot be mistaken for its response. Requests
+   * with entries are not timed, because their response waits for the peer's disk.
    */
   #timeRound({ term, readSequence, entries, isNotice }: AppendEntriesRequest): void {
     if (term !== this.#roundTerm) this.#timedRound = 0;

@@ -1,14 +1,11 @@
 /**
- * Reads certificate and key files in the forms that users commonly have: DER, or PEM with
- * surrounding text, any line endings, and UTF-8 or UTF-16 encoding. The output is normalized PEM,
- * which every runtime parses the same way. If a file is unusable, the error states what it contains
- * instead.
+ * Reads certificate and key files: DER, or PEM with surrounding text, any line endings, and UTF-8
+ * or UTF-16 encoding. The output is normalized PEM, which every runtime parses the same way.
  *
  * @module
  */
 import { InvalidRequestError } from "../../base/errors.ts";
 
-/** The kind of item to extract from a file. The file may contain other items too. */
 export type PemContent = "certificate" | "private key";
 
 /** One PEM block, or the contents of a DER file. */
@@ -25,7 +22,6 @@ const CERTIFICATE = /^(?:X509 )?CERTIFICATE$/;
 const PRIVATE_KEY = /^(?:RSA |EC )?PRIVATE KEY$/;
 const LINE = /.{1,64}/g;
 
-/** The ASN.1 SEQUENCE tag, which is the first byte of a DER file. */
 const DER_SEQUENCE = 0x30;
 
 /** Maps the ASN.1 tags inside the outermost sequence of a DER file to the matching PEM label. */
@@ -40,10 +36,7 @@ const DER_FORMS: readonly (readonly [RegExp, string])[] = [
   [/^06 a0$/, "PKCS7"],
 ];
 
-/**
- * Common wrong file types, as label pattern, error reason and advice. PATH in the advice is
- * replaced by the file's path.
- */
+/** Common wrong file types: label pattern, reason and advice. The file's path replaces PATH. */
 const OTHERS: readonly (readonly [RegExp, string, string])[] = [
   [/^OPENSSH/, "it is an SSH key", "use the key that belongs to the certificate"],
   [
@@ -75,12 +68,10 @@ const OTHERS: readonly (readonly [RegExp, string, string])[] = [
 ];
 
 /**
- * Extracts the certificates or the private key from the contents of a file.
+ * Returns PEM text with all certificates of a file in their original order, or with its first key.
  *
- * @param file The path for error messages, and the kind of item to extract.
- * @returns PEM text with all certificates in their original order, or with the first key.
  * @throws {InvalidRequestError} If the file has no such item. The message states what it has
- *   instead.
+ * instead.
  */
 export function readPem(
   content: Uint8Array,
@@ -123,7 +114,7 @@ export function readPem(
   );
 }
 
-/** Decodes UTF-8, or UTF-16 if there is a byte order mark, as in some files saved on Windows. */
+/** Some files that were saved on Windows are UTF-16 with a byte order mark. */
 function decodeText(content: Uint8Array): string {
   const [first, second] = content;
   const encoding = first === 0xff && second === 0xfe
@@ -153,10 +144,7 @@ function derPart(content: Uint8Array): Part {
   return { label, base64: btoa(characters.join("")), isEncrypted: label.startsWith("ENCRYPTED") };
 }
 
-/**
- * Returns the tags of the elements in the outermost sequence, in hexadecimal. For a truncated file,
- * returns the tags that are present.
- */
+/** Returns the tags of the elements in the outermost sequence. Tolerates a truncated file. */
 function derTags(content: Uint8Array): string {
   const tags: string[] = [];
   let { start, end } = derElement(content, 0);

@@ -1,6 +1,5 @@
 /**
- * Wraps a network so that every connection uses mutual TLS. This is transparent to the code that
- * connects or listens.
+ * Wraps a network so that every connection uses mutual TLS.
  *
  * @module
  */
@@ -19,9 +18,7 @@ export interface SecurityOptions {
   readonly isOptional?: boolean;
 }
 
-/**
- * Adds TLS to `network`. Each new connection uses the credentials that are current at that time.
- */
+/** Each new connection uses the credentials that are current at that time. */
 export function securedNetwork(
   network: Network,
   credentials: Credentials,
@@ -46,7 +43,7 @@ export async function connectSecured(
 ): Promise<ByteStream> {
   if (options.isTcpOnly === true) return await network.connect(options);
   const tls = await credentials.latest();
-  // Check for cancellation first, so that a caller that has stopped does not load the TLS modules.
+  // Check for cancellation, so that a caller that has stopped does not load the TLS modules.
   if (options.signal?.aborted === true) {
     throw new NetworkError("ECANCELED", "The connection attempt was canceled");
   }
@@ -54,10 +51,7 @@ export async function connectSecured(
   return await network.connect({ ...options, tls: serverName ? { ...tls, serverName } : tls });
 }
 
-/**
- * Errors that rule out a plaintext retry: the dial was canceled, the peer is unreachable, or a
- * certificate was rejected.
- */
+/** Errors that rule out a plaintext retry. */
 const FINAL_CODES = ["ECANCELED", "ECONNREFUSED", "ENOTFOUND", "ETIMEDOUT", "ETLSCERTIFICATE"];
 
 /**

@@ -12,7 +12,7 @@
 import { SEND_WINDOW_BYTES_FIRST, SEND_WINDOW_BYTES_MIN } from "../../base/limits.ts";
 import type { Clock } from "../../base/runtime/runtime.ts";
 
-/** A record of one write: the stream offset at which it ended, and its time. */
+/** One write, which ended at the stream offset `endBytes`. */
 interface Mark {
   readonly endBytes: number;
   readonly sentAtMs: number;
@@ -28,12 +28,7 @@ export class SendWindow {
   #marks: Mark[] = [];
   #bytes = SEND_WINDOW_BYTES_FIRST;
 
-  /**
-   * Creates the window for a new connection.
-   *
-   * @param options `wayMs` is the round-trip time without queueing. `delayMsMax` is the additional
-   *   delay that queueing may add.
-   */
+  /** `rttMs` is the round-trip time without queueing. Queueing may add `delayMsMax`. */
   constructor(clock: Clock, options: { readonly wayMs: number; readonly delayMsMax: number }) {
     this.#clock = clock;
     this.#wayMs = options.wayMs;
@@ -45,14 +40,13 @@ export class SendWindow {
     return this.#bytes;
   }
 
-  /** Records that the stream was written up to the offset `endBytes`. */
   sent(endBytes: number, underWayBytes: number): void {
     this.#marks.push({ endBytes, sentAtMs: this.#clock.nowMs(), underWayBytes });
   }
 
   /**
-   * Adjusts the window after the peer has acknowledged the stream up to `endBytes`. `isHolding` is
-   * true if more data is waiting for space in the window.
+   * The peer has acknowledged the stream up to `endBytes`. `isBlocked` is true if more data is
+   * waiting for space in the window.
    */
   received(endBytes: number, isHolding: boolean): void {
     let last: Mark | null = null;
@@ -68,10 +62,7 @@ export class SendWindow {
     } else if (isHolding && takenMs <= this.#wayMs + this.#delayMsMax / 2) this.#bytes *= 2;
   }
 
-  /**
-   * Shrinks the window to at most its initial size after an idle period, because network conditions
-   * may have changed.
-   */
+  /** Shrinks the window after an idle period, because network conditions may have changed. */
   reset(): void {
     this.#bytes = Math.min(this.#bytes, SEND_WINDOW_BYTES_FIRST);
   }

@@ -32,33 +32,26 @@ import type {
 } from "./transport.ts";
 
 /**
- * Keepalive timing, as fractions of the liveness timeout `silenceMs`. After the first fraction,
- * keepalives are sent with the next heartbeat, which wakes both sides anyway. After the second, a
- * timer sends them without waiting for a heartbeat.
+ * Fractions of the liveness timeout. After the first, keepalives are sent with the next heartbeat,
+ * which wakes both sides anyway. After the second, a timer sends them.
  */
 const SIGN_DUE_SHARE = 1 / 8;
 const SIGN_LATEST_SHARE = 1 / 6;
 
-/** A connection that a peer dialed. */
 interface Inbound {
   readonly stream: ByteStream;
-  /** True if the peer's protocol version supports keepalives. */
   readonly isToldSigns: boolean;
-  /**
-   * The bytes received since the hello. The next field is the count last acknowledged to the peer.
-   */
+  /** The bytes received since the hello. */
   receivedBytes: number;
   toldBytes: number;
   isSignDue: boolean;
-  /**
-   * True if the connection was replaced or closed by this node. Further messages on it are ignored.
-   */
+  /** True if this node has replaced or closed the connection. Further messages are ignored. */
   isReplaced: boolean;
 }
 
 /**
- * A keepalive is sent immediately once this many received bytes are unacknowledged, because the
- * peer may be waiting for space in its send window.
+ * A keepalive is sent as soon as this many bytes are unacknowledged, because the peer may be
+ * waiting for space in its send window.
  */
 const TOLD_BYTES = SEND_WINDOW_BYTES_FIRST;
 /** The maximum delay before received bytes are acknowledged on a bulk connection. */
@@ -67,15 +60,11 @@ const TOLD_MS_MAX = 5;
 export interface TcpTransportOptions {
   readonly runtime: Runtime;
   readonly nodeId: NodeId;
-  /** The liveness timeout. A connection is closed after this long without a keepalive. */
+  /** A connection is closed after this long without a keepalive. */
   readonly silenceMs: number;
-  /**
-   * If more unacknowledged bytes than this are in flight to a peer, entries use a second connection
-   * (bulk_lane.ts). Default: `UNRECEIVED_BYTES_MAX`.
-   */
+  /** Entries use a second connection (bulk_lane.ts) if more bytes than this are in flight. */
   readonly unreceivedBytesMax?: number | undefined;
   readonly handler: TransportHandler;
-  /** Returns the traffic counters to update for a peer. Default: traffic is not counted. */
   readonly countsOf?: (peer: NodeId) => PeerCounts;
 }
 
@@ -83,13 +72,13 @@ export class TcpTransport implements Transport {
   watcher: SendWatcher | null = null;
   readonly #options: TcpTransportOptions;
   readonly #links = new Map<NodeId, PeerLink>();
-  /** The latest incoming connection of each peer. `#inboundBulk` has those for large messages. */
+  /** The latest connection that each peer dialed. */
   readonly #inbound = new Map<NodeId, Inbound>();
   readonly #inboundBulk = new Map<NodeId, Inbound>();
   #signTimer: TimerHandle | null = null;
   /** The time at which keepalives were last sent. */
   #signsAtMs: number;
-  /** The earliest and the latest time for the next keepalives, relative to `#signsAtMs`. */
+  /** The earliest and the latest time for the next keepalives, relative to `#sentAtMs`. */
   readonly #signsDueMs: number;
   readonly #signsLatestMs: number;
   #closed = false;
@@ -103,8 +92,8 @@ export class TcpTransport implements Transport {
   }
 
   /**
-   * Sets the peers to stay connected to. Also closes the incoming connections of removed peers. A
-   * removed peer then redials, and learns from the handshake that it was removed.
+   * Also closes the incoming connections of removed peers. A removed peer then redials, and learns
+   * from the handshake that it was removed.
    */
   setPeers(peers: readonly PeerAddress[]): void {
     const wanted = new Map(peers.map((peer) => [peer.id, peer]));
@@ -136,12 +125,11 @@ export class TcpTransport implements Transport {
     return this.#links.get(peer)?.isConnected ?? false;
   }
 
-  /** Returns the latest handshake response from `peer`, or null if there was none. */
   peerReply(peer: NodeId): HelloReply | null {
     return this.#links.get(peer)?.reply ?? null;
   }
 
-  /** Returns the address at which `peer` is dialed, or null if it is not a peer. */
+  /** Returns null if the node is not a peer. */
   dialedAddress(peer: NodeId): Address | null {
     return this.#links.get(peer)?.address ?? null;
   }
@@ -152,9 +140,6 @@ export class TcpTransport implements Transport {
     endInbound(this.#inbound, peer);
   }
 
-  /**
-   * Validates each peer's handshake response again, and closes the connection if `check` throws.
-   */
   recheck(check: (peer: NodeId, reply: HelloReply) => void): void {
     for (const [id, link] of this.#links) link.recheck((reply) => check(id, reply));
   }
@@ -173,8 +158,8 @@ export class TcpTransport implements Transport {
     };
     const isBulk = hello.role === "bulk";
     const kind = isBulk ? this.#inboundBulk : this.#inbound;
-    // Close the connections that this one replaces. A peer has at most one main and one bulk
-    // connection. It dials the main connection first, so a new main connection replaces both.
+    // A peer has at most one main and one bulk connection. It dials the main connection first, so a
+    // new main connection replaces both.
     endInbound(this.#inboundBulk, from);
     if (!isBulk) endInbound(kind, from);
     kind.set(from, inbound);
@@ -264,10 +249,7 @@ export class TcpTransport implements Transport {
     );
   }
 
-  /**
-   * Sends a keepalive on each incoming connection that supports them, and checks the liveness of
-   * the outgoing connections. `sinceMs` is the time since the previous call.
-   */
+  /** Also checks the liveness of the outgoing connections. */
   #giveSigns(sinceMs: number): void {
     this.#signsAtMs += sinceMs;
     this.#armSignTimer();
@@ -278,10 +260,7 @@ export class TcpTransport implements Transport {
     for (const link of this.#links.values()) link.checkSilence();
   }
 
-  /**
-   * Schedules an early keepalive, so that a peer with a full send window need not wait for the next
-   * regular one.
-   */
+  /** Sends an early keepalive, so that a peer with a full send window need not wait long. */
   #giveSignSoon(inbound: Inbound): void {
     if (inbound.isSignDue) return;
     inbound.isSignDue = true;
@@ -300,7 +279,6 @@ export class TcpTransport implements Transport {
   }
 }
 
-/** Closes the incoming connection from the peer `from`, if there is one. */
 function endInbound(kind: Map<NodeId, Inbound>, from: NodeId): void {
   const old = kind.get(from);
   if (old === undefined) return;

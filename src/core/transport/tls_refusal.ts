@@ -1,7 +1,6 @@
 /**
- * The message that reports to the other side why a TLS connection failed. It is encoded as a
- * handshake response, which every release can read, with or without TLS support. Both the dialing
- * and the listening side send it.
+ * The message that reports to the other side why a TLS connection failed. Either side can send it.
+ * It is encoded as a handshake response, which every release can read, with or without TLS support.
  *
  * @module
  */
@@ -9,15 +8,13 @@ import type { ReasonCode } from "../../base/reason_codes.ts";
 import { type HelloReply, refuseHello } from "../wire/messages/hello.ts";
 import { encodeGreeting } from "../wire/messages/hello_codec.ts";
 
-/**
- * Encodes a TLS refusal. It reveals only the reason, because the other side is not authenticated.
- */
+/** Reveals only the reason, because the other side is not authenticated. */
 export function writeTlsRefusal(reason: string, reasonCode?: ReasonCode): Uint8Array {
   const reply: HelloReply = { ...refuseHello("noCommonVersion", reason), reasonCode };
   return encodeGreeting({ type: "helloReply", reply });
 }
 
-/** True if the reply is a TLS refusal. A real protocol version mismatch has a non-zero node id. */
+/** A real protocol version mismatch has a non-zero node id. */
 export function isTlsRefusal({ refusal, nodeId }: HelloReply): boolean {
   return refusal === "noCommonVersion" && nodeId === 0;
 }

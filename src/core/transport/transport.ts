@@ -3,10 +3,8 @@
  *
  * # Contract
  *
- * A message may be lost at any time without notification. Raft retransmits it. A message is never
- * altered. Messages to one peer arrive in order, except that small messages may overtake large
- * ones. The `lost` callback reports that a connection has ended, so any unanswered message sent on
- * it may have been lost.
+ * A message may be lost at any time without notification, but is never altered. Messages to one
+ * peer arrive in order, except that small messages may overtake large ones.
  *
  * No method blocks, waits or throws.
  *
@@ -24,10 +22,7 @@ export interface PeerAddress {
   readonly address: Address;
 }
 
-/**
- * Traffic counters for one peer, over all its connections. The transport updates them, and their
- * creator reads them.
- */
+/** Traffic counters for one peer, over all its connections. */
 export interface PeerCounts {
   /** The bytes of messages sent, excluding handshakes and keepalives. */
   sentBytes: number;
@@ -48,9 +43,9 @@ export interface GreetedConnection {
   readonly handOver: (handler: ByteStreamHandler) => void;
 }
 
-/** The callbacks through which a transport delivers messages and connection events to the node. */
+/** The callbacks through which a transport notifies the node. */
 export interface TransportHandler {
-  /** Returns the hello for a new connection to `peer`. Called just before the hello is sent. */
+  /** Called just before the hello is sent on a new connection. */
   hello(peer: NodeId): Hello;
   /**
    * Delivers a message from a peer that has completed the handshake. Its log records are not
@@ -69,42 +64,32 @@ export interface TransportHandler {
    * refuses connections. Called again for each refused dial.
    */
   gone(peer: NodeId): void;
-  /**
-   * Called when the transport sends an extra heartbeat to `peer`, ahead of entries that are still
-   * in flight (bulk_lane.ts).
-   */
+  /** Called when an extra heartbeat is sent ahead of entries in flight (bulk_lane.ts). */
   wentAhead?(peer: NodeId, message: AppendEntriesRequest): void;
   /** Called if `peer` rejects the handshake. The transport keeps redialing. */
   refused(peer: NodeId, reply: HelloReply): void;
-  /**
-   * Reports, for logging, that a connection to or from `peer` failed or could not be established.
-   */
+  /** Reports a failed connection or dial, for logging. */
   failed(peer: NodeId, error: Error): void;
 }
 
-/** A read-only observer of the messages that are sent to peers. */
 export interface SendWatcher {
   /** Called for each message that is queued on an established connection. */
   sent(to: NodeId, message: PeerWord): void;
 }
 
-/** Sends messages to peers. The delivery guarantees are at the top of this file. */
 export interface Transport {
-  /** An optional observer of sent messages. */
   watcher?: SendWatcher | null;
   /** Sets the peers to stay connected to, and disconnects from all others. */
   setPeers(peers: readonly PeerAddress[]): void;
   /**
-   * Queues a message for the peer `to`. `records` are the entries of an AppendEntries request. The
-   * message is dropped if there is no established connection.
+   * Queues a message, or drops it if there is no established connection. `records` are the entries
+   * of an AppendEntries request.
    */
   send(to: NodeId, message: PeerWord, records: readonly Uint8Array[]): void;
   /** Sends the queued messages, batched into one socket write per connection. */
   flush(): void;
-  /** True if the outgoing connection to `peer` is established. */
   isConnected(peer: NodeId): boolean;
   /** Returns the latest handshake response from `peer`, or null if there was none. */
   peerReply(peer: NodeId): HelloReply | null;
-  /** Closes all connections to and from peers. */
   close(): void;
 }
