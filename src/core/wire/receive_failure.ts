@@ -7,10 +7,7 @@ import { ProtocolError } from "../../base/errors.ts";
 import { ForeignBytesError } from "./format/frame.ts";
 import { RefusedByDialerError } from "./messages/hello_codec.ts";
 
-/**
- * Returns the text to log. A decoder error describes only the malformed data, so this function adds
- * that the other side of the connection sent that data.
- */
+/** A decoder error describes only the malformed data, so this function adds who sent that data. */
 export function describeReceiveFailure(error: Error): string {
   const explainsItself = error instanceof ForeignBytesError ||
     error instanceof RefusedByDialerError;

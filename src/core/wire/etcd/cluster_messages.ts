@@ -96,5 +96,5 @@ export const AuthStatusResponse = messageType("AuthStatusResponse", {
 export const HealthCheckRequest = messageType("HealthCheckRequest", { service: text(1) });
 export const HealthCheckResponse = messageType("HealthCheckResponse", { status: short(1) });
 
-/** A message without fields, for requests whose fields are ignored and for empty responses. */
+/** For requests whose fields are ignored, and for empty responses. */
 export const Empty = messageType("Empty", {});

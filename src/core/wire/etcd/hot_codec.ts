@@ -2,9 +2,9 @@
  * Hand-written protobuf codec for the most frequent messages of etcd's KV service: a plain put, a
  * read of one key, and the compare-and-swap transaction that Kubernetes uses for its writes.
  *
- * A message with any other field falls back to the generic codec in protobuf/binary.ts. The generic
- * codec handles these three messages too, and produces the same values and bytes. It is slower:
- * with it, a node needs 19 µs for such a transaction instead of 13 µs.
+ * A message with any other field falls back to the generic codec in protobuf/binary.ts. That codec
+ * produces the same values and bytes, but is slower: a node needs 19 µs for such a transaction
+ * instead of 13 µs.
  *
  * @module
  */
@@ -21,7 +21,7 @@ import type {
 const TWO_POW_32 = 4294967296;
 const NO_BYTES = new Uint8Array(0);
 
-/** Reads protobuf fields in order. Unexpected input sets `isGood` to false and does not throw. */
+/** Reads protobuf fields in order. Unexpected input clears `isValid` and does not throw. */
 class Cursor {
   bytes: Uint8Array = NO_BYTES;
   at = 0;
@@ -35,7 +35,7 @@ class Cursor {
     this.isGood = true;
   }
 
-  /** Consumes the next byte if it equals `tag`. Returns true if the byte was consumed. */
+  /** Consumes the next byte if it equals `tag`. */
   takes(tag: number): boolean {
     if (this.at >= this.end || this.bytes[this.at] !== tag) return false;
     this.at += 1;
@@ -45,7 +45,7 @@ class Cursor {
   integer(): number {
     let value = 0;
     let factor = 1;
-    // Read at most 7 bytes. Values of 2^49 or more fall back to the generic codec.
+    // Values of 2^49 or more fall back to the generic codec.
     for (let count = 0; count < 7 && this.at < this.end; count += 1) {
       const byte = this.bytes[this.at]!;
       this.at += 1;
@@ -72,14 +72,13 @@ class Cursor {
     return chunk;
   }
 
-  /** Reads a required bytes field. Marks the input as invalid if the next tag is not `tag`. */
+  /** Reads a required bytes field. */
   field(tag: number): Uint8Array {
     if (this.takes(tag)) return this.chunk();
     this.isGood = false;
     return NO_BYTES;
   }
 
-  /** True if the input was valid so far and the cursor is exactly at `end`. */
   isAt(end: number): boolean {
     return this.isGood && this.at === end;
   }
@@ -175,7 +174,6 @@ function stepOf(
   return { requestRange, requestPut, requestDeleteRange: undefined, requestTxn: undefined };
 }
 
-/** Encodes the most frequent KV responses of one node. */
 export class HotResponses {
   /** The encoded cluster id and member id, with which every response header starts. */
   readonly #who: Uint8Array;
@@ -185,7 +183,6 @@ export class HotResponses {
     this.#who = Uint8Array.from(bytes);
   }
 
-  /** Encodes the response to a put. */
   put(revision: number, raftTerm: number): Uint8Array {
     const headerBytes = this.#headerBytes(revision, raftTerm);
     const bytes = new Uint8Array(2 + headerBytes);

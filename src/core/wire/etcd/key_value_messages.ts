@@ -19,7 +19,6 @@ import {
   word,
 } from "../protobuf/message_type.ts";
 
-/** The header that every etcd response includes. */
 export const ResponseHeader = messageType("ResponseHeader", {
   clusterId: wideUnsigned(1),
   memberId: wideUnsigned(2),
@@ -111,7 +110,6 @@ export const Compare = messageType("Compare", {
 });
 export type Compare = MessageValue<typeof Compare>;
 
-/** One operation of a transaction. The operation can be a nested transaction. */
 export interface RequestOp {
   readonly requestRange: RangeRequest | undefined;
   readonly requestPut: PutRequest | undefined;
@@ -136,7 +134,6 @@ export const TxnRequest: MessageType<TxnRequest> = messageType("TxnRequest", {
   failure: list(message(3, () => RequestOp)),
 });
 
-/** The result of one operation of a transaction. */
 export interface ResponseOp {
   readonly responseRange: RangeResponse | undefined;
   readonly responsePut: PutResponse | undefined;

@@ -20,7 +20,7 @@ export const LockResponse = messageType("LockResponse", {
 });
 export const UnlockRequest = messageType("UnlockRequest", { key: bytes(1) });
 
-/** Identifies the key with which a candidate won an election. It is the proof of leadership. */
+/** The key with which a candidate won an election. It is the proof of leadership. */
 export const LeaderKey = messageType("LeaderKey", {
   name: bytes(1),
   key: bytes(2),

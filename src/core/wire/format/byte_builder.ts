@@ -6,13 +6,10 @@
 import { assert } from "../../../base/assert.ts";
 import type { ByteStream } from "../../../base/runtime/runtime.ts";
 
-/** Allocation size. Many small messages share one allocation, called a slab. */
+/** Many small messages share one allocation, called a slab. */
 const SLAB_BYTES_DEFAULT = 64 * 1024;
 
-/**
- * Size of the first slab, which is small because many connections send little data. Each later slab
- * is twice as large, up to the configured slab size.
- */
+/** The first slab is small, because many connections send little data. Later slabs double. */
 const FIRST_SLAB_BYTES = 1024;
 
 const EMPTY = new Uint8Array(0);
@@ -32,7 +29,6 @@ const EMPTY = new Uint8Array(0);
  */
 export class ByteBuilder {
   readonly #slabBytes: number;
-  /** Minimum size of the next allocation. */
   #nextSlabBytes: number;
   #bytes: Uint8Array = EMPTY;
   /** Offset of the first byte that `take` has not returned yet. */
@@ -40,7 +36,6 @@ export class ByteBuilder {
   /** Offset after the last written byte. All bytes from this offset on are zero. */
   #end = 0;
 
-  /** Creates an empty builder. Memory is allocated lazily, on the first write. */
   constructor(slabBytes: number = SLAB_BYTES_DEFAULT) {
     assert(slabBytes > 0, () => `slab of ${slabBytes} bytes is not empty`);
     this.#slabBytes = slabBytes;
@@ -52,7 +47,7 @@ export class ByteBuilder {
     return this.#end - this.#start;
   }
 
-  /** The underlying buffer. Read it after {@linkcode reserve}, because that call can replace it. */
+  /** Read this after {@linkcode reserve}, because that call can replace the buffer. */
   get bytes(): Uint8Array {
     return this.#bytes;
   }
@@ -71,7 +66,6 @@ export class ByteBuilder {
     this.#bytes.set(bytes, offset);
   }
 
-  /** Returns a view of all bytes written since the last call. The view is never modified again. */
   take(): Uint8Array {
     const taken = this.#bytes.subarray(this.#start, this.#end);
     this.#start = this.#end;
@@ -101,7 +95,7 @@ export class ByteBuilder {
     this.#end = start;
   }
 
-  /** Grows the buffer to at least twice the pending bytes, so that total copying stays linear. */
+  /** Grows to at least twice the pending bytes, so that total copying stays linear. */
   #grow(count: number): void {
     const length = this.length;
     const wanted = length + count;

@@ -26,16 +26,13 @@ import { ProtocolError } from "../../../base/errors.ts";
 import { FRAME_BYTES_MAX } from "../../../base/limits.ts";
 import { crc32, crc32OfWords } from "../../../base/runtime/checksum.ts";
 
-/** Size of the header that precedes the segment. */
 export const FRAME_HEADER_BYTES = 8;
 
-/** Size limit for the first frame on a connection, which is the handshake message. */
 export const HELLO_FRAME_BYTES_MAX = 4 * 1024;
 
 /** The smallest valid message has a root pointer and one data word. */
 const SEGMENT_WORDS_MIN = 2;
 
-/** Minimum allocation for reassembling a frame that spans several chunks. */
 const ASSEMBLY_BYTES_MIN = 4 * 1024;
 
 const EMPTY = new Uint8Array(0);
@@ -57,12 +54,11 @@ const EMPTY = new Uint8Array(0);
  */
 export class FrameDecoder {
   /**
-   * Maximum frame size in bytes, including the header. The limit is checked when a header is read,
-   * so a change between two calls of `next` applies to the next frame.
+   * Maximum frame size, including the header. A change between two calls of `next` applies to the
+   * next frame.
    */
   frameBytesMax: number = FRAME_BYTES_MAX;
 
-  /** The chunk that is being split into frames. `#offset` is the read position in it. */
   #chunk: Uint8Array = EMPTY;
   #offset = 0;
   /** Chunks that were pushed before the current chunk was fully consumed. */
@@ -78,9 +74,7 @@ export class FrameDecoder {
     return this.#assembledBytes + this.#chunk.length - this.#offset + queued;
   }
 
-  /**
-   * Bytes received of the current incomplete frame. 0 until {@linkcode next} reaches that frame.
-   */
+  /** Bytes received of the incomplete frame that {@linkcode next} has reached. */
   get partialBytes(): number {
     return this.#assembledBytes;
   }
@@ -154,7 +148,6 @@ export class FrameDecoder {
     return this.#chunk.subarray(start, this.#offset);
   }
 
-  /** Continues to reassemble a frame that spans chunks. Returns null if it is still incomplete. */
   #nextAssembled(): Uint8Array | null {
     this.#assembleUpTo(Math.max(FRAME_HEADER_BYTES, this.#assembledBytes));
     const frameBytes = this.#frameBytes(this.#assembly, 0, this.#assembledBytes);
@@ -185,9 +178,7 @@ export class FrameDecoder {
     this.#offset += count;
   }
 
-  /**
-   * Validates the header at `start` and returns the frame size. Returns null if it is incomplete.
-   */
+  /** Validates the header at `start` and returns the frame size, or null if it is incomplete. */
   #frameBytes(bytes: Uint8Array, start: number, available: number): number | null {
     if (available < 4) return null;
     if (getUint32(bytes, start) !== 0) throw foreignBytes(bytes, start);
@@ -227,14 +218,12 @@ export class ForeignBytesError extends ProtocolError {
   /** Describes the detected protocol, for example "it looks like SSH". */
   readonly fault: string;
 
-  /** Creates the error from a description of the detected protocol. */
   constructor(fault: string) {
     super(`Cannot decode the data as a Raft message: ${fault}`);
     this.fault = fault;
   }
 }
 
-/** Creates the error for an invalid header. Guesses the protocol from the first four bytes. */
 function foreignBytes(bytes: Uint8Array, start: number): ProtocolError {
   const first = [...bytes.subarray(start, start + 4)];
   const text = String.fromCharCode(...first);
@@ -258,12 +247,10 @@ function foreignBytes(bytes: Uint8Array, start: number): ProtocolError {
   return new ProtocolError(`Cannot read a message of ${count} segments: expected exactly 1`);
 }
 
-/**
- * Offset of the checksum in frames that we write, whose root struct directly follows its pointer.
- */
+/** Offset of the checksum in frames that we write. Received frames may differ. */
 export const CHECKSUM_OFFSET = FRAME_HEADER_BYTES + 8;
 
-/** Computes and writes the checksum of an outgoing frame. The checksum field must still be zero. */
+/** Writes the checksum of an outgoing frame. The checksum field must still be zero. */
 export function sealFrame(frame: Uint8Array): void {
   putUint32(frame, CHECKSUM_OFFSET, crc32(frame));
 }
@@ -301,10 +288,10 @@ export function rootOffset(frame: Uint8Array): number {
 }
 
 /**
- * Verifies the checksum of a received frame. Temporarily sets the checksum field to zero, because
- * one `crc32` call over the whole frame costs half as much as three calls over its parts.
+ * Temporarily sets the checksum field to zero, because one `crc32` call over the whole frame costs
+ * half as much as three calls over its parts.
  *
- * @throws {ProtocolError} If the checksum does not match, which means corruption in transit.
+ * @throws {ProtocolError} If the checksum does not match.
  */
 export function verifyFrame(frame: Uint8Array): void {
   const offset = rootOffset(frame);

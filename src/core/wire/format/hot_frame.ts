@@ -27,7 +27,6 @@ import { INTEGER_MAX } from "../../../base/types.ts";
 import type { ByteBuilder } from "./byte_builder.ts";
 import { FRAME_HEADER_BYTES } from "./frame.ts";
 
-/** Offset of the union member's struct in a fixed-layout frame. */
 export const MEMBER_OFFSET = 40;
 
 /** Offset of the root struct's union tag (16 bits, little endian). */
@@ -45,14 +44,11 @@ export function byteListSize(count: number): number {
   return (count << 3) | 2;
 }
 
-/** Rounds `count` up to a multiple of the 8-byte word size. */
 export function paddedBytes(count: number): number {
   return (count + 7) & ~7;
 }
 
-/**
- * Writes a UInt64, such as an index, a term or an id. Asserts that `value` is a safe integer ≥ 0.
- */
+/** Writes a UInt64. */
 export function putInteger(bytes: Uint8Array, offset: number, value: number): void {
   if (!(value >= 0 && value <= INTEGER_MAX && Number.isInteger(value))) {
     assert(false, `${value} is an integer from 0 to 2^53 − 1`);
@@ -82,9 +78,7 @@ export function putEnvelope(
   putUint32(bytes, offset + 36, member.size);
 }
 
-/**
- * Reserves space for a frame and writes its first 40 bytes. Returns its offset in `target.bytes`.
- */
+/** Reserves a frame and writes its first 40 bytes. Returns its offset in `target.bytes`. */
 export function startFrame(
   target: ByteBuilder,
   frameBytes: number,

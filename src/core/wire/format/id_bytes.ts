@@ -13,13 +13,13 @@ export const ID_BYTES = 16;
 const HEX_ID = /^[0-9a-f]{32}$/;
 const EMPTY = new Uint8Array(0);
 
-/** Lookup table from byte to hex digits, for speed: every handshake and status contains ids. */
+/** A lookup table is used for speed, because every handshake and status contains ids. */
 const DIGITS: readonly string[] = Array.from(
   { length: 256 },
   (_, byte) => byte.toString(16).padStart(2, "0"),
 );
 
-/** Converts a hexadecimal id to 16 bytes. An empty string gives an empty array. */
+/** An empty string gives an empty array. */
 export function idToBytes(id: string): Uint8Array {
   if (id === "") return EMPTY;
   assert(HEX_ID.test(id), () => `id "${id}" is 32 lower-case hexadecimal digits`);
@@ -30,11 +30,7 @@ export function idToBytes(id: string): Uint8Array {
   return bytes;
 }
 
-/**
- * Converts 16 bytes to a hexadecimal id. An empty array gives an empty string.
- *
- * @throws {ProtocolError} If the length is neither 16 nor 0.
- */
+/** @throws {ProtocolError} If the length is neither 16 nor 0. */
 export function bytesToId(bytes: Uint8Array): string {
   if (bytes.length === 0) return "";
   if (bytes.length !== ID_BYTES) {
@@ -47,7 +43,6 @@ export function bytesToId(bytes: Uint8Array): string {
   return id;
 }
 
-/** Converts hexadecimal ids to bytes and concatenates them. */
 export function idsToBytes(ids: readonly string[]): Uint8Array {
   const bytes = new Uint8Array(ids.length * ID_BYTES);
   for (const [i, id] of ids.entries()) {
@@ -57,11 +52,7 @@ export function idsToBytes(ids: readonly string[]): Uint8Array {
   return bytes;
 }
 
-/**
- * Splits concatenated 16-byte ids and converts each to hexadecimal.
- *
- * @throws {ProtocolError} If the length is not a multiple of 16.
- */
+/** @throws {ProtocolError} If the length is not a multiple of 16. */
 export function bytesToIds(bytes: Uint8Array): string[] {
   if (bytes.length % ID_BYTES !== 0) {
     throw new ProtocolError(
@@ -75,9 +66,7 @@ export function bytesToIds(bytes: Uint8Array): string[] {
   return ids;
 }
 
-/**
- * Parses one hex digit. The character codes are 48 to 57 for "0"–"9", and 97 to 102 for "a"–"f".
- */
+/** The character codes are 48 to 57 for "0"–"9", and 97 to 102 for "a"–"f". */
 function digitAt(id: string, position: number): number {
   const code = id.charCodeAt(position);
   return code < 58 ? code - 48 : code - 87;

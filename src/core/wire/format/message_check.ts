@@ -22,7 +22,7 @@
 import { getUint32 } from "../../../base/bytes.ts";
 import { ProtocolError } from "../../../base/errors.ts";
 
-/** Maximum nesting depth of structs and lists. Our deepest message has depth 4. */
+/** Our deepest message has depth 4. */
 const DEPTH_MAX = 8;
 
 /** Upper 32 bits of the largest allowed integer, 2^53 − 1. */
@@ -36,10 +36,7 @@ const ELEMENT_BYTE = 2;
 const ELEMENT_POINTER = 6;
 const ELEMENT_COMPOSITE = 7;
 
-/**
- * Thrown for a union member or enum value that this build does not know. The message may be a valid
- * message from a newer build.
- */
+/** Thrown for an unknown union member or enum value, which may come from a newer build. */
 export class UnknownMemberError extends ProtocolError {}
 
 const utf8 = new TextDecoder("utf-8", { fatal: true });
@@ -64,7 +61,6 @@ export type FieldLayout =
     readonly count: number;
   }
   | {
-    /** A pointer to bytes, to a UTF-8 string, or to a list of UTF-8 strings. */
     readonly kind: "data" | "text" | "textList";
     readonly name: string;
     readonly tag: number;
@@ -72,7 +68,6 @@ export type FieldLayout =
     readonly slot: number;
   }
   | {
-    /** A pointer to a struct or to a list of structs. */
     readonly kind: "struct" | "structList";
     readonly name: string;
     readonly tag: number;
@@ -87,11 +82,9 @@ export type FieldLayout =
     readonly body: BodyLayout;
   };
 
-/** The fields of a struct or a group. */
 export interface BodyLayout {
   /** Byte offset of the 16-bit union tag in the data section, or -1 if there is no union. */
   readonly tagByte: number;
-  /** The number of union members. A valid tag is less than this number. */
   readonly tagCount: number;
   readonly fields: readonly FieldLayout[];
 }
@@ -99,17 +92,14 @@ export interface BodyLayout {
 export interface StructLayout {
   /** The struct's name in the schema, for error messages. */
   readonly name: string;
-  /** Size of the data section, in 8-byte words. */
   readonly dataWords: number;
-  /** The number of pointers in the pointer section. */
   readonly pointers: number;
   readonly body: BodyLayout;
 }
 
 export interface MessageCheckOptions {
-  /** Byte offset at which the segment starts. The segment extends to the end of the buffer. */
+  /** The segment extends from this offset to the end of the buffer. */
   readonly segmentStart: number;
-  /** The expected layout of the root struct. */
   readonly layout: StructLayout;
 }
 
@@ -227,7 +217,6 @@ class MessageCheck {
     throw this.#fault(`its value is beyond 2^53 − 1`);
   }
 
-  /** Validates a pointer to a byte list, and returns the offset and length of the list. */
   #checkBytes(word: number, depth: number): { readonly offset: number; readonly count: number } {
     const low = this.#low(word);
     const high = this.#high(word);
@@ -292,10 +281,7 @@ class MessageCheck {
     }
   }
 
-  /**
-   * Bounds-checks the target of the pointer at `word` and adds its size to `#visited`. Returns the
-   * index of the target's first word.
-   */
+  /** Checks and counts the target of the pointer at `word`. Returns the target's first word. */
   #visit(
     word: number,
     to: { readonly low: number; readonly count: number; readonly depth: number },
@@ -333,7 +319,7 @@ class MessageCheck {
   }
 }
 
-/** Fast check that avoids a `TextDecoder` call for most strings, which are short and ASCII. */
+/** Avoids a `TextDecoder` call for most strings, which are short and ASCII. */
 function isAscii(bytes: Uint8Array, start: number, end: number): boolean {
   for (let i = start; i < end; i += 1) {
     if (bytes[i]! > 127) return false;

@@ -1,10 +1,9 @@
 /**
  * Builds codecs for Cap'n Proto structs from field tables. Each field is declared once, with its
- * offset or pointer slot from the schema. The declaration is used both for writing
- * (struct_writer.ts) and for reading in place (struct_view.ts).
+ * offset or pointer slot from the schema, for both writing (struct_writer.ts) and reading
+ * (struct_view.ts).
  *
- * The order of the fields in a table matters: pointer targets are written to the message in that
- * order.
+ * The order of the fields in a table matters: pointer targets are written in that order.
  *
  * @module
  */
@@ -14,7 +13,6 @@ import { bytesToId, bytesToIds, idsToBytes, idToBytes } from "./id_bytes.ts";
 import { enumName, type StructView } from "./struct_view.ts";
 import { enumValue, type StructSize, type StructWriter, wholeMs } from "./struct_writer.ts";
 
-/** Reads and writes one field of a struct. */
 export interface Field<Value> {
   readonly read: (struct: StructView) => Value;
   readonly write: (struct: StructWriter, value: Value) => void;
@@ -28,14 +26,13 @@ export interface Codec<Value> extends Field<Value> {
   readonly size: StructSize;
 }
 
-/** Creates the codec for a struct from its size and its field table. */
 export function structOf<Value>(size: StructSize, fields: Fields<Value>): Codec<Value> {
   return { size, ...allOf(fields) };
 }
 
 /**
- * Combines a field table into one field whose value is an object. Reading omits properties that are
- * undefined. Writing ignores properties that are not in the table.
+ * Reading omits properties that are undefined. Writing ignores properties that are not in the
+ * table.
  */
 function allOf<Value>(fields: Fields<Value>): Field<Value> {
   const entries: readonly (readonly [name: string, field: Field<unknown>])[] = Object.entries(
@@ -57,7 +54,7 @@ function allOf<Value>(fields: Fields<Value>): Field<Value> {
   };
 }
 
-/** A UInt64 field at the given byte offset. */
+/** A UInt64 field. */
 export const integer = (byte: number): Field<number> => ({
   read: (struct) => struct.integer(byte),
   write: (struct, value) => struct.integer(byte, value),
@@ -68,7 +65,7 @@ export const signedInteger = (byte: number): Field<number> => ({
   write: (struct, value) => struct.signedInteger(byte, value),
 });
 
-/** A UInt64 field for a duration in milliseconds. {@linkcode wholeMs} rounds the value up. */
+/** A UInt64 field for milliseconds, which are rounded up. */
 export const duration = (byte: number): Field<number> => ({
   read: (struct) => struct.integer(byte),
   write: (struct, value) => struct.integer(byte, wholeMs(value)),
@@ -84,18 +81,15 @@ export const uint16 = (byte: number): Field<number> => ({
   write: (struct, value) => struct.uint16(byte, value),
 });
 
-/**
- * A UInt16 field for the newest data format that a node supports. Older builds do not send the
- * field, so 0 is read as `FORMAT_MIN`.
- */
+/** The newest data format that a node supports. Older builds omit it, so 0 means `FORMAT_MIN`. */
 export const formatMax = (byte: number): Field<Format> => ({
   read: (struct) => struct.uint16(byte) || FORMAT_MIN,
   write: (struct, value) => struct.uint16(byte, value),
 });
 
 /**
- * An enum field. `names` lists the enum's values in schema order. Declare that list `as const`, so
- * that the compiler reports a name that is missing from it.
+ * An enum field. `names` lists the values in schema order. Declare that list `as const`, so that
+ * the compiler reports a missing name.
  */
 export const choice = <Name extends string>(
   byte: number,
@@ -105,13 +99,11 @@ export const choice = <Name extends string>(
   write: (struct, value) => struct.uint16(byte, enumValue(names, value)),
 });
 
-/** A Bool field at the given bit offset. */
 export const bool = (bit: number): Field<boolean> => ({
   read: (struct) => struct.bool(bit),
   write: (struct, value) => struct.bool(bit, value),
 });
 
-/** A Text field in the given pointer slot. */
 export const text = (slot: number): Field<string> => ({
   read: (struct) => struct.text(slot),
   write: (struct, value) => struct.text(slot, value),
@@ -122,7 +114,7 @@ export const texts = (slot: number): Field<readonly string[]> => ({
   write: (struct, value) => struct.texts(slot, value),
 });
 
-/** A Data field. Reading returns a view of the message, not a copy. */
+/** Reading returns a view of the message, not a copy. */
 export const data = (slot: number): Field<Uint8Array> => ({
   read: (struct) => struct.data(slot),
   write: (struct, value) => struct.data(slot, value),
@@ -134,7 +126,6 @@ export const id = (slot: number): Field<string> => ({
   write: (struct, value) => struct.data(slot, idToBytes(value)),
 });
 
-/** A Data field that holds concatenated 16-byte ids. */
 export const ids = (slot: number): Field<readonly string[]> => ({
   read: (struct) => bytesToIds(struct.data(slot)),
   write: (struct, value) => struct.data(slot, idsToBytes(value)),
@@ -146,7 +137,7 @@ export const structAt = <Value>(slot: number, codec: Codec<Value>): Field<Value>
   write: (struct, value) => codec.write(struct.struct(slot, codec.size), value),
 });
 
-/** An optional nested struct. A null pointer is read as null. */
+/** A nested struct. A null pointer is read as null. */
 export const nullable = <Value>(slot: number, codec: Codec<Value>): Field<Value | null> => ({
   read: (struct) => struct.has(slot) ? structAt(slot, codec).read(struct) : null,
   write: (struct, value) => {
@@ -154,7 +145,6 @@ export const nullable = <Value>(slot: number, codec: Codec<Value>): Field<Value 
   },
 });
 
-/** A list of structs, each encoded with `codec`. */
 export function list<Value>(slot: number, codec: Codec<Value>): Field<readonly Value[]> {
   const { size, read, write } = codec;
   return {
@@ -163,7 +153,6 @@ export function list<Value>(slot: number, codec: Codec<Value>): Field<readonly V
   };
 }
 
-/** Like {@linkcode list}, but builds the element codec from a size and a field table. */
 export function listOf<Value>(
   slot: number,
   size: StructSize,
@@ -181,7 +170,7 @@ export function integers(slot: number, size: StructSize): Field<readonly number[
   };
 }
 
-/** Makes a field optional. The value `missing` is read as undefined, and written for undefined. */
+/** The value `missing` is read as undefined, and written for undefined. */
 export const optional = <Value>(
   { read, write }: Field<Value>,
   missing: Value,
@@ -194,7 +183,6 @@ export const optional = <Value>(
   write: (struct, value) => write(struct, value ?? missing),
 });
 
-/** The codec and tag of one member of a Cap'n Proto union. */
 export interface Member<Value> extends Field<Value> {
   readonly tag: number;
 }
@@ -213,7 +201,6 @@ export function member<Value>(
   return memberOf(tag, structOf(size, fields));
 }
 
-/** Like {@linkcode member}, but takes an existing codec instead of a field table. */
 export function memberOf<Value>(tag: number, codec: Codec<Value>): Member<Value> {
   return { tag, ...structAt(0, codec) };
 }
@@ -225,13 +212,11 @@ export type Members<Value extends { readonly type: string }, Common = unknown> =
   >;
 };
 
-/** Creates the codec for a struct with a union. The object's `type` property selects the member. */
+/** The object's `type` property selects the union member. */
 export function unionOf<Value extends { readonly type: string }, Common>(
   size: StructSize,
   union: {
-    /** Byte offset of the union tag in the data section. */
     readonly tagByte: number;
-    /** The fields that all members have in common. */
     readonly common?: Fields<Common>;
     readonly members: Members<Value, Common>;
   },

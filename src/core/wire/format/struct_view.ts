@@ -1,15 +1,11 @@
 /**
- * Reads the structs of a Cap'n Proto message in place, using the field offsets from the schema. All
- * messages are read this way, except for fast-path frames (hot_frame.ts) and the commands and
- * queries of the key-value store (kv_codec.ts).
+ * Reads the structs of a Cap'n Proto message in place, using the field offsets from the schema. The
+ * capnp-ts library would allocate an object for each pointer and a bigint for each integer, which
+ * is five times the work.
  *
- * The capnp-ts library would allocate an object for each pointer and a bigint for each integer,
- * which is five times the work.
- *
- * A view can read any valid layout. It does no validation of its own, because
- * {@linkcode checkMessage} has already verified that pointers stay within the message, that lists
- * have the expected element type, and that integers are below 2^53. Fields that are missing in a
- * message from an older build are read as 0 or empty.
+ * A view can read any valid layout. It does no validation, because {@linkcode checkMessage} has
+ * already checked the message. Fields that are missing in a message from an older build are read as
+ * 0 or empty.
  *
  * @module
  */
@@ -42,7 +38,6 @@ export function viewFlat(bytes: Uint8Array, layout: StructLayout): StructView {
   return StructView.at(bytes, 0);
 }
 
-/** Returns the name of an enum value from a validated message. */
 export function enumName<Name extends string>(names: readonly Name[], value: number): Name {
   const name = names[value];
   if (name === undefined) {
@@ -53,9 +48,6 @@ export function enumName<Name extends string>(names: readonly Name[], value: num
   return name;
 }
 
-/**
- * A read-only view of one struct in a validated message. Offsets and slots come from the schema.
- */
 export class StructView {
   readonly #bytes: Uint8Array;
   readonly #dataStart: number;
@@ -91,21 +83,19 @@ export class StructView {
     return byte < this.#dataBytes ? getUint32(this.#bytes, this.#dataStart + byte) : 0;
   }
 
-  /** Reads a UInt16 or an enum. */
   uint16(byte: number): number {
     if (byte >= this.#dataBytes) return 0;
     const offset = this.#dataStart + byte;
     return this.#bytes[offset]! | (this.#bytes[offset + 1]! << 8);
   }
 
-  /** Reads a Bool at the given bit offset in the data section. */
   bool(bit: number): boolean {
     const byte = bit >>> 3;
     if (byte >= this.#dataBytes) return false;
     return ((this.#bytes[this.#dataStart + byte]! >>> (bit & 7)) & 1) === 1;
   }
 
-  /** Reads a Data field. Returns a view of the message, not a copy. */
+  /** Returns a view of the message, not a copy. */
   data(slot: number): Uint8Array {
     const offset = this.#pointer(slot);
     if (offset < 0) return NO_BYTES;
@@ -131,13 +121,12 @@ export class StructView {
     return texts;
   }
 
-  /** Reads a nested struct. A null pointer gives a struct with default values. */
+  /** A null pointer gives a struct with default values. */
   struct(slot: number): StructView {
     const offset = this.#pointer(slot);
     return offset < 0 ? new StructView(this.#bytes, 0, 0) : StructView.at(this.#bytes, offset);
   }
 
-  /** True if the pointer in `slot` is not null. */
   has(slot: number): boolean {
     return this.#pointer(slot) >= 0;
   }
@@ -167,7 +156,6 @@ export class StructView {
   }
 }
 
-/** Returns the byte offset of the target of the pointer at `offset`. */
 function target(bytes: Uint8Array, offset: number): number {
   return offset + 8 + ((getUint32(bytes, offset) | 0) >> 2) * 8;
 }

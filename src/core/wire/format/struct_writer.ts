@@ -1,10 +1,10 @@
 /**
- * Writes Cap'n Proto messages, using the field offsets from the schema. All messages that have no
- * hand-written fast path are written this way. struct_view.ts is the matching reader.
+ * Writes Cap'n Proto messages, using the field offsets from the schema. struct_view.ts is the
+ * matching reader.
  *
  * Each pointer target is appended at the end of the message, so the order of the calls determines
  * the layout. The output must be byte-identical to that of capnp-ts 0.9.3 for the same calls,
- * because results of the key-value store are compared between nodes that run different builds.
+ * because nodes that run different builds compare the results of the key-value store.
  *
  * @module
  */
@@ -14,15 +14,13 @@ import { LIST_BYTES_MAX } from "../../../base/limits.ts";
 import { INTEGER_MAX } from "../../../base/types.ts";
 import { FRAME_HEADER_BYTES } from "./frame.ts";
 
-/** The sizes of a struct's data and pointer sections, as in `StructLayout`. */
 export interface StructSize {
   readonly dataWords: number;
   readonly pointers: number;
 }
 
-/** Initial capacity of a message buffer. */
 const MESSAGE_BYTES = 512;
-/** The largest buffer that is kept for reuse. It is large enough for one page of a key listing. */
+/** The largest buffer that is kept for reuse. It fits one page of a key listing. */
 const SPARE_BYTES_MAX = 2 * LIST_BYTES_MAX;
 
 /** Cap'n Proto element size codes, as stored in list pointers. */
@@ -50,9 +48,8 @@ export function buildFlat(size: StructSize, fill: (root: StructWriter) => void):
 }
 
 /**
- * A zeroed buffer that the next message reuses, or null while it is in use. Without reuse,
- * allocation would dominate the cost of a short message, and a long message would produce garbage
- * each time it grows.
+ * A zeroed buffer for the next message, or null while it is in use. Without reuse, allocation would
+ * dominate the cost of a short message.
  */
 let spare: Uint8Array | null = null;
 
@@ -85,14 +82,11 @@ class MessageBytes {
     return start;
   }
 
-  /** Appends the root pointer and the root struct. */
   addRoot(size: StructSize): StructWriter {
     return new StructWriter(this, this.addStruct(this.allocate(8), size), size);
   }
 
-  /**
-   * Appends a struct and sets the pointer at offset `pointer` to it. Returns the struct's offset.
-   */
+  /** Appends a struct, points `pointer` to it, and returns the struct's offset. */
   addStruct(pointer: number, { dataWords, pointers }: StructSize): number {
     const start = this.allocate(8 * (dataWords + pointers));
     this.#point(pointer, start, 0);
@@ -119,7 +113,6 @@ interface ListSize {
   readonly byteCount: number;
 }
 
-/** Writes the fields of one struct. Offsets and slots come from the schema. */
 export class StructWriter {
   readonly #message: MessageBytes;
   readonly #dataStart: number;
@@ -131,7 +124,7 @@ export class StructWriter {
     this.#pointersStart = start + 8 * dataWords;
   }
 
-  /** Writes a UInt64, such as an index, a term or an id. */
+  /** Writes a UInt64. */
   integer(byte: number, value: number): void {
     assert(Number.isSafeInteger(value) && value >= 0, "{} is an integer from 0 to 2^53 − 1", value);
     putUint64(this.#message.bytes, this.#dataStart + byte, value);
@@ -147,16 +140,13 @@ export class StructWriter {
     putUint32(this.#message.bytes, this.#dataStart + byte, value);
   }
 
-  /** Writes a UInt16 or an enum. */
   uint16(byte: number, value: number): void {
     const offset = this.#dataStart + byte;
     this.#message.bytes[offset] = value;
     this.#message.bytes[offset + 1] = value >>> 8;
   }
 
-  /**
-   * Writes a Bool at the given bit offset. Writing false does not clear a bit that is already set.
-   */
+  /** Writing false does not clear a bit that is already set. */
   bool(bit: number, value: boolean): void {
     if (value) this.#message.bytes[this.#dataStart + (bit >>> 3)]! |= 1 << (bit & 7);
   }
@@ -177,13 +167,11 @@ export class StructWriter {
     for (const [i, value] of values.entries()) this.#textAt(start + 8 * i, value);
   }
 
-  /** Appends a nested struct and returns the writer for its fields. */
   struct(slot: number, size: StructSize): StructWriter {
     const start = this.#message.addStruct(this.#pointer(slot), size);
     return new StructWriter(this.#message, start, size);
   }
 
-  /** Appends a list of structs, and calls `write` for each value in order. */
   structs<Value>(
     slot: number,
     list: { readonly size: StructSize; readonly values: readonly Value[] },
@@ -217,15 +205,11 @@ export class StructWriter {
   }
 }
 
-/**
- * Converts a duration to whole milliseconds between 0 and `INTEGER_MAX`. Rounds up, so that an age
- * is never under-reported.
- */
+/** Rounds up, so that an age is never under-reported. */
 export function wholeMs(durationMs: number): number {
   return Math.min(Math.ceil(Math.max(durationMs, 0)), INTEGER_MAX);
 }
 
-/** Returns the numeric value of `name` in a schema enum, which is its index in `names`. */
 export function enumValue<Name extends string>(names: readonly Name[], name: Name): number {
   const value = names.indexOf(name);
   assert(value >= 0, () => `"${name}" is one of ${names.join(", ")}`);

@@ -66,15 +66,11 @@ const WATCH_ANSWER: Member = { tag: Which.WATCH_ANSWER, size: structSize(1, 2) }
 const WATCH_OTHERS_OFFSET = 64;
 
 /**
- * The decoder copies results up to this size, and returns larger results as views of the frame. For
- * so few bytes a copy is cheaper than a view, and a caller that keeps the result does not need to
- * copy it again.
+ * The decoder copies results up to this size, because such a copy is cheaper than a view, and a
+ * caller can keep it. Larger results are views of the frame.
  */
 export const RESULT_COPIED_BYTES_MAX = 32;
 
-/**
- * Encodes `message` and appends the frame to `target`, which batches frames for one socket write.
- */
 export function writeClientMessage(target: ByteBuilder, message: ClientMessage): void {
   switch (message.type) {
     case "propose":
@@ -108,7 +104,7 @@ export function decodeClientMessage(frame: Uint8Array): ClientMessage {
   return readPlaced(frame) ?? readAnyLayout(frame);
 }
 
-/** Fast path of the decoder. Returns null unless the frame has one of the fixed layouts. */
+/** Returns null unless the frame has one of the fixed layouts. */
 function readPlaced(frame: Uint8Array): ClientMessage | null {
   switch (frame[TAG_OFFSET]) {
     case Which.PROPOSE:
@@ -144,7 +140,6 @@ function writePropose(target: ByteBuilder, request: ProposeRequest): void {
   sealFrameAt(bytes, offset, frameBytes);
 }
 
-/** Decodes a fixed-layout propose request, or returns null. The request holds views of `frame`. */
 function readPropose(frame: Uint8Array): ProposeRequest | null {
   if (frame.length < PROPOSE_COMMAND_OFFSET || !holdsMember(frame, PROPOSE)) return null;
   const requestId = envelopeId(frame);
@@ -174,7 +169,6 @@ function writeQuery(target: ByteBuilder, request: QueryRequest): void {
   sealFrameAt(bytes, offset, frameBytes);
 }
 
-/** Decodes a fixed-layout query request, or returns null. The request holds a view of `frame`. */
 function readQuery(frame: Uint8Array): QueryRequest | null {
   if (frame.length < QUERY_OFFSET || !holdsMember(frame, QUERY)) return null;
   const requestId = envelopeId(frame);
@@ -199,7 +193,6 @@ function writeProposeAnswer(target: ByteBuilder, answer: ProposeAnswer): void {
   sealFrameAt(bytes, offset, frameBytes);
 }
 
-/** Decodes a fixed-layout propose response. Returns null for any other frame. */
 function readProposeAnswer(frame: Uint8Array): ProposeAnswer | null {
   const result = readResult(frame, PROPOSE_ANSWER);
   if (result === null) return null;
@@ -224,7 +217,6 @@ function writeQueryAnswer(target: ByteBuilder, answer: QueryAnswer): void {
   sealFrameAt(bytes, offset, frameBytes);
 }
 
-/** Decodes a fixed-layout query response. Returns null for any other frame. */
 function readQueryAnswer(frame: Uint8Array): QueryAnswer | null {
   const result = readResult(frame, QUERY_ANSWER);
   if (result === null) return null;
@@ -255,7 +247,6 @@ function writeWatchAnswer(target: ByteBuilder, answer: WatchAnswer): void {
   sealFrameAt(bytes, offset, frameBytes);
 }
 
-/** Decodes a fixed-layout watch response, or returns null. The response holds a view of `frame`. */
 function readWatchAnswer(frame: Uint8Array): WatchAnswer | null {
   if (frame.length < WATCH_OTHERS_OFFSET || !holdsMember(frame, WATCH_ANSWER)) return null;
   const requestId = envelopeId(frame);

@@ -38,7 +38,7 @@ export type Consistency = "linearizable" | "lease" | "stale";
 
 /** Specifies how up to date the result of a query must be. */
 export interface QueryFreshness {
-  /** The consistency level, which determines the writes that the query is guaranteed to see. */
+  /** The consistency level of the query. */
   readonly consistency: Consistency;
   /** For a stale read, the maximum age of the node's state in milliseconds. 0 means no limit. */
   readonly maxAgeMs: number;
@@ -50,19 +50,17 @@ export interface ProposalOutcome {
   readonly index: Index;
   /** The term of the command's log entry. */
   readonly term: Term;
-  /**
-   * True if the command was a retry of an applied command. `result` is then the original result.
-   */
+  /** True if the command was already applied. `result` is then the original result. */
   readonly duplicate: boolean;
   /** The result that the state machine returned. */
   readonly result: Uint8Array;
 }
 
 /**
- * The result of a query, with information about the node and state that served it.
+ * The result of a query, with the node and state that served it.
  *
  * @typeParam Content The type of the result. It is {@linkcode Bytes} if this library allocated the
- *   array.
+ * array.
  */
 export interface QueryOutcome<Content extends Uint8Array = Bytes> {
   /** The result that the state machine returned. */
@@ -78,26 +76,22 @@ export interface QueryOutcome<Content extends Uint8Array = Bytes> {
   readonly ageMs: number;
 }
 
-/** The fields that every request and response has. */
 interface Envelope<Type extends string> {
   readonly type: Type;
   /** Chosen by the client and repeated in the response. For a watch, it identifies the watch. */
   readonly requestId: number;
 }
 
-/** Submits a command to the state machine. */
 export interface ProposeRequest extends Envelope<"propose"> {
   /** The 16-byte deduplication id (see exactly_once/command_id.ts). A retry uses the same id. */
   readonly commandId: Uint8Array;
   readonly command: Uint8Array;
 }
 
-/** Runs a read-only query on the state machine of the receiving node. */
 export interface QueryRequest extends Envelope<"query">, QueryFreshness {
   readonly query: Uint8Array;
 }
 
-/** Requests the status of the receiving node. */
 export type StatusRequest = Envelope<"status">;
 
 /** Requests the node's status including its recent activity. Requires protocol version 6. */
@@ -105,7 +99,7 @@ export type ActivityRequest = Envelope<"activity">;
 
 /** Starts a watch on the receiving node. Requires protocol version 5. */
 export interface WatchRequest extends Envelope<"watch">, QueryFreshness {
-  /** Passed to the state machine. Specifies what to watch and the position to start from. */
+  /** Specifies to the state machine what to watch and where to start. */
   readonly watch: Uint8Array;
 }
 
@@ -117,7 +111,6 @@ export const EVERY_WATCH = 0;
 
 /** A notification for a watch. One watch request receives any number of notifications. */
 export interface WatchAnswer extends Envelope<"watchAnswer"> {
-  /** The id of the node that serves the watch. */
   readonly servedBy: NodeId;
   /** Request ids of other watches on this connection to which the notification also applies. */
   readonly others: readonly number[];
@@ -127,22 +120,20 @@ export interface WatchAnswer extends Envelope<"watchAnswer"> {
 
 /** Requests a node's recent events, with long polling. Requires protocol version 5. */
 export interface EventsRequest extends Envelope<"events"> {
-  /** The node returns only events whose `number` is greater than this value. */
+  /** The node returns only events with a greater `number`. */
   readonly after: number;
   /** How long the node waits for a new event if it has none to return. */
   readonly waitMs: number;
 }
 
-/** An event of a node or its cluster, as the node sends it to clients. */
 export interface ToldEvent {
-  /** Sequence number of the event. It keeps increasing across restarts of the node. */
+  /** A sequence number that keeps increasing across restarts of the node. */
   readonly number: number;
   readonly ageMs: number;
   /** Machine-readable event name, such as `leader`. */
   readonly name: string;
-  /** Human-readable description of the event. */
   readonly message: string;
-  /** Additional fields of the event, serialized as a JSON object. */
+  /** Additional fields, serialized as a JSON object. */
   readonly details: string;
 }
 
@@ -150,14 +141,13 @@ export interface ToldEvent {
 export interface EventsAnswer {
   readonly type: "eventsAnswer";
   readonly requestId: number;
-  /** The id of the responding node. */
   readonly nodeId: NodeId;
   readonly events: readonly ToldEvent[];
 }
 
 /** Reads a part of the receiving node's flight recorder. Requires protocol version 9. */
 export interface ReadBlackBoxRequest extends Envelope<"readBlackBox"> {
-  /** The number of the first range to return. The recording is divided into numbered ranges. */
+  /** The number of the first range of the recording to return. */
   readonly fromStretch: number;
 }
 
@@ -168,12 +158,11 @@ export interface BlackBoxDataAnswer extends Envelope<"blackBoxData"> {
   readonly bytes: Uint8Array;
 }
 
-/** The response to a command that was applied, either by this request or by an earlier attempt. */
+/** The command was applied, either by this request or by an earlier attempt. */
 export type ProposeAnswer = Envelope<"proposeAnswer"> & ProposalOutcome;
 
 export type QueryAnswer = Envelope<"queryAnswer"> & QueryOutcome<Uint8Array>;
 
-/** A node's view of itself and the cluster. {@linkcode NodeStatus} documents the fields. */
 export type StatusAnswer = ToldStatus;
 
 /** The error codes. A position is the value on the wire, so add new codes only at the end. */
@@ -197,12 +186,11 @@ export const ERROR_CODES = [
 
 export type ErrorCode = typeof ERROR_CODES[number];
 
-/** The response to a request that failed. */
 export interface ErrorAnswer extends Envelope<"errorAnswer">, CodedReason {
   readonly code: ErrorCode;
   readonly applied: "no" | "yes" | "unknown";
   readonly message: string;
-  /** The leader to which the client should redirect the request, or 0 if it is unknown. */
+  /** The leader to redirect to, or 0 if it is unknown. */
   readonly leaderId: NodeId;
   readonly leaderAddress: Address | "";
   /** The node's log time. The client needs it to generate a new command id. */
@@ -225,10 +213,7 @@ export interface ChangeMembershipRequest extends Envelope<"changeMembership"> {
   readonly force: boolean;
   /** For `rejoin`: the member's possible previous instance ids. Empty for other actions. */
   readonly replaces?: readonly InstanceId[];
-  /**
-   * For a node that requests to join: the index of the configuration that added it earlier.
-   * Default: 0, which means that the node was not added before.
-   */
+  /** For a joining node: the index of the configuration that added it earlier, or 0. */
   readonly joinIndex?: Index;
   /** For `demote`: true if the demotion is temporary, so the members are listed as drained. */
   readonly isDrain?: boolean;
@@ -236,27 +221,24 @@ export interface ChangeMembershipRequest extends Envelope<"changeMembership"> {
   readonly isWitness?: boolean;
 }
 
-/** Confirms that the membership change is committed. */
 export interface MembershipAnswer extends Envelope<"membershipAnswer"> {
   /** The log index of the current configuration. */
   readonly configurationIndex: Index;
-  /** The node id that the leader assigned. Present only if the request left the choice to it. */
+  /** Present only if the leader assigned the node id. */
   readonly givenId?: NodeId | undefined;
 }
 
-/** Requests that the leader transfers leadership to another voter. */
 export interface TransferLeadershipRequest extends Envelope<"transferLeadership"> {
   /** The transfer target. 0 selects the most up-to-date follower. */
   readonly target: NodeId;
 }
 
-/** Confirms a leadership transfer, and identifies the new leader. */
+/** Identifies the new leader. */
 export interface TransferAnswer extends Envelope<"transferAnswer"> {
   readonly leaderId: NodeId;
   readonly term: Term;
 }
 
-/** Makes the receiving node take a snapshot. */
 export type TriggerSnapshotRequest = Envelope<"triggerSnapshot">;
 
 export interface SnapshotAnswer extends Envelope<"snapshotAnswer"> {
@@ -284,15 +266,13 @@ export interface OpenSnapshotRequest extends Envelope<"openSnapshot"> {
   readonly consistency: Consistency;
 }
 
-/** Describes the snapshot that was opened for download. */
 export interface SnapshotOpenedAnswer extends Envelope<"snapshotOpened"> {
   readonly nodeId: NodeId;
   readonly snapshotId: SnapshotId;
   readonly clusterId: ClusterId;
-  /** The index of the last entry that the snapshot includes. `term` is the term of that entry. */
+  /** The index of the last entry that the snapshot includes. */
   readonly index: Index;
   readonly term: Term;
-  /** The size of the snapshot file. */
   readonly totalBytes: number;
 }
 
@@ -301,12 +281,9 @@ export interface ReadSnapshotRequest extends Envelope<"readSnapshot"> {
   readonly offset: number;
 }
 
-/** One chunk of a snapshot file. */
 export interface SnapshotDataAnswer extends Envelope<"snapshotData"> {
   readonly offset: number;
-  /**
-   * `SNAPSHOT_SEND_BYTES_MAX` bytes, or fewer in the last chunk. Empty past the end of the file.
-   */
+  /** `SNAPSHOT_SEND_BYTES_MAX` bytes, or fewer at the end of the file. */
   readonly data: Uint8Array;
 }
 
@@ -316,7 +293,6 @@ export interface OpenRecordingRequest extends Envelope<"openRecording"> {
   readonly version: number;
 }
 
-/** Describes the snapshot and the log entries that were opened for download. */
 export interface RecordingOpenedAnswer extends Envelope<"recordingOpened"> {
   readonly nodeId: NodeId;
   /** The size of the snapshot file. 0 if there is none, because the entries start at index 1. */
@@ -324,11 +300,10 @@ export interface RecordingOpenedAnswer extends Envelope<"recordingOpened"> {
   /** The index of the first entry after the snapshot. */
   readonly firstIndex: Index;
   readonly lastIndex: Index;
-  /** The node's current log time. */
   readonly logTimeMs: number;
 }
 
-/** Reads a batch of the log entries that are open on this connection, starting at `index`. */
+/** Reads a batch of the log entries that are open on this connection. */
 export interface ReadEntriesRequest extends Envelope<"readEntries"> {
   readonly index: Index;
 }
@@ -351,7 +326,6 @@ export type BackupAnswer =
   | RecordingOpenedAnswer
   | EntriesDataAnswer;
 
-/** The requests with which an operator administers the cluster. */
 export type AdminRequest =
   | ChangeMembershipRequest
   | TransferLeadershipRequest
@@ -359,7 +333,6 @@ export type AdminRequest =
 
 export type AdminAnswer = MembershipAnswer | TransferAnswer | SnapshotAnswer;
 
-/** Any request from a client to a node. */
 export type ClientRequest =
   | ProposeRequest
   | QueryRequest
@@ -373,7 +346,6 @@ export type ClientRequest =
   | AdminRequest
   | BackupRequest;
 
-/** Any response from a node to a client. */
 export type ClientAnswer =
   | ProposeAnswer
   | QueryAnswer
@@ -386,7 +358,7 @@ export type ClientAnswer =
   | BackupAnswer
   | ErrorAnswer;
 
-/** Any message on a client connection, including the handshake. */
+/** Any message on a client connection. */
 export type ClientMessage =
   | Greeting
   | ClientRequest

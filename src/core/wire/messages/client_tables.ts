@@ -1,7 +1,6 @@
 /**
- * Field tables (see struct_codec.ts) for the messages between clients and nodes. client_codec.ts
- * uses them for all messages that do not take its fast path. The offsets and slots are those that
- * `capnp compile -ocapnp` prints for the schema.
+ * Field tables (see struct_codec.ts) for the messages between clients and nodes. The offsets and
+ * slots are those that `capnp compile -ocapnp` prints for the schema.
  *
  * @module
  */
@@ -77,7 +76,7 @@ const CHANGES = listOf<MemberChange>(0, layouts.clientMemberChangeLayout, {
   instanceId: id(1),
 });
 
-/** The list of membership changes in a request, with checks that the schema cannot express. */
+/** Adds the checks that the schema cannot express. */
 const checkedChanges: Field<readonly MemberChange[]> = {
   read: (struct) => {
     const { length } = struct.structs(0);
@@ -113,8 +112,7 @@ const checkedCommandId: Field<Uint8Array> = {
 };
 
 /**
- * Decodes concatenated 8-byte request ids. Schema validation treats them as opaque bytes, so they
- * are validated here.
+ * Decodes concatenated 8-byte request ids, which schema validation treats as opaque bytes.
  *
  * @throws {ProtocolError} If an id is truncated or is not below 2^53.
  */
@@ -130,7 +128,6 @@ export function readRequestIds(bytes: Uint8Array): number[] {
   return ids;
 }
 
-/** A Data field that holds concatenated 8-byte request ids. */
 const requestIds: Field<readonly number[]> = {
   read: (struct) => readRequestIds(struct.data(0)),
   write: (struct, ids) => {
@@ -372,10 +369,7 @@ const STATUS_ANSWER = structOf<Omit<StatusAnswer, "type" | "requestId">>(
   },
 );
 
-/**
- * The codec for all messages except the handshake. It includes the fast-path messages, because
- * another build may send them in a different layout.
- */
+/** Includes the fast-path messages, because another build may send them in a different layout. */
 export const MESSAGES: Codec<Exclude<ClientMessage, Greeting>> = unionOf<
   Exclude<ClientMessage, Greeting>,
   { requestId: number }

@@ -11,7 +11,6 @@ export function halvesOf(etcdId: bigint): readonly [low: number, high: number] {
   return [Number(BigInt.asUintN(32, etcdId)), Number(BigInt.asUintN(32, etcdId >> 32n))];
 }
 
-/** The inverse of {@linkcode halvesOf}. */
 export function joinHalves(low: number, high: number): bigint {
   return BigInt.asIntN(64, (BigInt(high) << 32n) | BigInt(low));
 }

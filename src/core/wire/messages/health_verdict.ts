@@ -53,7 +53,6 @@ export type ActionCode =
   | "save_backup"
   | "recover_cluster";
 
-/** A step that the operator should take. */
 export type HealthAction = {
   readonly code: ActionCode;
   readonly text: string;
@@ -61,7 +60,6 @@ export type HealthAction = {
   readonly command: string | null;
 };
 
-/** One fact that affects the health of the cluster. */
 export type HealthFinding = {
   readonly code: FindingCode;
   /**
@@ -69,21 +67,20 @@ export type HealthFinding = {
    * `info`: the finding does not make the cluster unhealthy.
    */
   readonly severity: "critical" | "warning" | "info";
-  /** The nodes that the finding is about; empty if it is about the whole cluster. */
+  /** Empty if the finding is about the whole cluster. */
   readonly nodes: readonly NodeId[];
   readonly message: string;
   /** Empty if the message already contains the action, or if none is needed. */
   readonly actions: readonly HealthAction[];
 };
 
-/** Reports whether the cluster accepts writes, how many failures it tolerates, and what to do. */
 export type HealthVerdict = {
   readonly status: "healthy" | "degraded" | "no_quorum" | "unknown";
-  /** True if the cluster accepts writes. Null if no node responded. */
+  /** Null if no node responded. */
   readonly canWrite: boolean | null;
   /**
-   * The number of additional node failures that the cluster tolerates in the worst case before
-   * writes stop. Null if the number depends on members that the observer cannot reach.
+   * How many more node failures the cluster tolerates in the worst case before writes stop. Null if
+   * that depends on members that the observer cannot reach.
    */
   readonly failuresTolerated: number | null;
   /** Sorted by severity, most severe first. */

@@ -23,70 +23,61 @@ export const HELLO_MAGIC_FIRST = 0x54464152;
 /** "2026" as a little-endian number. */
 export const HELLO_MAGIC_SECOND = 0x36323032;
 
-/** The oldest protocol version that this build supports. */
 export const PROTOCOL_VERSION_MIN = 1;
 /**
- * The newest protocol version that this build supports. A node closes the connection if it receives
- * an unknown union member or enum value. Therefore a new message may be sent only if both sides
- * support the version that introduced it.
+ * A node closes the connection if it receives an unknown union member or enum value. So a new
+ * message may be sent only if both sides support the version that introduced it.
  */
 export const PROTOCOL_VERSION_MAX = 10;
 
-/** The first protocol version in which a member can rejoin with a new data directory. */
+/**
+ * Each of the following constants is the first protocol version with a feature. In this one, a
+ * member can rejoin with a new data directory.
+ */
 export const REJOIN_PROTOCOL = 2;
 
-/** The first protocol version in which peers exchange state hashes to detect divergence. */
+/** Peers exchange state hashes to detect divergence. */
 export const STATE_HASH_PROTOCOL = 2;
 
-/**
- * The first protocol version in which the accepting node sends keepalives, and accepts a second
- * connection from a peer for large messages.
- */
+/** The accepting node sends keepalives, and accepts a second connection for large messages. */
 export const SIGN_OF_LIFE_PROTOCOL = 3;
 
-/** The first protocol version in which a client can have its requests forwarded to the leader. */
+/** A client can have its requests forwarded to the leader. */
 export const FORWARDING_PROTOCOL = 4;
 
-/** The first protocol version that supports watches. */
 export const WATCH_PROTOCOL = 5;
 
-/** The first protocol version in which clients can request a node's events. */
+/** Clients can request a node's events. */
 export const EVENTS_PROTOCOL = 5;
 
-/** The first protocol version in which clients can request a node's recent activity. */
+/** Clients can request a node's recent activity. */
 export const ACTIVITY_PROTOCOL = 6;
 
-/**
- * The first protocol version in which a node notifies its peers that its state machine is stuck.
- */
+/** A node notifies its peers that its state machine is stuck. */
 export const STUCK_PROTOCOL = 7;
 
-/** The first protocol version in which clients can download log entries for a rehearsal. */
+/** Clients can download log entries for a rehearsal. */
 export const RECORDING_PROTOCOL = 7;
 
-/** The first protocol version with one progress notification for all watches of a connection. */
+/** One progress notification covers all watches of a connection. */
 export const EVERY_WATCH_PROTOCOL = 8;
 
-/** The first protocol version in which the leader supports witnesses. */
+/** The leader supports witnesses. */
 export const WITNESS_PROTOCOL = 8;
 
-/**
- * The first protocol version in which the leader assigns node ids, accepts spares, and can suspend
- * a member's vote.
- */
+/** The leader assigns node ids, accepts spares, and can suspend a member's vote. */
 export const SPARE_PROTOCOL = 9;
 
-/** The first protocol version in which clients can download a node's flight recorder. */
+/** Clients can download a node's flight recorder. */
 export const BLACK_BOX_PROTOCOL = 9;
 
-/** The first protocol version in which a node can be retired. */
 export const RETIRE_PROTOCOL = 10;
 
 /** The handshake fields that describe a node's state machine. */
 export interface MachineWord {
-  /** The versions that the state machine supports. Omitted if it declares no versions. */
+  /** Omitted if the state machine declares no versions. */
   readonly machineVersions?: MachineVersions | undefined;
-  /** True if the node postpones state machine upgrades (`--hold-version`). Omitted otherwise. */
+  /** True if the node postpones state machine upgrades (`--hold-version`). */
   readonly holdsVersion?: boolean | undefined;
   /** A fingerprint of the state machine's code. Omitted for the key-value store, and if unknown. */
   readonly code?: Code | undefined;
@@ -99,7 +90,7 @@ export interface MachineWord {
 export interface NodeProcess {
   /** A random id that is generated at each start. */
   readonly id: string;
-  /** The time since the process started, by its monotonic clock. */
+  /** Measured by the process's monotonic clock. */
   readonly uptimeMs: number;
 }
 
@@ -109,9 +100,7 @@ export interface ClonePair {
   readonly earlierId: string;
   /** The id of the process that must exit. */
   readonly laterId: string;
-  /** The address that the earlier process advertises. */
   readonly earlierAddress: Address;
-  /** The address that the later process advertises. */
   readonly laterAddress: Address;
   /** True if both processes have acknowledged the pair, which proves that both were running. */
   readonly isConfirmed: boolean;
@@ -119,16 +108,13 @@ export interface ClonePair {
 
 /**
  * The handshake fields that detect clones, which are processes that run on copies of the same data
- * directory. Clients and older nodes send none of these fields.
+ * directory. Clients and older nodes omit them.
  */
 export interface CloneFields {
-  /** The sender's process. */
   readonly process?: NodeProcess | undefined;
   /** Notifies the receiver that the sender has seen two processes with the receiver's identity. */
   readonly cloneNotice?: ClonePair | undefined;
-  /**
-   * Acknowledges the receiver's `cloneNotice`, with the start order that the sender has recorded.
-   */
+  /** Acknowledges the receiver's `cloneNotice`, with the start order that the sender recorded. */
   readonly cloneAck?: ClonePair | undefined;
 }
 
@@ -153,16 +139,10 @@ export interface Caller {
   readonly role: Role | null;
 }
 
-/**
- * The handshake request. It identifies the dialer and the node that the dialer expects to reach.
- */
 export interface Hello extends MachineWord, CloneFields {
   readonly protocolMin: number;
   readonly protocolMax: number;
-  /**
-   * The kind of connection. `peer`: from another node of the cluster. `bulk`: a peer's second
-   * connection, used for large messages. `client`: for client requests.
-   */
+  /** `bulk` is a peer's second connection, for large messages. */
   readonly role: "peer" | "client" | "bulk";
   /** The cluster that the dialer belongs to or expects. Empty if unknown. */
   readonly clusterId: ClusterId | "";
@@ -186,13 +166,10 @@ export interface Hello extends MachineWord, CloneFields {
   readonly forwarding: Forwarding;
   /** If `forwarding` is `done`: the original client. Omitted if that client had no certificate. */
   readonly caller?: Caller;
-  /**
-   * For a discovery probe: the address that was dialed, as written in the dialer's configuration.
-   */
+  /** For a discovery probe: the dialed address, as written in the dialer's configuration. */
   readonly dialedAddress?: Address | undefined;
 }
 
-/** The reason for rejecting a connection, or `none` if it is accepted. */
 export type HelloRefusal =
   | "none"
   | "wrongCluster"
@@ -208,9 +185,7 @@ export type HelloRefusal =
   /** The dialer's certificate does not match the node that it claims to be. Sent only with TLS. */
   | "wrongCertificate";
 
-/** The handshake response. It identifies the responding node, and accepts or rejects the dialer. */
 export interface HelloReply extends MachineWord, CloneFields {
-  /** `none` if the connection is accepted. */
   readonly refusal: HelloRefusal;
   /** Human-readable reason for the rejection and how to fix it. Empty if accepted. */
   readonly reason: string;
@@ -225,23 +200,21 @@ export interface HelloReply extends MachineWord, CloneFields {
   readonly address: Address | "";
   /** The responding node's log time. Clients need it to generate command ids. */
   readonly logTimeMs: number;
-  /** The responding node's software version, shown by `raft status`. */
+  /** The software version, shown by `raft status`. */
   readonly version: string;
-  /**
-   * For `removedMember`: the index of a committed configuration without the dialer. Otherwise 0.
-   */
+  /** For `removedMember`: the index of a committed configuration without the dialer. */
   readonly configurationIndex: Index;
   /** The newest data format that the responding node supports. */
   readonly formatMax: Format;
   /** True if the responding node postpones upgrades of the data format (`--hold-format`). */
   readonly holdsFormat: boolean;
-  /** The URL at which the responding node serves the etcd API. Omitted if it does not serve it. */
+  /** Omitted if the node does not serve the etcd API. */
   readonly etcdUrl?: string;
-  /** The bootstrap state of the responding node. Present only if that node has no id yet. */
+  /** Present only if the responding node has no id yet. */
   readonly newcomer?: Newcomer | undefined;
 }
 
-/** Builds a reply that rejects a handshake and reveals nothing about the responding node. */
+/** Builds a rejection that reveals nothing about the responding node. */
 export function refuseHello(refusal: HelloRefusal, reason: string): HelloReply {
   return {
     refusal,
@@ -260,7 +233,6 @@ export function refuseHello(refusal: HelloRefusal, reason: string): HelloReply {
   };
 }
 
-/** A handshake request or response. */
 export type Greeting =
   | { readonly type: "hello"; readonly hello: Hello }
   | { readonly type: "helloReply"; readonly reply: HelloReply };

@@ -50,9 +50,8 @@ import { reasonCodeField } from "./reason_fields.ts";
  * client layout, because every client includes it anyway.
  */
 const ROOT = clientClientMessageLayout;
-/** The union tag of `Hello` in both root structs. */
+/** The union tags are the same in both root structs. */
 const HELLO_TAG = 0;
-/** The union tag of `HelloReply` in both root structs. */
 const HELLO_REPLY_TAG = 1;
 
 const ROLES = ["peer", "client", "bulk"] as const;
@@ -172,7 +171,7 @@ const HELLO_REPLY = structOf<HelloReply>(peerHelloReplyLayout, {
 export class RefusedByDialerError extends ProtocolError {}
 
 /**
- * Decodes the first frame of an inbound connection, which is the `Hello` of a peer or a client.
+ * Decodes the first frame of an inbound connection.
  *
  * @throws {ProtocolError} If the frame is not a valid `Hello`.
  */
@@ -187,7 +186,7 @@ export function decodeHelloFrame(frame: Uint8Array): Hello {
 }
 
 /**
- * Decodes the first frame that a peer or a client receives on an outbound connection.
+ * Decodes the first frame received on an outbound connection.
  *
  * @throws {ProtocolError} If the frame is not a valid `HelloReply`.
  */
@@ -197,20 +196,18 @@ export function decodeHelloReplyFrame(frame: Uint8Array): HelloReply {
   throw new ProtocolError(`Unexpected message of type ${tag}: expected the handshake reply`);
 }
 
-/** Verifies the checksum of a frame and returns its union tag. */
 function readTag(frame: Uint8Array): number {
   verifyFrame(frame);
   return getUint32(frame, rootOffset(frame) + 4) & 0xffff;
 }
 
-/** Encodes a handshake message as one frame. The result is valid for both peers and clients. */
+/** The resulting frame is valid for both peers and clients. */
 export function encodeGreeting(greeting: Greeting): Uint8Array {
   const frame = buildFramed(ROOT, (root) => fillGreeting(root, greeting));
   sealFrame(frame);
   return frame;
 }
 
-/** Writes a handshake message into a root struct. */
 export function fillGreeting(root: StructWriter, greeting: Greeting): void {
   if (greeting.type === "helloReply") {
     root.uint16(4, HELLO_REPLY_TAG);
@@ -223,7 +220,7 @@ export function fillGreeting(root: StructWriter, greeting: Greeting): void {
   HELLO.write(struct, greeting.hello);
 }
 
-/** Reads the handshake message from a root struct. Returns null for any other message type. */
+/** Returns null for any other message type. */
 export function readGreeting(root: StructView): Greeting | null {
   const tag = root.uint16(4);
   if (tag === HELLO_TAG) return { type: "hello", hello: readHello(root.struct(0)) };

@@ -91,7 +91,7 @@ function pointerTo(target: number, pointer: number): number {
 
 const previous = nullable(1, ENTRY);
 
-/** Reads a batch of changes from the root of a validated result. Works with any valid layout. */
+/** Reads from the root of a validated result, in any valid layout. */
 export function readKvChanges(root: StructView): KvChanges {
   return { type: "changes", revision: root.integer(0), changes: root.structs(0).map(readChange) };
 }

@@ -101,10 +101,7 @@ function sizeOfCommand(command: KvCommand): StructSize {
   }
 }
 
-/**
- * Returns the union tag of an encoded command, without validating it. The tag may be unknown to
- * this build.
- */
+/** Returns the union tag of a command without validating it. This build may not know the tag. */
 export function tagOfKvCommand(bytes: Uint8Array): Command_Which {
   // Plain puts are encoded without a data section, so they have no tag.
   const hasData = bytes.length >= 16 && (bytes[4] !== 0 || bytes[5] !== 0);
@@ -123,17 +120,12 @@ export function encodeKvWatch(watch: KvWatch): Uint8Array {
   return buildFlat(kvWatchLayout, (root) => WATCH.write(root, watch));
 }
 
-/**
- * Decodes a watch request.
- *
- * @throws {ProtocolError} If the bytes are not a valid watch request.
- */
+/** @throws {ProtocolError} If the bytes are not a valid watch request. */
 export function decodeKvWatch(bytes: Uint8Array): KvWatch {
   return WATCH.read(viewFlat(bytes, kvWatchLayout));
 }
 
 export function encodeKvResult(result: KvResult): Uint8Array {
-  // Puts, gets and watch changes have hand-written encoders.
   if (result.type === "put" && result.previous === null) {
     return encodePutResult(result.revision, result.created);
   }
@@ -144,11 +136,7 @@ export function encodeKvResult(result: KvResult): Uint8Array {
   return buildFlat(isShort ? SHORT_RESULT : kvResultLayout, (root) => RESULTS.write(root, result));
 }
 
-/**
- * Decodes the result of a command, a query or a watch.
- *
- * @throws {ProtocolError} If the bytes are not a valid result.
- */
+/** @throws {ProtocolError} If the bytes are not a valid result. */
 export function decodeKvResult(bytes: Uint8Array): KvResult {
   const plain = readPutResult(bytes) ?? readGetResult(bytes);
   if (plain !== null) return plain;
@@ -179,7 +167,6 @@ const SMALL_ARRAY_BYTES = 64;
  */
 const slabs = new ByteBuilder();
 
-/** Returns `count` zero bytes for the caller to fill. */
 function allocate(count: number): Uint8Array {
   if (count <= SMALL_ARRAY_BYTES) return new Uint8Array(count);
   slabs.reserve(count);
@@ -215,10 +202,9 @@ export function encodePlainPut(key: Uint8Array, value: Uint8Array): Uint8Array {
 }
 
 /**
- * Locates the key and value in the output of {@linkcode encodePlainPut}, without allocating.
+ * Locates the key and value in the output of {@linkcode encodePlainPut}, and stores their offsets
+ * in `target`.
  *
- * @param bytes A buffer that contains the command between `start` and `end`.
- * @param target Receives the offsets of the key and the value in `bytes`.
  * @returns False for any other command or layout. The contents of `target` are then unspecified.
  */
 export function readPlainPut(
@@ -250,11 +236,7 @@ export function encodeGet(key: Uint8Array): Uint8Array {
   return bytes;
 }
 
-/**
- * Locates the key in the output of {@linkcode encodeGet}, and stores its offsets in `target`.
- *
- * @returns False for any other query or layout. The contents of `target` are then unspecified.
- */
+/** Like {@linkcode readPlainPut}, for the output of {@linkcode encodeGet}. */
 export function readPlainGet(query: Uint8Array, target: PlainGet): boolean {
   if (query.length < GET_KEY_OFFSET || getUint32(query, 4) !== GET_SIZE) return false;
   if (getUint32(query, 0) !== 0) return false;
@@ -264,7 +246,6 @@ export function readPlainGet(query: Uint8Array, target: PlainGet): boolean {
   return count >= 0;
 }
 
-/** Encodes a put result that does not include the previous value. */
 export function encodePutResult(revision: number, created: boolean): Uint8Array {
   const bytes = new Uint8Array(created ? 24 : 16);
   putUint32(bytes, 4, created ? PUT_RESULT_CREATED_SIZE : PUT_RESULT_SIZE);
@@ -323,7 +304,6 @@ export function readGetResult(bytes: Uint8Array): KvGetResult | null {
   return { type: "get", found: true, revision, createRevision, version, value };
 }
 
-/** Decodes the result of a get for a key that does not exist. Returns null for any other input. */
 function readMissing(bytes: Uint8Array): KvGetResult | null {
   const isMissing = getUint32(bytes, 0) === 0 && getUint32(bytes, 4) === GET_RESULT_MISSING_SIZE &&
     getUint64(bytes, 8) === 0 && getUint32(bytes, 16) === GET_RESULT_WORD &&

@@ -19,7 +19,6 @@ export type KvCondition =
   | { readonly type: "absent" }
   | { readonly type: "present" };
 
-/** No condition: the command always takes effect. */
 export const NO_CONDITION: KvCondition = { type: "none" };
 
 /** Makes a key expire automatically, either after a time to live (TTL) or with a lease. */
@@ -35,13 +34,11 @@ export interface KvPut {
   readonly key: Uint8Array;
   readonly value: Uint8Array;
   readonly condition: KvCondition;
-  /** If true, the result includes the key's previous value. */
   readonly returnPrevious: boolean;
-  /** The TTL or lease of the key. If omitted, the key does not expire. */
+  /** If omitted, the key does not expire. */
   readonly lifetime?: KvLifetime;
 }
 
-/** Deletes one key if `condition` is true. */
 export interface KvDelete {
   readonly type: "delete";
   readonly key: Uint8Array;
@@ -52,7 +49,7 @@ export interface KvDelete {
 export interface KvDeletePrefix {
   readonly type: "deletePrefix";
   readonly prefix: Uint8Array;
-  /** If true, only counts the matching keys and deletes nothing. */
+  /** If true, the command only counts the matching keys. */
   readonly dryRun: boolean;
 }
 
@@ -81,7 +78,7 @@ export interface KvLeaseGrantAs {
   readonly remainingSeconds?: number | undefined;
 }
 
-/** Renews a lease, which resets its remaining time to the full TTL. */
+/** Resets the remaining time of a lease to the full TTL. */
 export interface KvLeaseKeepAlive {
   readonly type: "leaseKeepAlive";
   readonly leaseId: Index;
@@ -93,7 +90,6 @@ export interface KvLeaseRevoke {
   readonly leaseId: Index;
 }
 
-/** A command that modifies an existing lease. */
 export type KvLeaseChange = KvLeaseKeepAlive | KvLeaseRevoke;
 
 /**
@@ -141,13 +137,12 @@ export interface KvRange {
   readonly keys: KvKeys;
   /** Reads the keys as they were at this revision. 0 reads the current state. */
   readonly revision: Index;
-  /** The maximum number of entries to return. 0 uses the store's own limit. */
+  /** 0 uses the store's own limit. */
   readonly limit: number;
-  /** If true, the entries include their values. */
   readonly withValues: boolean;
   /**
-   * If true, counts all keys in the range, including those beyond the limit. Counting takes as long
-   * as reading the keys.
+   * If true, counts all keys in the range, even beyond the limit. This takes as long as reading
+   * them.
    */
   readonly withCount: boolean;
   /** If true, returns only the count and no entries. */
@@ -160,7 +155,7 @@ export interface KvRange {
   readonly createRevisionMax: Index;
 }
 
-/** Defaults for a range read: current keys and values in key order, up to the store's own limit. */
+/** The defaults for a range read. */
 export const PLAIN_RANGE = {
   type: "range",
   revision: 0,
@@ -175,36 +170,31 @@ export const PLAIN_RANGE = {
   createRevisionMax: 0,
 } as const satisfies Omit<KvRange, "keys">;
 
-/** A transaction step that sets a key. */
 export interface KvPutOperation {
   readonly type: "put";
   readonly key: Uint8Array;
   readonly value: Uint8Array;
-  /** If true, the result includes the key's previous value. */
   readonly returnPrevious: boolean;
   /** If true, keeps the current value. The key must exist. */
   readonly keepValue: boolean;
   /** If true, keeps the key's current TTL or lease. The key must exist. */
   readonly keepLease: boolean;
-  /** The TTL or lease of the key. If omitted, the key does not expire. */
+  /** If omitted, the key does not expire. */
   readonly lifetime?: KvLifetime;
 }
 
-/** A transaction step that deletes a range of keys. */
 export interface KvDeleteOperation {
   readonly type: "delete";
   readonly keys: KvKeys;
-  /** If true, the result includes the deleted entries. */
   readonly returnPrevious: boolean;
 }
 
-/** A step of a transaction. */
 export type KvOperation = KvRange | KvPutOperation | KvDeleteOperation | KvTransaction;
 
 /** Reads and writes several keys atomically. */
 export interface KvTransaction {
   readonly type: "transaction";
-  /** The conditions that select the branch. An empty list selects `then`. */
+  /** An empty list selects `then`. */
   readonly compares: readonly KvCompare[];
   /** The steps to run if all comparisons are true. */
   readonly then: readonly KvOperation[];
@@ -238,13 +228,11 @@ export interface KvAccessRule {
 /** Replaces the access rules, if they have not changed since `revision`. */
 export interface KvSetAccess {
   readonly type: "setAccess";
-  /** The complete new list of rules. */
   readonly rules: readonly KvAccessRule[];
   /** The expected revision of the current rules, or 0 if rules were never set. */
   readonly revision: Index;
 }
 
-/** Sets the maximum size of the store. */
 export interface KvSetQuota {
   readonly type: "setQuota";
   /** 0 means no limit. */
@@ -262,7 +250,6 @@ export interface KvRaiseRevision {
   readonly despiteKeys: boolean;
 }
 
-/** Any command that modifies the store. */
 export type KvCommand =
   | KvPut
   | KvDelete
@@ -284,19 +271,16 @@ export interface KvGet {
 }
 
 /**
- * Lists the keys with a prefix in ascending byte order. This is the predecessor of
- * {@linkcode KvRange}, and release 0.1.0 supports it. Do not add fields: use a range for counts,
- * sort orders and past revisions.
+ * Lists the keys with a prefix in ascending byte order. This is the predecessor of {@linkcode
+ * KvRange}, and release 0.1.0 supports it. Do not add fields: use a range instead.
  */
 export interface KvList {
   readonly type: "list";
-  /** An empty prefix matches all keys. */
   readonly prefix: Uint8Array;
-  /** Pagination cursor: only keys after this key are returned. Empty for the first page. */
+  /** Only keys after this key are returned. Empty for the first page. */
   readonly after: Uint8Array;
-  /** The maximum number of items to return. 0 uses the store's own limit. */
+  /** 0 uses the store's own limit. */
   readonly limit: number;
-  /** If true, the items include their values. */
   readonly withValues: boolean;
 }
 
@@ -304,18 +288,18 @@ export interface KvList {
 export interface KvLeaseQuery {
   readonly type: "lease";
   readonly leaseId: Index;
-  /** Pagination cursor: only keys after this key are returned. Empty for the first page. */
+  /** Only keys after this key are returned. Empty for the first page. */
   readonly after: Uint8Array;
-  /** The maximum number of keys to return. 0 uses the store's own limit. */
+  /** 0 uses the store's own limit. */
   readonly limit: number;
 }
 
 /** Lists the leases in ascending order of id. */
 export interface KvLeasesQuery {
   readonly type: "leases";
-  /** Pagination cursor: only leases with a greater id are returned. 0 for the first page. */
+  /** Only leases with a greater id are returned. 0 for the first page. */
   readonly afterId: Index;
-  /** The maximum number of leases to return. 0 uses the store's own limit. */
+  /** 0 uses the store's own limit. */
   readonly limit: number;
 }
 
@@ -324,12 +308,10 @@ export interface KvHistoryQuery {
   readonly type: "history";
 }
 
-/** Reads the access rules. */
 export interface KvAccessQuery {
   readonly type: "access";
 }
 
-/** Reads the size and the quota of the store. */
 export interface KvQuotaQuery {
   readonly type: "quota";
 }
@@ -352,12 +334,10 @@ export type KvQuery =
   | KvQuotaQuery
   | KvCopyQuery;
 
-/** A request to watch a range of keys for changes. */
 export interface KvWatch {
   readonly keys: KvKeys;
   /** The first revision to report. 0 reports only future changes. */
   readonly from: Index;
-  /** If true, each change includes the key's previous value. */
   readonly withPrevious: boolean;
   readonly withoutPuts: boolean;
   /** If true, deletions and expirations are not reported. */
@@ -392,9 +372,9 @@ export interface KvChange extends KvEntry {
   /** The kind of change: the key was written, was deleted, or expired. */
   readonly op: "put" | "delete" | "expire";
   /**
-   * The entry before this change. Null if the key did not exist or the previous entry was not
-   * requested. Also null if the two values together are too large for one message. You can
-   * recognize that case by a `version` greater than 1.
+   * The entry before this change. Null if the key did not exist or the entry was not requested.
+   * Also null if the two values together are too large for one message; `version` is then greater
+   * than 1.
    */
   readonly previous: KvEntry | null;
   /**
@@ -405,7 +385,6 @@ export interface KvChange extends KvEntry {
   readonly deadlineMs?: LogTimeMs;
 }
 
-/** A key with its value and its lease or expiry deadline. */
 export interface KvCopiedEntry extends Pick<KvEntry, "key" | "value" | "leaseId"> {
   /** The log time at which the key's own TTL expires, or 0 if the key has no TTL. */
   readonly deadlineMs: LogTimeMs;
@@ -518,13 +497,11 @@ export interface KvLeaseResult {
   readonly more: boolean;
 }
 
-/** One page of leases, in ascending order of id. */
 export interface KvLeasesResult {
   readonly type: "leases";
   /** The revision of the last applied log entry. */
   readonly revision: Index;
   readonly leases: readonly KvLease[];
-  /** True if more leases follow after this page. */
   readonly more: boolean;
 }
 
@@ -537,9 +514,8 @@ export interface KvLeaseNotFound {
 }
 
 /**
- * The lease was not granted because another lease already uses its id. The conflict is either with
- * the requested etcd id or with the log index of the command. In the second case, the client must
- * retry with a new command.
+ * Another lease already uses the requested etcd id, or the log index of the command, as its id. In
+ * the second case, the client must retry with a new command.
  */
 export interface KvLeaseIdTaken {
   readonly type: "leaseIdTaken";
@@ -629,10 +605,7 @@ export interface KvFutureRevision {
   readonly revision: Index;
 }
 
-/**
- * A put with `keepValue` or `keepLease` failed because its key does not exist. The store is
- * unchanged.
- */
+/** The key of a put with `keepValue` or `keepLease` does not exist. The store is unchanged. */
 export interface KvKeyNotFound {
   readonly type: "keyNotFound";
   /** The revision of the store's last change. */
@@ -640,7 +613,6 @@ export interface KvKeyNotFound {
   readonly key: Bytes;
 }
 
-/** A batch of changes that is sent to a watch. */
 export interface KvChanges {
   readonly type: "changes";
   /** The watch has received all changes up to and including this revision. */
@@ -680,13 +652,11 @@ export interface KvCopyResult
   extends Pick<KvHistoryResult, "revision" | "changesMax" | "bytesMax"> {
   readonly type: "copy";
   readonly entries: readonly KvCopiedEntry[];
-  /** True if more keys follow after the last entry. */
   readonly more: boolean;
-  /** The current log time, against which the deadlines of the entries are measured. */
+  /** The current log time, for comparison with the deadlines. */
   readonly logTimeMs: LogTimeMs;
 }
 
-/** The result of any command, query or watch. */
 export type KvResult =
   | KvPutResult
   | KvDeleteResult

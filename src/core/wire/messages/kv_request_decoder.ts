@@ -39,10 +39,7 @@ import { COMMANDS, LATER_COMMANDS, LATER_QUERIES, QUERIES } from "./kv_tables.ts
 const plainPut: PlainPut = { keyStart: 0, keyEnd: 0, valueStart: 0, valueEnd: 0 };
 const plainGet: PlainGet = { keyStart: 0, keyEnd: 0 };
 
-/**
- * True if the bytes may be a command from a newer build, because they contain an unknown union
- * member or enum value. False for bytes that are simply malformed.
- */
+/** True if the bytes contain an unknown union member or enum value. False if they are malformed. */
 export function isNewerKvCommand(bytes: Uint8Array): boolean {
   if (readPlainPut(bytes, plainPut)) return false;
   try {
@@ -82,9 +79,7 @@ export function formatOfKvCommand(bytes: Uint8Array): Format {
 }
 
 /**
- * Decodes a command.
- *
- * @throws {UnknownMemberError} If it may be from a newer build. See {@linkcode isNewerKvCommand}.
+ * @throws {UnknownMemberError} If the command may be from a newer build.
  * @throws {ProtocolError} If it is malformed. The state machine then returns an `invalid` result.
  */
 export function decodeKvCommand(bytes: Uint8Array): KvCommand {
@@ -137,11 +132,7 @@ function endInOrder(
   return end;
 }
 
-/**
- * Decodes a query.
- *
- * @throws {ProtocolError} If it is malformed. The state machine then returns an `invalid` result.
- */
+/** @throws {ProtocolError} If the query is malformed. */
 export function decodeKvQuery(bytes: Uint8Array): KvQuery {
   if (readPlainGet(bytes, plainGet)) {
     return { type: "get", key: bytes.subarray(plainGet.keyStart, plainGet.keyEnd) };
@@ -158,7 +149,6 @@ export function formatOfKvQuery(bytes: Uint8Array): Format {
   return isLater ? 3 : FORMAT_MIN;
 }
 
-/** Creates the capnp-ts struct class for a layout. */
 function libraryClass({ name, dataWords, pointers }: StructLayout): StructClass {
   const size = new ObjectSize(8 * dataWords, pointers);
   return class extends Struct {
@@ -172,7 +162,6 @@ const COMMAND = libraryClass(kvCommandLayout);
 const QUERY = libraryClass(kvQueryLayout);
 const CONDITION = libraryClass(kvConditionLayout);
 
-/** Decodes a command or a query with capnp-ts. */
 function readByLibrary<Value>(
   bytes: Uint8Array,
   structClass: StructClass,

@@ -1,6 +1,5 @@
 /**
  * Field tables (see struct_codec.ts) for the commands, queries and results of the key-value store.
- * Used by kv_codec.ts and kv_request_decoder.ts.
  *
  * @module
  */
@@ -96,7 +95,7 @@ const CONDITION = unionOf<KvCondition, unknown>(kvConditionLayout, {
   },
 });
 
-/** A condition field. The condition `none` is stored as a null pointer. */
+/** The condition `none` is stored as a null pointer. */
 const condition = (slot: number): Field<KvCondition> => ({
   read: (struct) => struct.has(slot) ? structAt(slot, CONDITION).read(struct) : NO_CONDITION,
   write: (struct, value) => {
@@ -123,7 +122,6 @@ export type FirstCommand =
   | KvIncrement
   | KvLeaseGrant
   | KvLeaseChange;
-/** The commands that were added after release 0.1.0. */
 export type LaterCommand = Exclude<KvCommand, FirstCommand>;
 
 /** The codec for all commands of release 0.1.0, except for puts with a TTL or lease. */
@@ -147,7 +145,6 @@ const PERMANENT = unionOf<Exclude<FirstCommand, KvPut> | Omit<KvPut, "lifetime">
   },
 );
 
-/** The codec for the commands that release 0.1.0 supports. */
 export const COMMANDS: Codec<FirstCommand> = {
   size: kvCommandLayout,
   read: (struct) =>
@@ -163,7 +160,6 @@ export const COMMANDS: Codec<FirstCommand> = {
   },
 };
 
-/** A 64-bit etcd lease id, stored as two 32-bit halves. See etcd_id.ts. */
 const etcdIdAt = (byte: number): Field<bigint> => ({
   read: (struct) => joinHalves(struct.uint32(byte), struct.uint32(byte + 4)),
   write: (struct, etcdId) => {
@@ -193,7 +189,6 @@ const LATER_COMMAND_MEMBERS: Members<LaterCommand> = {
   raiseRevision: group(Command_Which.RAISE_REVISION, { above: integer(8), despiteKeys: bool(0) }),
 };
 
-/** The codec for the commands that were added after release 0.1.0. */
 export const LATER_COMMANDS: Codec<LaterCommand> = unionOf<LaterCommand, unknown>(kvCommandLayout, {
   tagByte: 2,
   members: LATER_COMMAND_MEMBERS,
@@ -207,7 +202,6 @@ export function isLaterCommand(command: KvCommand): command is LaterCommand {
 type FirstQuery = KvGet | KvList | KvLeaseQuery | KvLeasesQuery;
 type LaterQuery = Exclude<KvQuery, FirstQuery>;
 
-/** The codec for the queries that release 0.1.0 supports. */
 export const QUERIES: Codec<FirstQuery> = unionOf<FirstQuery, unknown>(kvQueryLayout, {
   tagByte: 0,
   members: {
@@ -232,7 +226,6 @@ const LATER_QUERY_MEMBERS: Members<LaterQuery> = {
   copy: group(Query_Which.COPY, { keys: keysAt(0), revision: integer(8) }),
 };
 
-/** The codec for the queries that were added after release 0.1.0. */
 export const LATER_QUERIES: Codec<LaterQuery> = unionOf<LaterQuery, unknown>(kvQueryLayout, {
   tagByte: 0,
   members: LATER_QUERY_MEMBERS,
@@ -322,7 +315,7 @@ const withRevision = <Rest>(tag: number, rest: Field<Rest>) => ({
   },
 });
 
-/** The codec for all results except watch changes, which kv_changes_codec.ts handles. */
+/** kv_changes_codec.ts handles the changes for watches. */
 export const RESULTS: Codec<Exclude<KvResult, KvChanges>> = unionOf<
   Exclude<KvResult, KvChanges>,
   unknown
@@ -373,7 +366,6 @@ export const RESULTS: Codec<Exclude<KvResult, KvChanges>> = unionOf<
   },
 });
 
-/** The codec for watch requests. */
 export const WATCH: Codec<KvWatch> = structOf<KvWatch>(kvWatchLayout, {
   keys: keysAt(0),
   from: integer(0),

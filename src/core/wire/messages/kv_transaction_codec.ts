@@ -56,10 +56,9 @@ import type {
   KvTransactionResult,
 } from "./kv_messages.ts";
 
-/** A Data field of a result. The cast is safe because results are never in a SharedArrayBuffer. */
+/** The cast is safe because results are never in a SharedArrayBuffer. */
 export const bytes = (slot: number): Field<Bytes> => data(slot) as Field<Bytes>;
 
-/** A key range, with `key` in pointer slot `slot` and `end` in the next slot. */
 export const keysAt = (slot: number): Field<KvKeys> => ({
   read: (struct) => ({ key: struct.data(slot), end: struct.data(slot + 1) }),
   write: (struct, { key, end }) => {
@@ -68,7 +67,6 @@ export const keysAt = (slot: number): Field<KvKeys> => ({
   },
 });
 
-/** The codec for a key with its value, its metadata and its lease id. */
 export const ENTRY: Codec<KvEntry> = structOf<KvEntry>(kvEntryLayout, {
   revision: integer(0),
   createRevision: integer(8),
@@ -180,7 +178,6 @@ const OPERATION = unionOf<Exclude<KvOperation, KvTransaction> | Branches, unknow
 const compares = list(0, COMPARE);
 const operations = list(1, OPERATION);
 
-/** A transaction, stored as a list of comparisons in slot 0 and a list of steps in slot 1. */
 export const transaction: Field<Omit<KvTransaction, "type">> = {
   read: (struct) => {
     const steps = new Taker(operations.read(struct));
@@ -226,7 +223,6 @@ export const transaction: Field<Omit<KvTransaction, "type">> = {
   },
 };
 
-/** True if either branch of the transaction, or of a nested transaction, contains a write. */
 export function isWriting({ then, else: otherwise }: KvTransaction): boolean {
   return [...then, ...otherwise].some((step) =>
     step.type === "transaction" ? isWriting(step) : step.type !== "range"
@@ -247,7 +243,7 @@ type FlatResult =
   | RevisionLess<KvDeleteOperationResult>
   | Succeeded;
 
-/** The result of one step. It omits the revision, which all steps share with the transaction. */
+/** Omits the revision, which all steps share with the transaction. */
 const OPERATION_RESULT = unionOf<FlatResult, unknown>(kvOperationResultLayout, {
   tagByte: 10,
   members: {
@@ -268,7 +264,6 @@ const OPERATION_RESULT = unionOf<FlatResult, unknown>(kvOperationResultLayout, {
 const revisionOf = integer(0);
 const found = list(0, OPERATION_RESULT);
 
-/** A transaction's result, stored as a flat list of step results in slot 0. */
 export const transactionResult: Field<Omit<KvTransactionResult, "type">> = {
   read: (struct) => {
     const revision: Index = revisionOf.read(struct);
@@ -313,7 +308,6 @@ class Taker<Value> {
     this.#values = values;
   }
 
-  /** Returns the next element. Throws if there is none, or if the nesting `depth` is too large. */
   next(depth: number): Value {
     const value = this.#values[this.#taken];
     if (value === undefined) {

@@ -11,38 +11,33 @@ import type { NoteCode } from "./note_codes.ts";
 // Rejections and errors.
 //
 // Versions without reason codes search our messages for these fragments, so our messages must keep
-// them. tests/core/wire/messages/legacy_text_test.ts checks this. We also use the fragments to
-// derive the code of a message that such a version has sent.
+// them. legacy_text_test.ts checks this. We also use the fragments to derive the code of a message
+// from such a version.
 
-/** The prefix of an uninitialized node's handshake rejection. The reason for waiting follows it. */
+/** The prefix of an uninitialized node's handshake rejection. */
 const UNINITIALIZED_PREFIX = "This node has no id yet: ";
 
 /**
- * The key-value store's message for a query that it cannot decode. State machine results have no
- * field for a reason code, so clients of all versions compare this text.
+ * State machine results have no field for a reason code, so clients of all versions compare this
+ * text and the next.
  */
 export const UNKNOWN_QUERY = "The query cannot be decoded";
 
-/** The store's message for a command from a newer version. Clients compare this text too. */
 export const NEWER_COMMAND = "This version of the program does not know the command";
 
-/** True if the key-value store rejected a query because it could not decode it. */
 export function isUnknownQuery({ message }: { readonly message: string }): boolean {
   return message === UNKNOWN_QUERY;
 }
 
-/** True if the key-value store rejected a command because it requires a newer version. */
 export function isNewerCommand({ message }: { readonly message: string }): boolean {
   return message === NEWER_COMMAND;
 }
 
-/** Removes the suffix {@linkcode OTHER_CODE_FIX} from a status warning, if it is present. */
 export function withoutOtherCodeFix(warning: string): string {
   const ending = `; ${OTHER_CODE_FIX}`;
   return warning.endsWith(ending) ? warning.slice(0, -ending.length) : warning;
 }
 
-/** True if a line in a list of warnings is the advice {@linkcode OTHER_CODE_FIX}. */
 export function isOtherCodeFix(line: string): boolean {
   return line === OTHER_CODE_FIX;
 }
@@ -82,12 +77,10 @@ function codeIn(text: string, fragments: Fragments): RefusalCode | undefined {
   return fragments.find(([fragment]) => text.includes(fragment))?.[1];
 }
 
-/** Derives the reason code from the text of a handshake rejection. */
 export function legacyHandshakeCode(reason: string): RefusalCode | undefined {
   return codeIn(reason, HANDSHAKE_FRAGMENTS);
 }
 
-/** Derives the reason code from the text of an error response. */
 export function legacyErrorCode(message: string): RefusalCode | undefined {
   return STUCK_MESSAGE.test(message) ? "node_stuck" : codeIn(message, ERROR_FRAGMENTS);
 }
@@ -97,7 +90,6 @@ export function legacyErrorArgs(message: string): readonly string[] | undefined 
   return STUCK_MESSAGE.exec(message)?.slice(1);
 }
 
-/** Derives the reason code from the text that explains why a member blocks an upgrade. */
 export function legacyWaitCode(reason: string): "unreachable" | undefined {
   return reason === UNREACHABLE_WAIT ? "unreachable" : undefined;
 }
@@ -107,7 +99,6 @@ export function withUninitializedPrefix(waitsFor: string): string {
   return `${UNINITIALIZED_PREFIX}${waitsFor}`;
 }
 
-/** The inverse of {@linkcode withUninitializedPrefix}. */
 export function withoutUninitializedPrefix(reason: string): string {
   return reason.startsWith(UNINITIALIZED_PREFIX)
     ? reason.slice(UNINITIALIZED_PREFIX.length)
@@ -152,7 +143,7 @@ const LEGACY_NOTES: readonly (readonly [NoteCode, string | RegExp])[] = [
   ["data_directory_lost", /: put it back, or back up \(raft snapshot save FILE\) and replace/],
 ];
 
-/** Derives the code of a note from its text, for nodes that send no codes. */
+/** Derives the code of a note from a node that sends no codes. */
 export function legacyNoteCode(message: string): NoteCode {
   const match = LEGACY_NOTES.find(([, pattern]) =>
     typeof pattern === "string" ? message.startsWith(pattern) : pattern.test(message)

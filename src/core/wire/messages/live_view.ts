@@ -1,7 +1,7 @@
 /**
- * Types of the JSON response of `/live`, which describes the cluster as the serving process
- * currently sees it. The live page polls it a few times per second, and all viewers share one view.
- * Fields may be added, but must never be removed.
+ * Types of the JSON response of `/live`, which describes the cluster as the serving process sees
+ * it. The live page polls it a few times per second, and all viewers share one view. Fields may be
+ * added, but must never be removed.
  *
  * @module
  */
@@ -10,7 +10,6 @@ import type { HealthVerdict } from "./health_verdict.ts";
 import type { NodeActivity } from "./node_activity.ts";
 import type { NodeStatus } from "./node_status.ts";
 
-/** The fields of a node's status that are copied unchanged into the view. */
 const PASSED_ON = [
   "role",
   "term",
@@ -25,15 +24,13 @@ const PASSED_ON = [
 
 type PassedOn = Pick<NodeStatus, typeof PASSED_ON[number]>;
 
-/** The latest status that a member reported. */
 export interface LiveStatus extends PassedOn {
-  /** The leader that this member knows, or 0 if it knows none. */
+  /** 0 if the member knows no leader. */
   readonly leaderId: NodeId;
   /** The other members to which this member is connected. */
   readonly reaches: readonly NodeId[];
 }
 
-/** Converts a node's full status to the subset that the live page shows. */
 export function liveStatusOf(status: NodeStatus): LiveStatus {
   const { leader, nodeId, members } = status;
   return {
@@ -43,21 +40,17 @@ export function liveStatusOf(status: NodeStatus): LiveStatus {
   };
 }
 
-/** The state of one member, as shown on the live page. */
 export interface LiveMember {
   readonly id: NodeId;
   readonly address: Address;
   readonly isVoter: boolean;
-  /** True if the member is a spare, a standby node without a vote. Omitted otherwise. */
+  /** A spare is a standby node without a vote. */
   readonly isSpare?: true;
   /** Null if the member is currently not responding. */
   readonly status: LiveStatus | null;
-  /**
-   * The number of entries by which the member is behind, according to the leader. Null if unknown,
-   * and for an idle witness.
-   */
+  /** The lag in entries, according to the leader. Null if unknown, and for an idle witness. */
   readonly lag: number | null;
-  /** Null if the node runs an older version that does not report its activity. */
+  /** Null if the node's version is too old to report its activity. */
   readonly activity: NodeActivity | null;
   /** Why the member is not responding. Null if it responds. */
   readonly problem: string | null;
@@ -72,29 +65,22 @@ export interface LiveWitness {
   readonly isCalled: boolean;
   /** Describes what the witness stores and for which servers, with the text of `raft status`. */
   readonly doing: string;
-  /**
-   * Describes the lost redundancy and the effect of another failure, with the text of `raft
-   * health`. Null if there is no such risk.
-   */
+  /** The effect of another failure, with the text of `raft health`. Null if there is no risk. */
   readonly risk: string | null;
   /** True if only one server has the latest writes. */
   readonly hasOneCopy: boolean;
 }
 
-/** A cluster event, as shown by `raft events`. */
 export interface LiveEvent {
-  /** Uniquely identifies the event. */
   readonly key: string;
-  /** The time of the event, in milliseconds since the Unix epoch. */
+  /** Milliseconds since the Unix epoch. */
   readonly atMs: number;
   readonly nodes: readonly NodeId[];
   readonly name: string;
   readonly message: string;
 }
 
-/** A change of one key in the key-value store. */
 export interface LiveChange {
-  /** The revision at which the change was made. */
   readonly revision: Index;
   readonly operation: "put" | "delete" | "expire";
   /** The key as text, truncated if it is long. */
@@ -102,9 +88,8 @@ export interface LiveChange {
   readonly value: string | null;
 }
 
-/** The state of the cluster at one point in time. */
 export interface LiveView {
-  /** Sequence number of the view. If it equals that of the previous response, nothing is new. */
+  /** The view's sequence number. If it is unchanged, nothing is new. */
   readonly look: number;
   /** When the view was created, in milliseconds since the Unix epoch. */
   readonly atMs: number;
@@ -116,22 +101,17 @@ export interface LiveView {
   readonly members: readonly LiveMember[];
   /** Omitted if the cluster has no witness. */
   readonly witness?: LiveWitness;
-  /** The same verdict that `raft health` reports. */
   readonly health: HealthVerdict;
   /** The leader's id, even if only its followers respond. Null if there is no leader. */
   readonly leaderId: NodeId | null;
   /** Human-readable messages about problems that an operator must fix. */
   readonly alarms: readonly string[];
-  /** Human-readable informational messages. */
   readonly notes: readonly string[];
-  /**
-   * Recent events, newest last. Null if the viewer is not authorized to see them. The page then
-   * prompts for the token.
-   */
+  /** Recent events, newest last. Null if the viewer is not authorized. */
   readonly events: readonly LiveEvent[] | null;
   /**
-   * Recent changes, newest last. Null if the viewer is not authorized to see them, or if the state
-   * machine is not the key-value store.
+   * Recent changes, newest last. Null if the viewer is not authorized, or if the state machine is
+   * not the key-value store.
    */
   readonly changes: readonly LiveChange[] | null;
   /** Why the viewer may not see `events` and `changes`. Null if the viewer is authorized. */

@@ -28,8 +28,7 @@ export interface Newcomer {
   /** True if the first initial member restores a backup, and the others then join that member. */
   readonly restores: boolean;
   /**
-   * The id of an existing cluster with the same name that the node has discovered, or empty. If
-   * this is set, the node does not bootstrap a cluster.
+   * The id of a discovered cluster with the same name. If it is set, the node does not bootstrap.
    */
   readonly knownClusterId: ClusterId | "";
 }

@@ -1,6 +1,6 @@
 /**
  * A node's recent Raft activity, for display to users. A node collects this data only while a
- * client requests it, so it costs nothing otherwise.
+ * client requests it.
  *
  * @module
  */
@@ -32,10 +32,7 @@ export interface ShownMessage {
   readonly entries: number;
   /** The index of the first entry in the message, or 0 if it has no entries. */
   readonly firstIndex: Index;
-  /**
-   * For a response: true if the vote was granted, or if the entries or the snapshot were accepted.
-   * Null for other messages.
-   */
+  /** For a response: true if the vote was granted or the data was accepted. Otherwise null. */
   readonly agrees: boolean | null;
   /** Milliseconds since the message was sent. */
   readonly ageMs: number;
@@ -53,15 +50,11 @@ export interface NodeActivity {
   /** The candidate for which the node voted in its current term, or 0 if it has not voted. */
   readonly votedFor: NodeId;
   /**
-   * The remaining time and the full duration of the election timer. The node starts an election if
-   * the timer expires before a leader contacts it. Null if no timer is running, as on a leader or a
-   * learner.
+   * The remaining time and the full duration of the election timer. Null if no timer is running, as
+   * on a leader or a learner.
    */
   readonly electionTimer: { readonly leftMs: number; readonly durationMs: number } | null;
-  /**
-   * The terms at the end of the log, oldest first. Each item is a run of consecutive entries with
-   * the same term. Empty if the log is empty.
-   */
+  /** The last runs of consecutive log entries with the same term, oldest first. */
   readonly termRuns: readonly TermRun[];
   /**
    * The messages that the node sent to its peers in the last second, oldest first. Frequent
@@ -71,8 +64,8 @@ export interface NodeActivity {
   /** The total number of messages that the node sent while activity was being collected. */
   readonly messageCount: number;
   /**
-   * A sample of commit latencies from the last second, newest last. Each is the time in
-   * milliseconds from appending an entry to committing it. Empty unless the node is the leader.
+   * A sample of the times from appending an entry to committing it, in milliseconds. It covers the
+   * last second, newest last. Empty unless the node is the leader.
    */
   readonly commitMs: readonly number[];
 }

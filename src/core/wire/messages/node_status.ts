@@ -1,6 +1,6 @@
 /**
- * Types for a node's view of itself and its cluster. Applications use {@linkcode NodeStatus}. The
- * wire form, {@linkcode ToldStatus}, is the same without the derived fields.
+ * Types for a node's view of itself and its cluster. Applications use {@linkcode NodeStatus}, and
+ * {@linkcode WireStatus} is its wire form.
  *
  * @module
  */
@@ -107,9 +107,7 @@ export interface NodeStatus {
   readonly format: Format;
   /** The members that block the upgrade to the next data format. Reported only by the leader. */
   readonly formatWaits: readonly FormatWait[];
-  /**
-   * Version information of the state machine. Omitted if no member is known to declare versions.
-   */
+  /** The versions of the state machine. Omitted if no member is known to declare versions. */
   readonly machine?: MachineStatus | undefined;
   /**
    * The members whose state machine threw at a log entry. Each of them also has an alarm. Omitted
@@ -121,7 +119,7 @@ export interface NodeStatus {
    * snapshot, too slow, or stuck. Such a member votes, but cannot serve as leader yet.
    *
    * A node lists only itself, except that the leader also lists reachable members. Omitted if
-   * empty. Nodes that run older versions do not report this state, and are never listed.
+   * empty. Nodes that run older versions are never listed.
    */
   readonly applyBehind?: readonly NodeId[] | undefined;
   /** The state of the witness, a voter without a state machine. Omitted if there is no witness. */
@@ -134,7 +132,7 @@ export interface NodeStatus {
    * @ignore
    */
   readonly code?: Code | undefined;
-  /** The members that were drained, which means that they are temporarily learners. */
+  /** The drained members, which are temporarily learners. */
   readonly drained: readonly NodeId[];
   /** The spares, which are standby learners that can replace a failed voter. Omitted if empty. */
   readonly spares?: readonly NodeId[] | undefined;
@@ -146,9 +144,7 @@ export interface NodeStatus {
    * @ignore
    */
   readonly lastWrite?: LastWrite | undefined;
-  /**
-   * The node's recent Raft activity. Null if not requested, or if the node's version is too old.
-   */
+  /** The node's recent Raft activity. Null if not requested, or if the node is too old. */
   readonly activity: NodeActivity | null;
   /**
    * The id of the leader, or 0 if no leader is known.
@@ -257,9 +253,7 @@ export interface WitnessStatus {
    * because the servers alone have no quorum. The witness reports true if it stores entries.
    */
   readonly isCalled: boolean;
-  /**
-   * True if the witness has no capacity for more entries. Reported by the leader and the witness.
-   */
+  /** True if the witness cannot store more entries. Reported by the leader and the witness. */
   readonly isFull: boolean;
   /** The size of the entries that the witness stores, in bytes. Reported by the witness. */
   readonly storedBytes: number;
@@ -363,7 +357,7 @@ export interface StuckNode {
   readonly passed: readonly NodeId[];
 }
 
-/** True if `alarm` is about a stuck node, false if it is about diverged state. */
+/** True if `alarm` is about a stuck node, not about diverged state. */
 export function isStuckAlarm({ stuck = [] }: Pick<NodeStatus, "stuck">, alarm: ToldAlarm): boolean {
   return stuck.some(({ nodeId, index }) => nodeId === alarm.nodeId && index === alarm.index);
 }
@@ -378,10 +372,7 @@ export function hasOneCopy(
   return promotions.length + drained.length + witness.oneCopySinceMs > 0;
 }
 
-/**
- * Returns a member's `matchIndex` from a leader's status, or null if it is unknown. A new leader
- * starts at 0 and gets the real value from the member's first response.
- */
+/** A new leader reports 0 until the member first responds. Returns null in that case. */
 export function knownMatchIndex(
   { matchIndex, reachable }: Pick<StatusMember, "matchIndex" | "reachable">,
 ): Index | null {
@@ -402,12 +393,10 @@ export function isFilling({ witness }: Pick<NodeStatus, "witness">): boolean {
     2 * witness.storedBytes >= witness.storeBytesMax;
 }
 
-/** True if the status comes from the witness itself. */
 export function isOfWitness({ nodeId, witness }: Pick<NodeStatus, "nodeId" | "witness">): boolean {
   return witness?.id === nodeId;
 }
 
-/** The wire form of an alarm, without the derived field `node`. */
 export type ToldAlarm = Omit<Alarm, "node">;
 
 /** The wire form of a status. It has no derived fields, and uses 0 or "" instead of null. */
@@ -428,7 +417,6 @@ export type ToldStatus =
  */
 export type RaftStatus = NodeStatus;
 
-/** Converts a status from its wire form to the public `NodeStatus`. */
 export function nodeStatusOf(
   { wallTimeMs: _, ...status }: Omit<ToldStatus, "type" | "requestId">,
 ): NodeStatus {
@@ -446,14 +434,12 @@ export function nodeStatusOf(
   };
 }
 
-/** Converts a leader's id and address to the public form, with null for an empty address. */
 export function knownLeader(
   leader: { readonly id: NodeId; readonly address: Address | "" } | null,
 ): KnownLeader | null {
   return leader && { id: leader.id, address: leader.address || null };
 }
 
-/** Converts an alarm from its wire form to the public form. */
 export function alarmOf(alarm: ToldAlarm): Alarm {
   return { ...alarm, node: alarm.nodeId || null };
 }

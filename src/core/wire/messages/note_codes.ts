@@ -37,7 +37,7 @@ export const NOTE_CODES = [
   "forked_cluster",
   /** The node was started with addresses that belong to another cluster. */
   "other_cluster",
-  /** The note describes one step to fix the problem that `other_cluster` reports. */
+  /** One step to fix the problem that `other_cluster` reports. */
   "other_cluster_fix",
   /** An address may belong to another cluster, but an untrusted certificate prevents the check. */
   "other_cluster_suspected",
@@ -62,7 +62,6 @@ export const NOTE_CODES = [
 /** The machine-readable category of a note in a node's status. */
 export type NoteCode = typeof NOTE_CODES[number];
 
-/** A human-readable notice in a node's status, with its machine-readable code. */
 export interface Note {
   readonly code: NoteCode;
   readonly message: string;

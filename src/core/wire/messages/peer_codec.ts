@@ -70,7 +70,7 @@ export interface StateHashes {
   readonly machineVersion: number;
 }
 
-/** The sender's state hashes after it applied entry `index`. Not part of the consensus core. */
+/** The sender's state hashes after it applied entry `index`. */
 export interface StateHashMessage extends StateHashes {
   readonly type: "stateHash";
   readonly term: Term;
@@ -79,20 +79,18 @@ export interface StateHashMessage extends StateHashes {
   readonly deviatesSince: Index;
 }
 
-/**
- * Reports that the sender's state machine threw at entry `index`. Not part of the consensus core.
- */
+/** Reports that the sender's state machine threw at entry `index`. */
 export interface StuckMessage {
   readonly type: "stuck";
   readonly term: Term;
   readonly index: Index;
-  /** Human-readable description of the entry, its sender and the exception. */
+  /** Describes the entry, its sender and the exception. */
   readonly reason: string;
-  /** The id of a node that is known to have applied the entry, or 0 if none is known. */
+  /** A node that is known to have applied the entry, or 0. */
   readonly passedBy: number;
 }
 
-/** A message to a peer: a Raft RPC from the consensus core, or a message from the driver. */
+/** A Raft RPC from the consensus core, or a message from the driver. */
 export type PeerWord = Message | StateHashMessage | StuckMessage;
 
 /** A decoded message from a peer. AppendEntries still has its raw, unverified log records. */
@@ -256,18 +254,17 @@ const MESSAGES = unionOf<PeerFrame, { term: number }>(layouts.peerPeerMessageLay
 const NO_RECORDS: readonly Uint8Array[] = [];
 
 /**
- * Encodes `message` and appends the frame to `target`, which batches frames for one socket write.
+ * Appends the frame of `message` to `target`.
  *
- * @param records For an AppendEntries request, the encoded entries in one or more chunks. They are
- *   copied, so prefer `encodeAppendEntries` for large batches.
+ * @param records The encoded entries of an AppendEntries request. They are copied, so prefer
+ * `encodeAppendEntries` for large batches.
  */
 export function writePeerMessage(
   target: ByteBuilder,
   message: PeerWord | Greeting,
   records: readonly Uint8Array[] = NO_RECORDS,
 ): void {
-  // Fast path for the two messages that replicate every command. If you add a field to either of
-  // them, update both peer_hot_codec.ts and the field table.
+  // If you add a field to these two messages, update both peer_hot_codec.ts and the field table.
   if (message.type === "appendEntriesRequest") {
     return writeAppendEntries(target, { message, records });
   }
@@ -283,7 +280,6 @@ export function writePeerMessage(
   target.append(frame);
 }
 
-/** Encodes one message as a standalone frame. See {@linkcode writePeerMessage} for `records`. */
 export function encodePeerMessage(
   message: PeerWord | Greeting | SignOfLife,
   records: readonly Uint8Array[] = NO_RECORDS,
@@ -301,7 +297,6 @@ export function encodePeerMessage(
  */
 export function decodePeerFrame(frame: Uint8Array): PeerFrame | Greeting | SignOfLife {
   verifyFrame(frame);
-  // Try the fixed layouts of the fast path first.
   return readAppendEntries(frame) ?? readAccepted(frame) ??
     readSignOfLife(frame) ?? readAnyLayout(frame);
 }

@@ -46,22 +46,19 @@ import {
   structSize,
 } from "../format/hot_frame.ts";
 
-/** Offset of the log records in an AppendEntries frame. */
 const RECORDS_OFFSET = 96;
 
-/** Records up to this total size are copied into the frame. Larger batches are not copied. */
+/** Records up to this total size are copied into the frame. */
 const COPIED_RECORD_BYTES_MAX = 64 * 1024;
 
-/** The minimum size of a log record, which is a header without a payload. */
+/** The size of a log record without a payload. */
 const RECORD_BYTES_MIN = 40;
 
-/** Offset of the pointer to the log records. */
 const POINTER_OFFSET = RECORDS_OFFSET - 8;
 
 const REQUEST: Member = { tag: Which.APPEND_ENTRIES_REQUEST, size: structSize(6, 1) };
 const ACCEPTED: Member = { tag: Which.APPEND_ENTRIES_RESPONSE, size: structSize(4, 0) };
 const ACCEPTED_BYTES = MEMBER_OFFSET + 32;
-/** `promiseMs` is a 16-bit field in the response. */
 const PROMISE_MS_MAX = 0xffff;
 
 const SIGN: Member = { tag: Which.SIGN_OF_LIFE, size: structSize(2, 0) };
@@ -71,32 +68,30 @@ const NO_BYTES: Uint8Array = new Uint8Array(0);
 
 /** A decoded AppendEntries request. The code that appends its records must verify them first. */
 export interface AppendEntriesFrame extends Omit<AppendEntriesRequest, "entries"> {
-  /** The number of records that the sender declared. */
   readonly entryCount: number;
   /** The encoded log records, as a view of the frame. Empty for a heartbeat. */
   readonly records: Uint8Array;
 }
 
-/** A keepalive, which the node that accepted a connection sends to the dialer periodically. */
+/** The node that accepted a connection sends this to the dialer periodically. */
 export interface SignOfLife {
   readonly type: "signOfLife";
-  /** The number of bytes that the sender has received on this connection since the handshake. */
+  /** The bytes received on this connection since the handshake. */
   readonly receivedBytes: number;
   /** The maximum time until the next keepalive. */
   readonly intervalMs: number;
 }
 
-/** The input for encoding AppendEntries. Only the index range of `message.entries` is used. */
+/** Only the index range of `message.entries` is used. */
 export interface AppendEntriesParts {
   readonly message: AppendEntriesRequest;
-  /** The encoded entries, in any number of chunks. A chunk may end in the middle of a record. */
+  /** The encoded entries. A chunk may end in the middle of a record. */
   readonly records: readonly Uint8Array[];
 }
 
 /**
- * Encodes an AppendEntries request as a list of buffers to write in order. Small batches give one
- * buffer. Large batches give the header followed by the original `records` chunks, which must not
- * be modified afterwards.
+ * Returns buffers to write in order. For a large batch they include the original `records` chunks,
+ * which must not be modified afterwards.
  */
 export function encodeAppendEntries(source: AppendEntriesParts): readonly Uint8Array[] {
   const recordsBytes = checkRecords(source);
@@ -114,7 +109,6 @@ export function encodeAppendEntries(source: AppendEntriesParts): readonly Uint8A
   return parts;
 }
 
-/** Appends an AppendEntries frame to `target`, copying the records. */
 export function writeAppendEntries(target: ByteBuilder, source: AppendEntriesParts): void {
   const recordsBytes = checkRecords(source);
   const frameBytes = RECORDS_OFFSET + recordsBytes;
@@ -125,7 +119,6 @@ export function writeAppendEntries(target: ByteBuilder, source: AppendEntriesPar
   sealFrameAt(bytes, offset, frameBytes);
 }
 
-/** Asserts that the records match the message's index range, and returns their total size. */
 function checkRecords(source: AppendEntriesParts): number {
   const { message, records } = source;
   let recordsBytes = 0;
@@ -183,8 +176,8 @@ function copyRecords(bytes: Uint8Array, offset: number, records: readonly Uint8A
 }
 
 /**
- * Decodes a fixed-layout AppendEntries request, or returns null for any other frame. The caller
- * must already have verified the checksum.
+ * Returns null unless the frame is a fixed-layout AppendEntries request. The caller must already
+ * have verified the checksum.
  */
 export function readAppendEntries(frame: Uint8Array): AppendEntriesFrame | null {
   if (frame.length < RECORDS_OFFSET || !holdsMember(frame, REQUEST)) return null;
@@ -219,12 +212,7 @@ export function readAppendEntries(frame: Uint8Array): AppendEntriesFrame | null 
   });
 }
 
-/**
- * Checks that `entryCount` is plausible for the size of the records, and that the first record
- * follows `prevLogIndex`.
- *
- * @throws {ProtocolError} If either check fails.
- */
+/** @throws {ProtocolError} If the records do not match `entryCount` or `prevLogIndex`. */
 export function checkedRequest(request: AppendEntriesFrame): AppendEntriesFrame {
   const { entryCount, records, prevLogIndex } = request;
   if (entryCount === 0 && records.length === 0) return request;
@@ -244,7 +232,7 @@ export function checkedRequest(request: AppendEntriesFrame): AppendEntriesFrame 
   return request;
 }
 
-/** Appends a successful AppendEntries response to `target`. `storageFull` must be false. */
+/** `message.storageFull` must be false. */
 export function writeAccepted(target: ByteBuilder, message: AppendEntriesAccepted): void {
   const offset = startFrame(target, ACCEPTED_BYTES, ACCEPTED, message.term);
   const bytes = target.bytes;
@@ -260,7 +248,6 @@ export function writeAccepted(target: ByteBuilder, message: AppendEntriesAccepte
   sealFrameAt(bytes, offset, ACCEPTED_BYTES);
 }
 
-/** Decodes a successful fixed-layout AppendEntries response. Returns null for any other frame. */
 export function readAccepted(frame: Uint8Array): AppendEntriesAccepted | null {
   if (frame.length !== ACCEPTED_BYTES || !holdsMember(frame, ACCEPTED)) return null;
   const term = envelopeId(frame);
@@ -282,7 +269,6 @@ export function readAccepted(frame: Uint8Array): AppendEntriesAccepted | null {
   return (frame[68]! & 1) === 0 ? response : { ...response, isApplyBehind: true };
 }
 
-/** Encodes a keepalive as a standalone frame. */
 export function encodeSignOfLife(message: SignOfLife): Uint8Array {
   const frame = new Uint8Array(SIGN_BYTES);
   putEnvelope(frame, 0, SIGN_BYTES, SIGN, 0);
@@ -292,7 +278,6 @@ export function encodeSignOfLife(message: SignOfLife): Uint8Array {
   return frame;
 }
 
-/** Decodes a fixed-layout keepalive. Returns null for any other frame. */
 export function readSignOfLife(frame: Uint8Array): SignOfLife | null {
   if (frame.length !== SIGN_BYTES || !holdsMember(frame, SIGN)) return null;
   const receivedBytes = getUint64(frame, 40);

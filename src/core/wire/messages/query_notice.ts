@@ -19,7 +19,6 @@ export function queryNotice(servedBy: NodeId): QueryAnswer {
   return { type: "queryAnswer", requestId: 0, servedBy, index: 0, ageMs: 0, result: NO_RESULT };
 }
 
-/** True for a query notice, false for real responses and keepalives. */
 export function isQueryNotice(message: ClientMessage): boolean {
   return message.type === "queryAnswer" && message.requestId === 0 && message.servedBy !== 0;
 }

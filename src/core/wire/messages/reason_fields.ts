@@ -34,7 +34,7 @@ function knownCode(text: string | undefined): RefusalCode | undefined {
 }
 
 /**
- * A Text field for a reason code. An unknown code from a newer version is read as undefined.
+ * An unknown code from a newer version is read as undefined.
  *
  * @param legacy Derives the code from other fields if the sender does not support reason codes.
  */

@@ -7,7 +7,7 @@ import { legacyNoteCode, NOTE_PREFIXES } from "./legacy_text.ts";
 import type { NodeStatus } from "./node_status.ts";
 import type { Note } from "./note_codes.ts";
 
-/** Notes with these codes have a prefix that exists only so that older clients recognize them. */
+/** Notes with these codes have a prefix by which older clients recognize them. */
 const LABELED_CODES = ["other_cluster", "other_cluster_fix", "other_cluster_suspected"] as const;
 
 /**
@@ -20,18 +20,15 @@ export function notesOf(
     .map((message, at) => ({ code: noteCodes[at] ?? legacyNoteCode(message), message }));
 }
 
-/** Splits notes into the `notes` and `noteCodes` fields of a status. */
 export function noteFields(notes: readonly Note[]): Pick<NodeStatus, "notes" | "noteCodes"> {
   if (notes.length === 0) return { notes: [] };
   return { notes: notes.map(({ message }) => message), noteCodes: notes.map(({ code }) => code) };
 }
 
-/** Creates a note with the prefix by which older clients recognize it. */
 export function prefixedNote(code: typeof LABELED_CODES[number], detail: string): Note {
   return { code, message: `${NOTE_PREFIXES[code]}${detail}` };
 }
 
-/** Returns a note's message without the prefix that {@linkcode prefixedNote} adds. */
 export function noteDetail({ code, message }: Note): string {
   const labeled = LABELED_CODES.find((one) => one === code);
   const prefix = labeled === undefined ? "" : NOTE_PREFIXES[labeled];

@@ -46,10 +46,10 @@ import { NEWCOMER, type Newcomer } from "./newcomer.ts";
 
 /**
  * The contents of the identity file. A node writes it when it creates its data directory, and again
- * when its initialization is complete.
+ * after initialization.
  */
 export interface Identity {
-  /** The data directory's format version, at least 1. The caller rejects unknown versions. */
+  /** The caller must reject unknown versions. */
   readonly formatVersion: number;
   /** Empty until a joining node has received the cluster id. */
   readonly clusterId: ClusterId | "";
@@ -68,31 +68,27 @@ export interface Identity {
   /** True after the node was notified of its removal. It then never participates again. */
   readonly removed: boolean;
   /**
-   * Set while this directory is being converted into a new cluster, otherwise null. A node cannot
-   * start while it is set.
+   * Set while this directory is being converted into a new cluster. The node cannot start
+   * meanwhile.
    */
   readonly recovery: IdentityRecovery | null;
   /** The clusters that this cluster replaced after they lost their quorum, oldest first. */
   readonly formerClusterIds: readonly ClusterId[];
   /**
-   * The index at which this node's state diverged from the majority, or 0 if it has not. A diverged
-   * node serves no clients until its data directory is replaced.
+   * The index at which this node's state diverged from the majority, or 0. A diverged node serves
+   * no clients until its data directory is replaced.
    */
   readonly deviatesSince: Index;
-  /**
-   * While the node is rejoining: its previous instance ids, by which the cluster may still know it.
-   * Otherwise empty.
-   */
+  /** The previous instance ids of a rejoining node, by which the cluster may still know it. */
   readonly replaces: readonly InstanceId[];
   /**
-   * The index of the configuration that admitted the node when it last joined, or 0 if it never
-   * joined. Earlier configurations with the same node id describe a previous membership.
+   * The index of the configuration that last admitted the node, or 0 if it never joined. Earlier
+   * configurations with the same node id describe a previous membership.
    */
   readonly joinIndex: Index;
   /**
-   * The longest leader-lease promise of this node that a leader may still rely on, in milliseconds.
-   * For that long the node does not vote, even after a restart. 0 means no promise. Null means that
-   * it was not recorded, so any duration is possible.
+   * The longest lease promise that a leader may still rely on. For that long the node does not
+   * vote, even after a restart. Null means that it was not recorded, so any duration is possible.
    */
   readonly promiseMs: number | null;
   /**
@@ -105,18 +101,15 @@ export interface Identity {
    * recovered cluster from reusing revisions of the old cluster.
    */
   readonly renumberTo: Index;
-  /**
-   * Records which state machine code wrote each range of the log, in log order. Omitted if unknown.
-   */
+  /** Which state machine code wrote each range of the log, in log order. Omitted if unknown. */
   readonly codes?: readonly CodeRun[];
-  /** True for a witness, which has no state machine. Omitted for a server. */
   readonly isWitness?: true;
   /**
    * True if all initial members had persisted the member list before this identity was created. The
-   * node then does not wait for their handshakes. Omitted otherwise.
+   * node then does not wait for their handshakes.
    */
   readonly isAgreed?: true;
-  /** True if the last repair was automatic, so a drained node stays drained. Omitted otherwise. */
+  /** True if the last repair was automatic, so a drained node stays drained. */
   readonly keepsDrain?: true;
   /**
    * The id in `formerClusterIds` whose backup was restored automatically. That cluster may still be
@@ -127,45 +120,37 @@ export interface Identity {
   readonly isRetired?: true;
 }
 
-/**
- * A range of the log written by the same state machine code. It ends where the next range starts.
- */
+/** A range of the log, which ends where the next range starts. */
 export interface CodeRun {
   readonly firstIndex: Index;
   readonly code: Code;
 }
 
-/** The cluster to which a node belonged when it bootstrapped another cluster by mistake. */
 export interface EarlierCluster {
   readonly clusterId: ClusterId;
   /** The address of one member of that cluster. */
   readonly member: Address;
 }
 
-/** The ids that a data directory will have after it is converted into a new cluster. */
+/** The ids that the directory will have in the new cluster. */
 export interface IdentityRecovery {
   readonly clusterId: ClusterId;
   readonly instanceId: InstanceId;
 }
 
-/** The metadata of a snapshot, stored as the first frame of the snapshot file. */
+/** The first frame of a snapshot file. */
 export interface SnapshotHeader {
-  /** The snapshot's format version, at least 1. The caller rejects unknown versions. */
+  /** The caller must reject unknown versions. */
   readonly formatVersion: number;
   readonly clusterId: ClusterId;
   readonly snapshotId: SnapshotId;
-  /** The index of the last entry that the snapshot includes. */
   readonly lastIncludedIndex: Index;
   readonly lastIncludedTerm: Term;
-  /** The log time of the last included entry. */
   readonly logTimeMs: LogTimeMs;
-  /** The index of the log entry that contains `configuration`. */
   readonly configurationIndex: Index;
   /** The latest configuration at or before `lastIncludedIndex`. */
   readonly configuration: Configuration;
-  /**
-   * True for a witness's snapshot, which records a log position but no state. Omitted otherwise.
-   */
+  /** True for a witness's snapshot, which records a log position but no state. */
   readonly isBase?: true;
 }
 
@@ -215,11 +200,6 @@ export function encodeIdentity(identity: Identity): Uint8Array {
   });
 }
 
-/**
- * Decodes the contents of an identity file.
- *
- * @throws {ProtocolError} If the bytes are not a valid identity.
- */
 export function decodeIdentity(bytes: Uint8Array): Identity {
   const root = viewFramed(wholeFrame(bytes), storageIdentityLayout);
   const codes = root.structs(10).map((run) => ({ firstIndex: run.integer(0), code: run.text(0) }));
@@ -277,11 +257,6 @@ export function encodeNewcomer(newcomer: Newcomer): Uint8Array {
   return buildFramed(NEWCOMER.size, (root) => NEWCOMER.write(root, newcomer));
 }
 
-/**
- * Decodes the stored state of an uninitialized node.
- *
- * @throws {ProtocolError} If the bytes are invalid.
- */
 export function decodeNewcomer(bytes: Uint8Array): Newcomer {
   return NEWCOMER.read(viewFramed(wholeFrame(bytes), storageNewcomerLayout));
 }
@@ -293,33 +268,22 @@ export function encodeHardState(state: HardState): Uint8Array {
   });
 }
 
-/**
- * Decodes the stored term and vote.
- *
- * @throws {ProtocolError} If the bytes are not a valid hard state.
- */
 export function decodeHardState(bytes: Uint8Array): HardState {
   const root = viewFramed(wholeFrame(bytes), storageHardStateLayout);
   return { currentTerm: root.integer(0), votedFor: root.integer(8) };
 }
 
-/** Encodes the payload of a configuration entry. */
 export function encodeConfiguration(configuration: Configuration): Uint8Array {
   return buildFramed(sizeOf(configuration), (root) => writeConfiguration(root, configuration));
 }
 
-/** Returns the struct size for a configuration's format. Older formats omit the newer fields. */
+/** Older formats omit the newer fields. */
 function sizeOf({ format }: Configuration): StructSize {
   if (format === FORMAT_MIN) return { dataWords: 0, pointers: 4 };
   if (format < WITNESS_FORMAT) return { dataWords: 1, pointers: 5 };
   return format < SPARE_FORMAT ? { dataWords: 2, pointers: 5 } : storageConfigurationLayout;
 }
 
-/**
- * Decodes the payload of a configuration entry.
- *
- * @throws {ProtocolError} If the bytes are not a valid configuration.
- */
 export function decodeConfiguration(bytes: Uint8Array): Configuration {
   return readConfiguration(viewFramed(wholeFrame(bytes), storageConfigurationLayout));
 }
@@ -339,11 +303,6 @@ export function encodeSnapshotHeader(header: SnapshotHeader): Uint8Array {
   });
 }
 
-/**
- * Decodes the first frame of a snapshot file.
- *
- * @throws {ProtocolError} If the bytes are not a valid snapshot header.
- */
 export function decodeSnapshotHeader(bytes: Uint8Array): SnapshotHeader {
   const root = viewFramed(wholeFrame(bytes), storageSnapshotHeaderLayout);
   return {

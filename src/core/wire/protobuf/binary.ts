@@ -1,10 +1,10 @@
 /**
- * A table-driven encoder and decoder for the binary format of Protocol Buffers. The tables are
- * declared with message_type.ts.
+ * A table-driven encoder and decoder for the binary format of Protocol Buffers (see
+ * message_type.ts).
  *
  * The encoder writes backwards from the end of the buffer, because a length prefix is known only
- * after its content is written. This avoids a separate sizing pass and any moving of data, and a
- * long value is copied into the buffer only once.
+ * after its content is written. This avoids a separate sizing pass, and long values are copied only
+ * once.
  *
  * @module
  */
@@ -48,18 +48,16 @@ type Values = Record<string, unknown>;
 /** Precomputed data for encoding and decoding one message type. */
 interface Plan {
   readonly name: string;
-  /** The default value of every field, which is the result of decoding an empty message. */
   readonly defaults: Values;
-  /** The fields, sorted by field number. */
+  /** Sorted by field number. */
   readonly slots: readonly Slot[];
   readonly slotsByNumber: ReadonlyMap<number, Slot>;
-  /** The names of the fields in the message's `oneof`. */
   readonly choices: readonly string[];
 }
 
 /**
  * Precomputed data for one field. All slots have the same properties, because JavaScript engines
- * optimize access to objects of one shape.
+ * optimize objects of one shape.
  */
 interface Slot {
   readonly name: string;
@@ -68,10 +66,9 @@ interface Slot {
   readonly use: FieldUse;
   readonly words: readonly string[];
   readonly layout: number;
-  /** The tag that precedes the field on the wire: `(field number << 3) | wire type`. */
+  /** `(field number << 3) | wire type`. */
   readonly tag: number;
   readonly type: (() => MessageType) | undefined;
-  /** The plan of the nested message `type`, computed lazily. */
   plan: Plan | undefined;
 }
 
@@ -101,7 +98,6 @@ export function encodePieces<Value>(
   return writer.take();
 }
 
-/** Returns the value of a field that is absent from a message. */
 export function defaultOf(field: NamedField): unknown {
   if (field.use === "list") return NO_ITEMS;
   if (field.use === "choice" || field.use === "optional") return undefined;
@@ -113,7 +109,6 @@ export function defaultOf(field: NamedField): unknown {
   return field.kind === "wide" || field.kind === "wideUnsigned" ? 0n : 0;
 }
 
-/** True if a field with this value is omitted from the encoded message. */
 export function isLeftOut(
   { use, kind, words }: Pick<NamedField, "use" | "kind" | "words">,
   value: unknown,
@@ -153,11 +148,11 @@ function innerPlanOf(slot: Slot): Plan {
 class Reader {
   readonly #bytes: Uint8Array;
   #at = 0;
-  /** The end offset of the innermost message that is being read. */
+  /** The end offset of the innermost message. */
   #end: number;
   #depth = 0;
   #items = 0;
-  /** `#low` and `#high` are the two 32-bit halves of the last varint that was read. */
+  /** The two 32-bit halves of the last varint that was read. */
   #low = 0;
   #high = 0;
 
@@ -198,7 +193,6 @@ class Reader {
     value[name] = item;
   }
 
-  /** Reads a packed repeated field and appends its values to `items`. */
   #packed(slot: Slot, items: unknown[]): void {
     const outerEnd = this.#end;
     this.#end = this.#chunkEnd();
@@ -275,7 +269,6 @@ class Reader {
     return end;
   }
 
-  /** Skips the value of an unknown field whose tag was just read. */
   #skip(plan: Plan): void {
     const number = this.#low >>> 3;
     const layout = this.#low & 7;
@@ -291,7 +284,7 @@ class Reader {
     }
   }
 
-  /** Skips a group, the deprecated protobuf encoding of a nested message that ends with a tag. */
+  /** A group is the deprecated encoding of a nested message. */
   #skipGroup(plan: Plan, number: number): void {
     this.#deeper();
     for (;;) {
@@ -302,7 +295,6 @@ class Reader {
     this.#depth -= 1;
   }
 
-  /** Reads a varint of up to 64 bits into `#low` and `#high`. */
   #varint(): void {
     let low = 0;
     let high = 0;
@@ -344,22 +336,21 @@ class Reader {
 }
 
 /**
- * The buffer in which messages are encoded. Sharing it is safe because encoding is synchronous. It
- * keeps its grown size, because a long response consists of many large messages. Results are copied
- * out, because a view would keep the whole buffer in memory.
+ * The shared encoding buffer, which is safe because encoding is synchronous. It keeps its grown
+ * size, because a long response has many large messages. Results are copied out, because a view
+ * would keep the whole buffer in memory.
  */
 let scratch: Uint8Array = new Uint8Array(SCRATCH_BYTES);
 
 class Writer {
   #bytes: Uint8Array = scratch;
-  /** The start offset of the written bytes, which extend to the end of the buffer. */
+  /** The written bytes extend from this offset to the end of the buffer. */
   #at: number = scratch.length;
 
   /** The finished chunks, in reverse order. */
   readonly #behind: Uint8Array[] = [];
   #behindBytes = 0;
 
-  /** Returns the encoded message as chunks, in order. */
   take(): readonly Uint8Array[] {
     if (this.#behind.length === 0) return [this.#written()];
     this.#cut();
@@ -389,7 +380,6 @@ class Writer {
     }
   }
 
-  /** Moves the bytes in the buffer into a finished chunk, and resets the buffer. */
   #cut(): void {
     if (this.#at === this.#bytes.length) return;
     const piece = this.#written();
@@ -441,7 +431,6 @@ class Writer {
     }
   }
 
-  /** Returns the total number of bytes written so far. */
   #end(): number {
     return this.#behindBytes + this.#bytes.length - this.#at;
   }
@@ -477,7 +466,7 @@ class Writer {
     bytes[last] = low & 127;
   }
 
-  /** Reserves `count` bytes before the written bytes, growing the buffer if necessary. */
+  /** Reserves `count` bytes before the written bytes. */
   #reserve(count: number): void {
     if (count > this.#at) {
       const written = this.#bytes.subarray(this.#at);

@@ -7,12 +7,11 @@
  */
 
 export class EncodedItems<Item> {
-  /** The chunks, in order. They are shared and must not be modified. */
+  /** The chunks are shared and must not be modified. */
   readonly pieces: readonly Uint8Array[];
   /** Phantom field for type inference; never set. */
   declare readonly holds?: Item;
 
-  /** Takes the output of `encodeMessage` for each part of the list. */
   constructor(pieces: readonly Uint8Array[]) {
     this.pieces = pieces;
   }

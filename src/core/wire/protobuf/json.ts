@@ -19,8 +19,8 @@ import {
 } from "./message_type.ts";
 
 /**
- * Matches an integer of 16 or more digits, which a JavaScript number may not represent exactly.
- * Does not match digits that are part of a fraction or an exponent.
+ * Matches an integer that a JavaScript number may not represent exactly. Does not match the digits
+ * of a fraction or an exponent.
  */
 const LONG_INTEGER = /(?<![\d.eE+-])-?\d{16,}(?![\d.eE])/g;
 const QUOTE = 34;
@@ -28,12 +28,11 @@ const BACKSLASH = 92;
 
 type Values = Record<string, unknown>;
 
-/** Cache that maps every accepted JSON name of a message type to its field. */
 const fieldsByName = new WeakMap<MessageType, ReadonlyMap<string, NamedField>>();
 
 /**
- * Serializes a message to JSON incrementally. Yields one string for each chunk of
- * {@linkcode EncodedItems}, so that the caller can do other work between chunks.
+ * Yields one string for each chunk of {@linkcode EncodedItems}, so that the caller can do other
+ * work between chunks.
  */
 export function* jsonPieces<Value>(
   type: MessageType<Value>,
@@ -94,8 +93,8 @@ export function toJson<Value>(type: MessageType<Value>, value: Sendable<Value>):
 }
 
 /**
- * Parses JSON, but returns long integers as strings so that they are not rounded. This is needed
- * because some clients send 64-bit ids as JSON numbers.
+ * Returns long integers as strings so that they are not rounded, because some clients send 64-bit
+ * ids as JSON numbers.
  *
  * @throws {ProtocolError} If the text is not valid JSON.
  */
@@ -132,7 +131,6 @@ function itemToJson(field: NamedField, item: unknown): unknown {
   }
 }
 
-/** The position of a value in the JSON input, for error messages and the nesting limit. */
 interface Place {
   readonly path: string;
   readonly depth: number;
@@ -242,7 +240,7 @@ function refuse(place: Place, found: unknown, wanted: string): never {
   throw new ProtocolError(`Invalid message: ${place.path} is ${what}, expected ${wanted}`);
 }
 
-/** Puts quotes around the long integers outside of strings. `text` must be valid JSON. */
+/** `text` must be valid JSON. */
 function quoteLongIntegers(text: string): string {
   const pieces: string[] = [];
   let at = 0;

@@ -1,7 +1,6 @@
 /**
- * Declares Protocol Buffers message types as tables of field names, numbers and kinds. The binary
- * codec and the JSON codec both use these tables, and the TypeScript types of the messages are
- * inferred from them.
+ * Declares Protocol Buffers message types as tables. The binary and JSON codecs both use these
+ * tables, and the TypeScript types are inferred from them.
  *
  * A decoded message has all fields, with default values for those that were absent. A message to be
  * encoded may omit any field. Field names are camelCase in TypeScript, and follow the schema in
@@ -11,7 +10,6 @@
  */
 import type { EncodedItems } from "./encoded_items.ts";
 
-/** The data type of a field. */
 export type FieldKind =
   | "bytes"
   | "text"
@@ -28,7 +26,6 @@ export type FieldKind =
   | "word"
   | "message";
 
-/** Specifies whether a field is singular, optional, repeated or part of a `oneof`. */
 export type FieldUse =
   /** Omitted on the wire if it has its default value. */
   | "plain"
@@ -37,35 +34,29 @@ export type FieldUse =
    * that has a different meaning.
    */
   | "optional"
-  /** A repeated field. */
   | "list"
   /** A member of a `oneof`. It is sent even with its default value, and is undefined if absent. */
   | "choice";
 
-/** The declaration of a message field whose TypeScript type is `Value`. */
 export interface Field<Value> {
   readonly number: number;
   readonly kind: FieldKind;
   readonly use: FieldUse;
   /** The name in the protobuf schema. Default: the TypeScript name in snake_case. */
   readonly schemaName?: string;
-  /** For an enum (kind `word`): the names of its values, in numeric order. */
+  /** The names of an enum's values, in numeric order. */
   readonly words?: readonly string[];
-  /** For kind `message`: returns the nested message type. */
   readonly message?: () => MessageType;
   /** Phantom field for type inference; never set. */
   readonly holds?: Value;
 }
 
-/** A field declaration with both of its names resolved. */
+/** A field with both its TypeScript name and its schema name, which JSON uses. */
 export interface NamedField extends Field<unknown> {
-  /** The property name in TypeScript. */
   readonly name: string;
-  /** The name in the protobuf schema, which JSON also uses. */
   readonly schemaName: string;
 }
 
-/** The declaration of a message whose TypeScript type is `Value`. */
 export interface MessageType<Value = unknown> {
   /** The name in the protobuf schema, for error messages. */
   readonly name: string;
@@ -75,7 +66,6 @@ export interface MessageType<Value = unknown> {
   readonly holds?: Value;
 }
 
-/** The TypeScript type of a decoded message of the given `MessageType`. */
 export type MessageValue<Type> = Type extends MessageType<infer Value> ? Value : never;
 
 /** The input type of the encoders: `Value` with all fields optional, recursively. */
@@ -88,7 +78,6 @@ type ValueOf<All extends Fields> = {
   readonly [Name in keyof All]: All[Name] extends Field<infer Value> ? Value : never;
 };
 
-/** Declares a message type from its fields. */
 export function messageType<All extends Fields>(
   name: string,
   fields: All,
@@ -100,22 +89,18 @@ export function messageType<All extends Fields>(
   return { name, fields: named.sort((a, b) => a.number - b.number) };
 }
 
-/** Declares a `bytes` field with the given field number. */
 export function bytes(number: number): Field<Uint8Array> {
   return { number, kind: "bytes", use: "plain" };
 }
 
-/** Declares a `string` field. */
 export function text(number: number): Field<string> {
   return { number, kind: "text", use: "plain" };
 }
 
-/** Declares a `bool` field. */
 export function flag(number: number): Field<boolean> {
   return { number, kind: "flag", use: "plain" };
 }
 
-/** Declares an `int64` field that is decoded as a `number`, for values that never exceed 2^53. */
 export function integer(number: number): Field<number> {
   return { number, kind: "integer", use: "plain" };
 }
@@ -128,22 +113,19 @@ export function nearestInteger(value: number): number {
   return Math.max(Number.MIN_SAFE_INTEGER, Math.min(value, Number.MAX_SAFE_INTEGER));
 }
 
-/** Declares a `uint32` field. */
 export function short(number: number): Field<number> {
   return { number, kind: "short", use: "plain" };
 }
 
-/** Declares an `int64` field that is decoded as a `bigint`. */
 export function wide(number: number): Field<bigint> {
   return { number, kind: "wide", use: "plain" };
 }
 
-/** Declares a `uint64` field that is decoded as a `bigint`. */
 export function wideUnsigned(number: number): Field<bigint> {
   return { number, kind: "wideUnsigned", use: "plain" };
 }
 
-/** Declares an enum field from the names of its values, in order. The first name is the default. */
+/** `words` are the names of the values, in order. The first name is the default. */
 export function word<const Words extends readonly string[]>(
   number: number,
   words: Words,
@@ -151,7 +133,6 @@ export function word<const Words extends readonly string[]>(
   return { number, kind: "word", use: "plain", words };
 }
 
-/** Declares a nested message field, which is undefined if absent. */
 export function message<Value>(
   number: number,
   type: () => MessageType<Value>,
@@ -159,22 +140,18 @@ export function message<Value>(
   return { number, kind: "message", use: "plain", message: type };
 }
 
-/** Makes a field repeated. */
 export function list<Value>(field: Field<Value>): Field<readonly Exclude<Value, undefined>[]> {
   return { ...withoutValue(field), use: "list" };
 }
 
-/** Makes a field decode as undefined if it is absent. The encoder still omits the default value. */
 export function optional<Value>(field: Field<Value>): Field<Value | undefined> {
   return { ...withoutValue(field), use: "optional" };
 }
 
-/** Makes a field a member of the message's `oneof`. It is undefined unless it is the one set. */
 export function choice<Value>(field: Field<Value>): Field<Value | undefined> {
   return { ...withoutValue(field), use: "choice" };
 }
 
-/** Overrides a field's schema name, if that is not the TypeScript name in snake_case. */
 export function named<Value>(schemaName: string, field: Field<Value>): Field<Value> {
   return { ...field, schemaName };
 }
