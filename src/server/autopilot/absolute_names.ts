@@ -7,10 +7,7 @@
  */
 import type { Network } from "../../base/runtime/runtime.ts";
 
-/**
- * Wraps a network so that it resolves the hosts in `names` as absolute DNS names (with a trailing
- * dot). The caller may change the set later.
- */
+/** Resolves the hosts in `names` with a trailing dot. The caller may change the set later. */
 export function withAbsoluteNames(network: Network, names: ReadonlySet<string>): Network {
   const absolute = (host: string): string => names.has(host) ? `${host}.` : host;
   const { routes } = network;

@@ -1,7 +1,6 @@
 /**
- * Prepares a data directory that has never been part of a cluster. Runs the startup loop
- * (startup_loop.ts), which decides whether to bootstrap, join or restore a cluster, and then writes
- * the files that this decision requires.
+ * Prepares a data directory that has never been part of a cluster. Runs the startup loop, which
+ * decides whether to bootstrap, join or restore a cluster, and then writes the required files.
  *
  * @module
  */
@@ -29,8 +28,8 @@ import type { AutopilotOptions, NamedStart } from "./autopilot_options.ts";
 import { StartupLoop, type StartupOutcome } from "./startup_loop.ts";
 
 /**
- * Initializes the data directory of a node that uses discovery, including its identity file.
- * Returns without an identity if the process is stopped first.
+ * Initializes the directory of a node that uses discovery. Writes no identity if the process is
+ * stopped first.
  */
 export async function arrive(options: AutopilotOptions): Promise<void> {
   const { clusterName, logger } = options;
@@ -57,8 +56,7 @@ export async function arriveNamed(
   { nodeId, formation }: NamedStart,
 ): Promise<ClusterFormation | null> {
   const { runtime, dataPath, clusterName, logger } = options;
-  // The other formations never create a cluster, so they need no startup loop. The node makes the
-  // startup decision itself.
+  // The other formations never create a cluster, so they need no startup loop.
   if (formation.kind !== "bootstrap" && formation.kind !== "peers") return formation;
   const hasIdentity = await runtime.files.size(identityPath(dataPath)) !== null;
   const begun = hasIdentity ? await readIdentity(runtime, dataPath) : null;
@@ -91,10 +89,7 @@ export async function arriveNamed(
   });
 }
 
-/**
- * True if an earlier start of this node wrote the identity file, but the node never took part in a
- * cluster.
- */
+/** True if an earlier start wrote the identity file, but the node never took part in a cluster. */
 function isUnused(identity: Identity, expected: Pick<Identity, "nodeId" | "clusterName">): boolean {
   const { born, removed, replaces, isWitness, nodeId, clusterName } = identity;
   return !born && !removed && replaces.length === 0 && isWitness !== true &&
@@ -113,8 +108,7 @@ async function withOutcome<Result>(
   const { runtime: { files }, dataPath: path, finding, backups } = options;
   await files.makeDirectory(path);
   const names = await files.readDirectory(path);
-  // Skip the directory check after an interrupted automatic restore, because that restore will be
-  // run again.
+  // Skip the directory check after an interrupted automatic restore, which will run again.
   const mayRedo = finding === null ? backups?.wantsLatest : names.includes(NEWCOMER_FILE);
   if (!mayRedo || !await hasAutomaticRestoreMark(files, path)) await inspectDirectory(files, path);
   const lock = await takeLock(files, path);
@@ -147,8 +141,7 @@ async function create(
 }
 
 /**
- * Marks an interrupted restore as an unfinished directory creation, so that its files are removed
- * the next time the directory is opened.
+ * Marks an interrupted restore as an unfinished creation, so that the next open removes its files.
  */
 async function abandonRestore({ runtime: { files }, dataPath }: AutopilotOptions): Promise<void> {
   if (!(await files.readDirectory(dataPath)).includes(RESTORING_MARK)) return;

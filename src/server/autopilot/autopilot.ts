@@ -2,14 +2,14 @@
  * The autopilot supervises the node on one data directory. Before each start of the node, it does
  * the work that would otherwise need an operator:
  *
- * - It gets a node id for a directory that has none (arrival.ts).
+ * - It gets a node id for a directory that has none (provision.ts).
  * - It quarantines the data of a member that was replaced, and rejoins the cluster as a spare.
  * - It repairs a damaged directory (self_repair.ts).
  *
- * The autopilot does not choose the voters. The leader does that (node/cluster/replacement.ts).
+ * The leader chooses the voters (node/cluster/replacement.ts).
  *
- * If a node is removed while it is following a leader, the removal is taken to be deliberate. That
- * node does not rejoin until its process is started again.
+ * If a node is removed while it follows a leader, the removal counts as deliberate. That node does
+ * not rejoin until its process is restarted.
  *
  * @module
  */
@@ -70,10 +70,7 @@ class Autopilot {
     if (formation !== null) await this.#runNode({ nodeId: named.nodeId, formation }, () => {});
   }
 
-  /**
-   * Does the next step for the data directory: initializes it, runs its node, or quarantines the
-   * data of a removed member.
-   */
+  /** Initializes the directory, runs its node, or quarantines the data of a removed member. */
   async #step(finding: Finding): Promise<"stopped" | "again"> {
     const { runtime, dataPath } = this.#options;
     if (await runtime.files.size(identityPath(dataPath)) === null) {
@@ -137,9 +134,7 @@ class Autopilot {
     }
   }
 
-  /**
-   * Waits until discovery returns this node's address. Returns null if the autopilot stops first.
-   */
+  /** Returns null if the autopilot stops first. */
   async #awaitAddress({ discovery }: Finding, stored: Address | null): Promise<Address | null> {
     const { runtime: { clock }, signal } = this.#options;
     let waiting: Waiting | null = null;
@@ -152,15 +147,10 @@ class Autopilot {
     return null;
   }
 
-  /**
-   * Derives from the identity file how the node starts: as an existing member, by joining, or by
-   * bootstrapping with its peers.
-   */
   #formationOf(identity: Identity): ClusterFormation {
     const { born, replaces, joinIndex, isAgreed, isWitness, members } = identity;
     if (born || replaces.length > 0) return { kind: "existing" };
-    // The cluster has already added this node. The node contacts the leader that assigned its id,
-    // and any members that the discovery loop finds.
+    // The cluster has already added this node.
     const endpoints = members.map(({ address }) => address);
     if (joinIndex > 0) return { kind: "join", endpoints, learner: !isWitness };
     if (isAgreed) {
@@ -198,18 +188,14 @@ class Autopilot {
     }
   }
 
-  /**
-   * Before the first start of a restored or recovered cluster, records the cluster's first revision
-   * at the backup destination.
-   */
+  /** Records the first revision of a restored or recovered cluster at the backup destination. */
   async #claimRevisions({ place, wantsLatest }: BackupOptions): Promise<void> {
     const { runtime, dataPath, logger, signal } = this.#options;
-    // Ignore a missing or damaged identity file here. The node reports that error when it starts.
+    // The node reports a missing or damaged identity file when it starts.
     const identity = await readIdentity(runtime, dataPath).catch(() => null);
     if (identity === null || identity.renumberTo === 0) return;
     const { renumberTo: revision, clusterName, clusterId, formerClusterIds } = identity;
-    // Only warn on failure, because a read-only destination must not prevent the cluster from
-    // starting.
+    // A read-only destination must not prevent the cluster from starting.
     await claimRevision(place.visit(signal), { clusterName, revision }).catch((error) =>
       logger.warn(
         "Cannot record this cluster's first revision at the backup destination: until it has a " +

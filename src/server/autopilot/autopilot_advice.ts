@@ -1,6 +1,5 @@
 /** Advice for problems that the autopilot cannot repair. */
 
-/** Advice for a cluster that has lost its quorum. */
 export const NO_QUORUM_FIX: string = "start a majority of the voters with their data " +
   "directories; if those are permanently lost, stop the nodes that still have data and run " +
   "raft recover plan DIR on them";
@@ -11,17 +10,12 @@ export const FORGOTTEN_ID_FIX =
   "remove ID";
 
 /**
- * Advice for a node that has lost its id, if its `--witness` flag does not match the member that is
- * registered at its address.
+ * Advice for a node that has lost its id, if `--witness` does not match the member at its address.
  */
 export function forgottenPartFix(isWitness: boolean): string {
   return `if this node is that member, start it ${isWitness ? "with" : "without"} --witness`;
 }
 
-/**
- * Advice for a node that has lost its identity file and finds a cluster with a different name than
- * it expects.
- */
 export function forgottenNameFix(clusterName: string): string {
   return `if this node belongs to that cluster, start it with --cluster ${clusterName}`;
 }

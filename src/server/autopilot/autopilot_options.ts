@@ -22,52 +22,38 @@ export type Place = Partial<
   >
 >;
 
-/** The methods of a running node that the autopilot uses. */
 export interface PilotedNode {
   status(): RaftStatus;
   stop(options: { readonly handOver: boolean }): Promise<void>;
 }
 
-/** The startup settings of a node whose id is configured by the operator. */
+/** The settings of a node whose id is configured by the operator. */
 export interface NamedStart extends Pick<NodeOptions, "nodeId" | "formation"> {
-  /** The address that the node advertises to its peers. */
+  /** The advertised address. */
   readonly address: Address;
 }
 
-/** The backup destination, the schedule, and the restore flags. */
 export interface BackupOptions
   extends Omit<BackupFacts, "listing">, Pick<ScheduleOptions, "place" | "everyMs" | "keep"> {}
 
-/** Details of why the autopilot is waiting and has not started a node. */
+/** Why the autopilot has not started a node. */
 export interface WaitDetails {
-  /**
-   * True if the node is waiting for a bootstrap or a restore, and has not found an existing
-   * cluster.
-   */
+  /** True if the node waits for a bootstrap or a restore, and has not found an existing cluster. */
   readonly isNewcomer?: boolean;
   readonly code?: StartupReason["code"];
   /** A command that an operator can run to end the wait. */
   readonly command?: string | undefined;
 }
 
-/**
- * The settings of a node that finds its cluster by discovery (`--find`) and has no configured id.
- */
+/** The settings of a node that uses discovery (`--find`) and has no configured id. */
 export interface Finding {
   readonly discovery: Discovery;
   /** The number of initial members needed to bootstrap a cluster. */
   readonly expect: number;
-  /** The target number of voters. */
   readonly voters: number;
-  /**
-   * How long a voter may be unreachable before it is replaced, in milliseconds. Null disables
-   * automatic replacement.
-   */
+  /** How long a voter may be unreachable before it is replaced. Null disables replacement. */
   readonly replaceAfterMs: number | null;
-  /**
-   * The membership change that the node requests in order to join. Only a node with `addSpare` may
-   * bootstrap a cluster.
-   */
+  /** Only a node with `addSpare` may bootstrap a cluster. */
   readonly joinsAs: "addSpare" | "addLearner" | "addWitness";
 }
 
@@ -76,37 +62,21 @@ export interface AutopilotOptions
   readonly runtime: Runtime;
   readonly logger: Logger;
   readonly clusterName: string;
-  /** The data formats and state machine versions that this binary supports. Sent in handshakes. */
+  /** The formats and state machine versions that this binary supports. Sent in handshakes. */
   readonly program: Pick<Hello, "formatMax" | "holdsFormat"> & MachineWord;
-  /**
-   * The discovery settings. Null if the node's id and cluster formation are configured explicitly.
-   */
+  /** Null if the node's id and cluster formation are configured explicitly. */
   readonly finding: Finding | null;
-  /**
-   * The settings of a node with a configured id. Required if `backups` is set and `finding` is
-   * null.
-   */
+  /** Required if `backups` is set and the node does not use discovery. */
   readonly named?: NamedStart | undefined;
   readonly backups?: BackupOptions | undefined;
-  /**
-   * The command line that started the process, without `--restore-after`. Used to suggest a command
-   * to the operator.
-   */
+  /** The process's command line without `--restore-after`, for advice to the operator. */
   readonly startCommand?: string;
-  /**
-   * True to repair the data directory automatically if a checksum failure shows that it is corrupt.
-   */
+  /** True to repair a corrupt data directory automatically. */
   readonly repairs: boolean;
-  /**
-   * Cancels all waits of the autopilot. The caller that aborts this signal must also stop the
-   * running node.
-   */
+  /** Cancels all waits. The caller that aborts this signal must also stop the running node. */
   readonly signal: AbortSignal;
   /** Called with the reason why no node is running, or with null just before a node starts. */
   readonly waits?: (reason: string | null, details?: WaitDetails) => void;
-  /**
-   * Runs one node until it stops, and calls `started` after the node has started. Rejects with the
-   * error that stopped the node.
-   */
+  /** Runs one node until it stops. Rejects with the error that stopped the node. */
   readonly run: (place: Place, started: (node: PilotedNode) => void) => Promise<void>;
 }

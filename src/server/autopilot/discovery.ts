@@ -26,13 +26,10 @@ import type { Routes } from "../../base/runtime/runtime.ts";
 import type { Address } from "../../base/types.ts";
 import { removeComments } from "./list_comments.ts";
 
-/** A source of node addresses. */
 export interface Discovery {
   /** The DNS name, list or file path, for use in messages. */
   readonly source: string;
-  /**
-   * Returns the current addresses of all nodes, including this node. Rejects if the lookup fails.
-   */
+  /** Returns the addresses of all nodes, including this node. Rejects if the lookup fails. */
   addresses(): Promise<readonly Address[]>;
   /**
    * Returns the address at which peers can reach this node, or null if it is not known yet.
@@ -44,36 +41,32 @@ export interface Discovery {
 
 export interface DiscoveryOptions {
   readonly listen: HostAndPort;
-  /** This node's advertised address, if the operator has configured one. */
   readonly advertise: Address | undefined;
   readonly routes: Routes;
   readonly readText: (path: string) => Promise<string>;
   /**
    * Discovery fills this set with the host names that have a trailing dot. `routes` must resolve
-   * these names as absolute DNS names.
+   * them as absolute names.
    */
   readonly absoluteNames?: Set<string>;
 }
 
-/**
- * True if the discovery source is a file path. A path contains a slash, and an address never does.
- */
+/** A path contains a slash, and an address never does. */
 export function isFile(source: string): boolean {
   return /[/\\]/.test(source) && !source.includes("://");
 }
 
 /**
- * Parses a list of addresses separated by commas, semicolons or whitespace. Entries may be quoted,
- * and the list may be in JSON or YAML syntax. See list_comments.ts for the comment syntax.
+ * Parses addresses separated by commas, semicolons or whitespace, or a JSON or YAML list. See
+ * list_comments.ts for the comment syntax.
  *
- * @param port The default port for entries without a port.
- * @throws {UsageError} If an entry is not a valid address, or the list is empty or too long.
+ * @param port The default port.
+ * @throws {UsageError} If an entry is invalid, or the list is empty or too long.
  */
 export function parseEntries(text: string, port: number): Address[] {
   return readEntries(text, port).addresses;
 }
 
-/** Like {@linkcode parseEntries}, but also returns the host names that had a trailing dot. */
 function readEntries(text: string, port: number): Entries {
   // Strip the brackets of a JSON array, whose entries are quoted. Other brackets enclose an IPv6
   // address.
@@ -115,8 +108,7 @@ function parseEntry(
   const hasPort = entry.replace(/^\[.*\]/, "").includes(":");
   let address: Address;
   try {
-    // Remove the trailing dot that DNS tools print. Convert to lower case, because DNS and
-    // certificates ignore case.
+    // DNS tools print a trailing dot, and DNS and certificates ignore case.
     address = normalAddress(
       (hasPort ? entry : `${entry}:${port}`).replace(/(?<!\.)\.(?=:\d+$)/, "")
         .replace(/^[^%]*/, (name) => name.toLowerCase()),
@@ -130,7 +122,6 @@ function parseEntry(
   return { address, isAbsolute: /\.(?::\d+)?$/.test(entry) && !isNumeric(hostOf(address)) };
 }
 
-/** Creates a discovery whose source is a DNS name, a list of addresses or a file path. */
 export function discoverBy(source: string, options: DiscoveryOptions): Discovery {
   const { listen, advertise, routes, readText, absoluteNames } = options;
   const entriesOf = (text: string): Address[] => {
@@ -187,7 +178,6 @@ async function isOwn(address: Address, { listen, routes }: DiscoveryOptions): Pr
   return false;
 }
 
-/** True for an IP address, false for a host name. */
 export function isNumeric(host: string): boolean {
   return host.includes(":") || /^[\d.]+$/.test(host);
 }

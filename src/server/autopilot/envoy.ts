@@ -17,10 +17,6 @@ import type { MembershipAnswer, StatusAnswer } from "../../core/wire/messages/cl
 import { type HelloReply, SPARE_PROTOCOL } from "../../core/wire/messages/hello.ts";
 import type { AutopilotOptions } from "./autopilot_options.ts";
 
-/**
- * The result of probing one address: the node's handshake reply and status, or the reason for the
- * failure.
- */
 export type Sighting =
   | { readonly address: Address; readonly reply: HelloReply; readonly status: StatusAnswer | null }
   | {
@@ -31,24 +27,16 @@ export type Sighting =
     readonly isUntrusted?: boolean;
   };
 
-/** A successful probe of the leader. */
 export type LeaderSighting = Sighting & {
   readonly reply: HelloReply;
   readonly status: StatusAnswer;
 };
 
-/**
- * The result of a membership change request: the response and the id of the responding cluster, or
- * the reason for a failure that can be retried.
- */
+/** The response to a membership change, or the reason for a failure that can be retried. */
 type ChangeAttempt =
   | { readonly answer: MembershipAnswer; readonly clusterId: ClusterId }
   | { readonly answer: null; readonly reason: string };
 
-/**
- * If `program` is set, the handshake announces the formats and state machine versions that this
- * node supports.
- */
 type EnvoyOptions =
   & Pick<AutopilotOptions, "runtime" | "tls" | "tlsOptional" | "signal" | "clusterName">
   & Partial<Pick<AutopilotOptions, "program">>;
@@ -61,11 +49,10 @@ interface Principal {
   readonly clusterId: ClusterId | "";
 }
 
-/** Thrown if the target of a membership change is not a member. */
 export class NoMemberError extends NotFoundError {}
 
 export class Envoy {
-  /** This node's address, announced in handshakes. Empty if it is unknown. */
+  /** This node's address, announced in handshakes. */
   address: Address | "" = "";
   readonly #options: EnvoyOptions;
   readonly #clusterId: ClusterId | "";
@@ -87,27 +74,22 @@ export class Envoy {
     if (signal.aborted) this.close();
   }
 
-  /** Aborted when the client is closed. */
   get signal(): AbortSignal {
     return this.#closing.signal;
   }
 
-  /** Loads the TLS certificate, and rejects if that fails. Every request also calls this method. */
+  /** Loads the TLS certificate. Every request also calls this method. */
   async open(): Promise<void> {
     await this.#certificate?.open();
   }
 
-  /** Aborts all requests in progress and releases the certificate. */
   close(): void {
     this.#options.signal.removeEventListener("abort", this.#close);
     this.#closing.abort();
     this.#certificate?.close();
   }
 
-  /**
-   * Sends a handshake to each address in parallel, and requests the status of each node that
-   * belongs to this cluster.
-   */
+  /** Sends handshakes in parallel, and requests the status of the nodes of this cluster. */
   look(addresses: Iterable<Address>): Promise<Sighting[]> {
     return Promise.all([...new Set(addresses)].map(async (address): Promise<Sighting> => {
       try {
@@ -123,10 +105,7 @@ export class Envoy {
     }));
   }
 
-  /**
-   * Returns the leader among the probed nodes. If none is the leader, probes the leader addresses
-   * that they report. Returns null if no leader is found.
-   */
+  /** If no probed node is the leader, probes the leader addresses that they report. */
   async findLeader(
     sightings: readonly Sighting[],
   ): Promise<LeaderSighting | null> {
@@ -138,8 +117,7 @@ export class Envoy {
   }
 
   /**
-   * Sends a membership change to the leader at `address`. If `clusterId` is given, the request is
-   * sent only if the leader belongs to that cluster.
+   * If `clusterId` is given, the change is sent only to a leader of that cluster.
    *
    * @throws {DeniedError} If the leader rejects the change as refused or invalid.
    * @throws {NoMemberError} If the target of the change is not a member.

@@ -1,14 +1,13 @@
 /**
- * Works out which member a data directory belonged to, after its identity file was damaged. The
- * directory belonged either to a member that is now unreachable, or to a member that was already
- * removed. Every such unreachable member must lose its vote before the files are quarantined.
+ * Works out which member a data directory belonged to, after its identity file was damaged. That
+ * member is either unreachable or already removed. Every unreachable candidate must lose its vote
+ * before the files are quarantined.
  *
- * If the cluster replaces that member automatically, the node starts again as an uninitialized node
- * and gets a new id. The member may have been replaced already, and ids are never reused.
+ * If the cluster replaces that member automatically, the node gets a new id, because the member may
+ * have been replaced already and ids are never reused.
  *
- * If the cluster does not replace that member automatically, a new node would not get the member's
- * role. The node then takes its old id again, provided that it has the member's address and that
- * all other members respond.
+ * Otherwise a new node would not get the member's role. The node then takes its old id again, if it
+ * has the member's address and all other members respond.
  *
  * @module
  */
@@ -20,9 +19,8 @@ import type { StatusMember } from "../../core/wire/messages/node_status.ts";
 import type { Finding } from "./autopilot_options.ts";
 import type { Sighting } from "./envoy.ts";
 
-/** The information available to a node that has lost its id. */
 export interface ForgottenFacts extends Pick<Finding, "joinsAs" | "replaceAfterMs"> {
-  /** The address at which peers reach this node, or null if it is unknown. */
+  /** This node's address, or null if it is unknown. */
   readonly address: Address | null;
   readonly leader: StatusAnswer;
   /** The results of probing the addresses of all members. */
@@ -35,14 +33,10 @@ export interface Forgotten {
   readonly silent: readonly StatusMember[];
   /** The member whose id this node takes again. Null if the node must request a new id. */
   readonly own: StatusMember | null;
-  /** The members that responded to the probe. */
   readonly others: readonly Member[];
 }
 
-/**
- * Determines from one probe of all members which member this node may have been. If that cannot be
- * decided yet, returns the reason to wait as a string.
- */
+/** Returns the reason to wait if the member cannot be determined yet. */
 export function findForgotten(facts: ForgottenFacts): Forgotten | string {
   const { address, leader, sightings, joinsAs, replaceAfterMs } = facts;
   const { clusterId, members, configurationIndex, witness } = leader;

@@ -12,13 +12,10 @@
  * @module
  */
 
-/**
- * Matches a word of ordinary text. Most host names do not match, because they contain a digit, a
- * dot or a hyphen.
- */
+/** Does not match most host names, because they contain a digit, a dot or a hyphen. */
 const PLAIN_WORD = /^\(?\p{L}+[):!?]?$/u;
 
-/** Returns the list without its comments, with `\n` line endings. Line numbers are preserved. */
+/** Preserves line numbers, and converts line endings to `\n`. */
 export function removeComments(text: string): string {
   const lines = text.replace(/#.*/g, "").split(/\r\n?|\n/);
   // In a single-line list, a leading `;` is not a comment. A script that joins addresses for

@@ -19,32 +19,25 @@ import type { AutopilotOptions, Finding, PilotedNode } from "./autopilot_options
 import type { Discovery } from "./discovery.ts";
 import { Envoy } from "./envoy.ts";
 
-/** How long the cluster may be without a leader before a warning is logged, in milliseconds. */
+/** How long the cluster may be without a leader before a warning is logged. */
 const PEACE_MS = 15_000;
 
 /**
- * How long the node must follow a leader before the contact counts as stable, in milliseconds. The
- * leader can confirm the contact earlier.
+ * How long the node must follow a leader before the contact counts as stable. The leader can
+ * confirm the contact earlier.
  */
 const SETTLE_MS = 2_000;
 
-/**
- * The interval for polling the node's status until its contact with the leader is stable, in
- * milliseconds.
- */
+/** The status polling interval until the contact is stable. */
 const QUICK_PULSE_MS = 100;
 
 /**
- * The minimum number of status polls per replacement timeout. Polling this often detects every
- * outage that is long enough to get the node replaced.
+ * Polling this often per replacement timeout detects every outage that could get the node replaced.
  */
 const PULSES_PER_SILENCE = 4;
 
 export class Lookout {
-  /**
-   * The addresses of the members that responded to the last round of probes. That round normally
-   * skips the members that the node is connected to.
-   */
+  /** The members that responded to the last probes, which normally skip connected members. */
   readonly members = new Map<NodeId, Address>();
   /** True if a peer has reported a committed configuration from which this node was removed. */
   isRemoved = false;
@@ -52,22 +45,17 @@ export class Lookout {
   readonly #discovery: Discovery;
   readonly #identity: Identity;
   readonly #envoy: Envoy;
-  /** The log index of a configuration that is known to include this node, or 0 if none is known. */
+  /** The index of a configuration that is known to include this node, or 0. */
   #memberIndex: Index;
   readonly #pulseMs: number;
   #feltMs = -Infinity;
-  /**
-   * The time since which the node has been a member in contact with a leader. Null while there is
-   * no contact.
-   */
+  /** Since when the node has been a member in contact with a leader, or null. */
   #ledSinceMs: number | null = null;
   /** The value of `#ledSinceMs` for which the leader last confirmed that it can reach this node. */
   #confirmedMs: number | null = null;
   #isAsking = false;
-  /** The time at which to log the warning about a missing leader. Null while there is a leader. */
   #warnAtMs: number | null = null;
 
-  /** Probing does not start until {@linkcode Lookout.watch} is called. */
   constructor(
     options: AutopilotOptions,
     { finding: { discovery, replaceAfterMs }, identity, address }: {
@@ -94,10 +82,7 @@ export class Lookout {
     return this.#isSettled && this.#options.runtime.clock.nowMs() - this.#feltMs < this.#gapMs;
   }
 
-  /**
-   * Runs discovery and status polling until the loop is closed. Stops the node if it was removed
-   * from the cluster.
-   */
+  /** Runs until the loop is closed. Stops the node if it was removed from the cluster. */
   async watch(node: PilotedNode): Promise<void> {
     await Promise.all([this.#feelPulse(node), this.#lookAround(node)]);
   }
@@ -141,8 +126,7 @@ export class Lookout {
   }
 
   /**
-   * Polls the node's status to track its contact with the leader. This is a separate loop because a
-   * round of probes may take seconds.
+   * Tracks the contact with the leader. This is a separate loop because probes may take seconds.
    */
   async #feelPulse(node: PilotedNode): Promise<void> {
     const { signal } = this.#envoy;
@@ -157,8 +141,8 @@ export class Lookout {
   }
 
   /**
-   * Requests the leader's status to confirm the contact early. If the leader can reach this node
-   * and has no membership change in progress, it is not replacing this node as unreachable.
+   * Confirms the contact early. If the leader can reach this node and has no membership change in
+   * progress, it is not replacing this node.
    */
   async #confirm({ nodeId, leaderAddress }: RaftStatus): Promise<void> {
     if (this.#isAsking) return;
@@ -185,12 +169,10 @@ export class Lookout {
     const isMember = members.some(({ id }) => id === nodeId);
     if (isMember && this.#memberIndex === 0) this.#memberIndex = configurationIndex;
     const nowMs = runtime.clock.nowMs();
-    // Check the age of the last contact too, because a learner keeps its `leaderId` even if it
-    // receives no messages.
+    // A learner keeps its `leaderId` even without messages, so check the contact's age too.
     const isLed = leaderId !== 0 && leaderContactAgeMs < this.#gapMs;
     const isAnswered = members.some(({ id, reachable }) => id === leaderId && reachable);
-    // A long gap between polls means that the process was paused, which also counts as lost
-    // contact.
+    // A long gap between polls means that the process was paused, which counts as lost contact.
     if (!isLed || !isAnswered || nowMs - this.#feltMs >= this.#gapMs) this.#ledSinceMs = null;
     else if (isMember && !joint) this.#ledSinceMs ??= nowMs;
     this.#feltMs = nowMs;
@@ -206,8 +188,7 @@ export class Lookout {
   }
 
   /**
-   * The shortest loss of contact that could be the start of an outage that gets the node replaced,
-   * in milliseconds.
+   * The shortest loss of contact that could be the start of an outage that gets the node replaced.
    */
   get #gapMs(): number {
     return 2 * this.#pulseMs;

@@ -1,15 +1,13 @@
 /**
  * Automatic repair of a damaged data directory. The node does the same as `raft recover rejoin`,
  * but first waits until the leader has committed the removal of its vote. This proves that the
- * cluster has a quorum without this node. The leader allows only one node at a time to give up its
- * vote in this way.
+ * cluster has a quorum without this node. The leader allows this for only one node at a time.
  *
  * A repair runs only if a checksum failure proves the corruption. It runs at most once a day,
- * because a disk that corrupts data again needs an operator's attention. A diverged state is never
- * repaired automatically, because the majority may have the wrong state.
+ * because a disk that corrupts data again needs an operator. A diverged state is never repaired
+ * automatically, because the majority may have the wrong state.
  *
- * If the directory has lost its node id and the node uses discovery, the vote is removed from every
- * member that the directory may have belonged to (forgotten_member.ts).
+ * See lost_id.ts for a directory that has lost its node id.
  *
  * @module
  */
@@ -61,27 +59,20 @@ const PROVEN: ReadonlySet<ProblemKind> = new Set(
   ] as const satisfies ProblemKind[],
 );
 
-/**
- * The kinds of problem that an operator has caused or must investigate. Any of them prevents an
- * automatic repair.
- */
+/** Any of these problems prevents an automatic repair. */
 const FOR_A_PERSON: ReadonlySet<ProblemKind> = new Set(
   ["newer_format", "unreadable", "foreign_segment", "foreign_snapshot", "foreign_log"] as const,
 );
 
-/** The result of a completed repair. */
 export interface SelfRepair {
-  /** A description of the damage. */
   readonly reason: string;
   /** The path of the folder with the quarantined files. */
   readonly aside: string;
 }
 
 /**
- * Repairs the data directory if `error`, which stopped the node, was caused by corrupt data. If the
- * damage cannot be repaired automatically, logs the reason.
- *
- * @returns Null if no repair was made.
+ * Repairs the directory if corrupt data caused `error`, which stopped the node. Returns null if no
+ * repair was made.
  */
 export async function repairItself(
   options: AutopilotOptions,
@@ -112,10 +103,7 @@ function isBadData(error: unknown): boolean {
   return error instanceof Error && isBadData(error.cause);
 }
 
-/**
- * Returns the reason why the corruption must be left to an operator, or null if an automatic repair
- * is allowed.
- */
+/** Returns the reason why the corruption must be left to an operator, or null. */
 async function objectionTo(
   { runtime, dataPath, finding }: AutopilotOptions,
   { identity, problems }: DirectoryReport,
@@ -155,7 +143,7 @@ function canRejoin(identity: Identity | null): identity is Identity {
   return identity !== null && (identity.born || identity.replaces.length > 0);
 }
 
-/** Returns the completed repair, or a string with the reason why no repair was made. */
+/** Returns a string with the reason if no repair was made. */
 async function repair(
   options: AutopilotOptions,
   { identity, damage }: { readonly identity: Identity | null; readonly damage: Problem },
@@ -185,17 +173,13 @@ async function repair(
   }
 }
 
-/** The result after the cluster has committed that this node has no vote. */
 interface WithoutVote {
   readonly clusterId: ClusterId;
   /** The new identity of a node that had lost its id and takes the same id again. */
   readonly successor?: Identity;
 }
 
-/**
- * Requests the removal of this node's vote, and retries until the leader has committed it. Returns
- * null if the autopilot stops first.
- */
+/** Retries until the leader has committed the change. Returns null if the autopilot stops first. */
 async function giveUpVote(
   options: AutopilotOptions,
   identity: Identity | null,
@@ -215,8 +199,7 @@ async function giveUpVote(
     }
     if (identity === null) return await suspendForgotten(options, { envoy, leader });
     const { clusterId } = leader.reply;
-    // Also look for the original node at the member's current address, which may have changed since
-    // this directory was copied.
+    // The original node's address may have changed since this directory was copied.
     const current = leader.status.members.filter(({ id }) => id === identity.nodeId);
     const there = await envoy.look(current.map(({ address }) => address));
     refuseClone(options, { identity, sightings: there });
@@ -238,9 +221,9 @@ async function giveUpVote(
 }
 
 /**
- * Throws if a probed node has the instance id of this directory. No node is running on this
- * directory, so the directory must be a copy. A copy taken from a running node often looks damaged,
- * and repairing it would take the vote and the id away from the original node.
+ * Throws if a running node has this directory's instance id, so the directory is a copy. A copy of
+ * a running node often looks damaged, and a repair would take the vote and the id from the
+ * original.
  */
 function refuseClone(
   { dataPath: path }: AutopilotOptions,
@@ -255,8 +238,8 @@ function refuseClone(
 }
 
 /**
- * Returns a reason to wait if the probes found only clusters with a different name, and null
- * otherwise. The cluster name may have been stored only in the lost identity file.
+ * Returns a reason to wait if the probes found only clusters with a different name. The name may
+ * have been stored only in the lost identity file.
  */
 function otherName(
   { clusterName }: AutopilotOptions,
@@ -271,8 +254,8 @@ function otherName(
 }
 
 /**
- * Removes the vote of each member that the directory may have belonged to. Returns a string with
- * the reason if the repair must wait.
+ * Removes the vote of each member that the directory may have belonged to, or returns the reason to
+ * wait.
  */
 async function suspendForgotten(
   { runtime, finding }: AutopilotOptions,
@@ -310,10 +293,7 @@ async function suspendForgotten(
   return { clusterId, successor };
 }
 
-/**
- * Requests the removal of the member's vote. Returns null after the change is committed, or the
- * reason why the request failed.
- */
+/** Removes the member's vote. Returns null after the commit, or the reason for the failure. */
 async function suspend(
   envoy: Envoy,
   { leader, member }: { readonly leader: LeaderSighting; readonly member: Member },
@@ -322,14 +302,13 @@ async function suspend(
     const attempt = await envoy.change(leader.address, { action: "suspend", ...member });
     return attempt.answer === null ? attempt.reason : null;
   } catch (error) {
-    // The leader rejects the change while another voter is down. That voter may return soon, so the
-    // caller retries.
+    // The leader rejects the change while another voter is down, so the caller retries.
     if (error instanceof DeniedError) return error.message;
     throw error;
   }
 }
 
-/** Prepares the directory for a rejoin, and returns the path of the quarantined files. */
+/** Returns the path of the quarantined files. */
 async function rejoin({ runtime, dataPath, segmentBytes }: AutopilotOptions): Promise<string> {
   const segments = segmentBytes === undefined ? {} : { segmentBytes };
   const options = { path: dataPath, isNeeded: true, keepsDrain: true, ...segments };

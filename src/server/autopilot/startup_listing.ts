@@ -12,15 +12,10 @@ import { pause } from "../../base/runtime/pause.ts";
 import type { BackupFacts, BackupListing } from "../startup/startup_facts.ts";
 import type { AutopilotOptions, BackupOptions } from "./autopilot_options.ts";
 
-/**
- * The result of one listing: the input for the startup decision, and the details needed to act on
- * that decision.
- */
 export interface Listed {
   readonly facts: BackupFacts;
-  /** The backup that `--restore latest` would restore, or null if there is none. */
+  /** The backup that `--restore latest` would restore. */
   readonly latest: Backup | null;
-  /** The error if the destination could not be read, otherwise null. */
   readonly error: Error | null;
 }
 
@@ -39,10 +34,7 @@ export class StartupListing {
     this.#listed = this.#listedAs({ kind: "pending" });
   }
 
-  /**
-   * Returns the most recent listing. If a refresh is due, starts it and waits a short time for the
-   * result.
-   */
+  /** Returns the most recent listing. If a refresh is due, starts it and waits briefly. */
   async read(): Promise<Listed> {
     const { clock } = this.#options.runtime;
     if (clock.nowMs() < this.#nextMs) return this.#listed;

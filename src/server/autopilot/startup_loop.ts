@@ -44,21 +44,14 @@ import { type Listed, StartupListing } from "./startup_listing.ts";
 import { StartupProbes } from "./startup_probes.ts";
 import { Waiting } from "./waiting.ts";
 
-/**
- * The maximum length of the wait reason in a handshake reply. The reply must also have space for
- * the list of initial members.
- */
+/** The handshake reply must also have space for the list of initial members. */
 const REASON_LENGTH_MAX = 500;
 
-/**
- * The wait reasons that imply that a cluster already exists. A node that waits for one of these
- * reasons does not report itself as ready.
- */
+/** These wait reasons imply that a cluster exists, so the node does not report itself as ready. */
 const CLUSTER_EXISTS: ReadonlySet<StartupReason["code"]> = new Set(
   ["two_clusters", "foreign_cluster", "cluster_alive", "cluster_lost"] as const,
 );
 
-/** What the node does after the loop. */
 export type StartupOutcome =
   | { readonly action: "restore"; readonly backup: Backup; readonly own: Newcomer }
   | (StartupDecision & { readonly action: "bootstrap"; readonly own: Newcomer })
@@ -77,27 +70,20 @@ export class StartupLoop {
   #own!: Newcomer;
   #address: Address | null;
   /**
-   * True after the node has determined whether it would restore a backup or start empty. Until
-   * then, a node with a configured id does not show its startup state to other nodes.
+   * True after the node has decided between restoring a backup and starting empty. Until then, a
+   * node with a configured id hides its startup state.
    */
   #knowsOrigin = false;
-  /**
-   * The time since which all initial members have proposed the same member list. Null while they
-   * disagree.
-   */
+  /** Since when all initial members have proposed the same member list, or null. */
   #agreedSinceMs: number | null = null;
 
-  /**
-   * `formingClusterId` identifies the cluster that an earlier start began to bootstrap from a list
-   * of peers, or is null. See {@linkcode DirectoryState}.
-   */
+  /** See {@linkcode DirectoryState} for `formingClusterId`. */
   constructor(options: AutopilotOptions, formingClusterId: ClusterId | null) {
     const { runtime, named, backups } = options;
     this.#options = options;
     this.#formingClusterId = formingClusterId;
     this.#address = named?.address ?? null;
-    // `insecure` suppresses the warning about a port without TLS. The node logs that warning when
-    // it starts.
+    // `insecure` suppresses the warning about a port without TLS, which the node logs later.
     this.#port = new Port(runtime, { ...options, nodeId: named?.nodeId ?? ANY_ID, insecure: true });
     this.#probes = new StartupProbes(options);
     this.#listing = backups === undefined ? null : new StartupListing(options, backups);
@@ -105,8 +91,7 @@ export class StartupLoop {
   }
 
   /**
-   * Runs the loop until there is an outcome. Resolves with null if the process is stopped first.
-   * The caller must hold the directory lock.
+   * Resolves with null if the process is stopped first. The caller must hold the directory lock.
    */
   async run(): Promise<StartupOutcome | null> {
     const { runtime, dataPath, signal, finding } = this.#options;
@@ -127,20 +112,14 @@ export class StartupLoop {
     return null;
   }
 
-  /**
-   * Closes the port and stops probing. During a restore the caller delays this call, so that other
-   * nodes can see that this node is restoring.
-   */
+  /** During a restore the caller delays this call, so that other nodes can see the restore. */
   async close(): Promise<void> {
     this.#probes.close();
     this.#listing?.close();
     await this.#port.close();
   }
 
-  /**
-   * Runs discovery and the probes once, then acts on the startup decision. Returns null if the node
-   * must wait, or "again" if the next round should start immediately.
-   */
+  /** Returns null if the node must wait, or "again" to start the next round immediately. */
   async #round(): Promise<StartupOutcome | "again" | null> {
     const { clusterName, named, signal } = this.#options;
     const { configured, discoveryFailure } = await this.#discover();
@@ -239,10 +218,7 @@ export class StartupLoop {
     return null;
   }
 
-  /**
-   * Withdraws the proposed list of initial members, unless the node has already committed to that
-   * list on disk. Only nodes with discovery write the list to disk.
-   */
+  /** Withdraws the proposed initial members, unless the node has already written them to disk. */
   #stopProposing(): void {
     this.#agreedSinceMs = null;
     if (this.#own.isWritten && this.#options.finding !== null) return;
@@ -268,8 +244,7 @@ export class StartupLoop {
     if (address === null) return this.#say(this.#text({ code: "no_address" }));
     const { envoy } = this.#probes;
     const leader = await envoy.findLeader(sightings);
-    // Compare the cluster id, because a node of another cluster may have taken over the leader's
-    // address.
+    // A node of another cluster may have taken over the leader's address.
     if (leader?.reply.clusterId !== clusterId) {
       return this.#say(`the cluster has no leader; if this persists, ${NO_QUORUM_FIX}`);
     }
@@ -280,8 +255,7 @@ export class StartupLoop {
     const { givenId: nodeId, configurationIndex: joinIndex } = attempt.answer;
     if (nodeId === undefined) return this.#say("the leader has assigned no id");
     logger.info("Node id assigned by the cluster", { code: "id_assigned", nodeId, clusterId });
-    // Store the address of the leader that accepted this node, because discovery may not return any
-    // member.
+    // Store the leader's address, because discovery may not return any member.
     const { nodeId: id, instanceId: ofLeader } = leader.reply;
     const members = [{ id, address: leader.address, instanceId: ofLeader }];
     return { action: "enroll", nodeId, first: { instanceId, clusterId, joinIndex, members } };

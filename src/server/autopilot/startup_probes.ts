@@ -15,25 +15,21 @@ import type { AutopilotOptions } from "./autopilot_options.ts";
 import { isNumeric } from "./discovery.ts";
 import { Envoy, type Sighting } from "./envoy.ts";
 
-/**
- * How long incoming peer connections from an existing cluster can delay the creation of a new
- * cluster, in milliseconds. See `noteDial`.
- */
+/** How long peer connections from an existing cluster can delay a bootstrap. See `noteDial`. */
 const MEMBER_DIAL_MS = 15_000;
 
-/** The result of probing every address once. */
 export interface ProbeRound {
   readonly probes: readonly Probe[];
   readonly sightings: readonly Sighting[];
 }
 
 export class StartupProbes {
-  /** A client that does not announce this node's address in its handshakes. */
+  /** This client does not announce the node's address. */
   readonly envoy: Envoy;
   /**
-   * A client that announces this node's address, so that the probed node probes back. It is used
-   * only for configured addresses. Otherwise two nodes would keep probing each other forever after
-   * discovery stopped listing them.
+   * This client announces the node's address, so that the probed node probes back. It is used only
+   * for configured addresses. Otherwise two nodes would probe each other forever after discovery
+   * stopped listing them.
    */
   readonly #announcer: Envoy;
   readonly #clock: Clock;
@@ -66,10 +62,7 @@ export class StartupProbes {
     this.#noteInbound(address);
   }
 
-  /**
-   * True if the connection was meant for a different host name, and reached this node through a
-   * stale DNS record.
-   */
+  /** True if the connection was meant for another host name, whose DNS record is stale. */
   #isForAnotherHost(dialed: Address): boolean {
     const own = this.#announcer.address;
     if (own === "" || splitAddress(dialed) === null) return false;
@@ -83,13 +76,11 @@ export class StartupProbes {
     this.#inboundAtMs.set(address, this.#clock.nowMs());
   }
 
-  /** Probes all addresses in parallel. */
   async run(
     prober: Prober,
     targets: { readonly configured: readonly Address[]; readonly recorded: readonly Address[] },
   ): Promise<ProbeRound> {
-    // Load the certificates first, so that a bad local certificate throws. Otherwise every address
-    // would appear to be unreachable.
+    // Let a bad local certificate throw here. Otherwise every address would appear unreachable.
     await Promise.all([this.envoy.open(), this.#announcer.open()]);
     const isOther = (address: Address): boolean => address !== prober.address;
     const configured = targets.configured.filter(isOther);

@@ -6,27 +6,19 @@
  */
 import type { AutopilotOptions, WaitDetails } from "./autopilot_options.ts";
 
-/**
- * The time after which a wait is logged as a warning, in milliseconds. By then, different start
- * times of the nodes no longer explain the wait.
- */
+/** After this time, different start times of the nodes no longer explain the wait. */
 const PEACE_MS = 15_000;
 
-/** How often a warning is repeated, in milliseconds. */
 const REMIND_MS = 60_000;
 
 export class Waiting {
-  /** The current reason for waiting. */
   reason = "discovering the other nodes";
   readonly #options: AutopilotOptions;
   readonly #what: string;
   #warnAtMs: number;
   #isNewcomer = false;
 
-  /**
-   * Starts the wait. The second argument is the log message, such as "Waiting to join or create a
-   * cluster".
-   */
+  /** `what` is the log message, such as "Waiting to join or create a cluster". */
   constructor(options: AutopilotOptions, what: string) {
     this.#options = options;
     this.#what = what;
@@ -34,7 +26,6 @@ export class Waiting {
     options.waits?.(this.reason);
   }
 
-  /** Reports the current reason for waiting. */
   say(reason: string, details: WaitDetails = {}): void {
     const { logger, runtime, waits, signal } = this.#options;
     if (signal.aborted) return;
