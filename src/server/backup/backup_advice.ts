@@ -8,7 +8,6 @@ import { formatDuration } from "../../core/config/units.ts";
 import type { ClusterId } from "../../base/types.ts";
 import type { Backup } from "./backup_names.ts";
 
-/** Advice for a retention rule whose longest span is shorter than the backup interval. */
 export function shortRetentionAdvice(spanMs: number, everyMs: number): string {
   return `no backup is deleted, because the longest retention span (${formatDuration(spanMs)}) ` +
     `is shorter than the backup interval (${formatDuration(everyMs)}). ` +
@@ -33,27 +32,23 @@ export function rivalsAdvice(place: string, rivalIds: readonly ClusterId[]): str
     `run: ${retireCommands(place, rivalIds)}`;
 }
 
-/** Advice for a destination that has a backup from another cluster with the same id. */
 export function foreignBackupAdvice(place: string, { file, clusterId }: Backup): string {
   return `the backup ${place}/${file} was written by another cluster with the same id. This ` +
     "cluster may have started empty by accident, so it writes and deletes no backups there. " +
     foreignBackupFix(clusterId);
 }
 
-/** The two ways to resolve a conflict between clusters with the same id. */
 export function foreignBackupFix(clusterId: ClusterId): string {
   return "To get the earlier data back, stop all nodes, move their data directories away, and " +
     "start them with --backup and --restore latest. To keep this cluster instead, move the files " +
     `*.${clusterId}.* out of the destination`;
 }
 
-/** Advice for a running cluster that is marked as retired at the destination. */
 export function retiredAdvice(place: string, file: string): string {
   return `this cluster is retired at ${place} (marked as no longer in use), so --restore latest ` +
     `ignores its backups. Stop its nodes, or delete ${place}/${file} to undo the retirement`;
 }
 
-/** Advice for a destination at which several clusters have competing backups. */
 export function ambiguityAdvice(place: string, clusterIds: readonly ClusterId[]): string {
   return `clusters ${clusterIds.join(" and ")} have written competing backups to ${place}, so ` +
     "--restore latest restores none of them. Retire each cluster that you do not want, so that " +

@@ -10,7 +10,6 @@ import type { SnapshotMeta } from "../../core/storage/snapshots/snapshot_format.
 import type { Backup } from "./backup_names.ts";
 import type { PlaceVisit } from "./backup_place.ts";
 
-/** The file methods that the snapshot readers call. */
 type ReadFile = Pick<File, "path" | "size" | "read" | "close">;
 
 /** Returns a runtime in which `path` opens the backup for reading. */
@@ -21,15 +20,11 @@ export function withBackupFile(
   return withFile(runtime, placedFile(visit, backup, path));
 }
 
-/** True if the cluster id and the index in the snapshot header match the backup's file name. */
 export function matchesName(meta: SnapshotMeta, backup: Backup): boolean {
   return meta.clusterId === backup.clusterId && meta.lastIncludedIndex === backup.index;
 }
 
-/**
- * Returns a read-only file for the backup. It reads ahead into a buffer, because each read may be a
- * request to a remote server.
- */
+/** Reads ahead into a buffer, because each read may be a request to a remote server. */
 function placedFile(visit: PlaceVisit, backup: Backup, path: string): ReadFile {
   let held = { offset: 0, bytes: new Uint8Array() as Uint8Array };
   const read = async (target: Uint8Array, position: number): Promise<number> => {
@@ -46,7 +41,6 @@ function placedFile(visit: PlaceVisit, backup: Backup, path: string): ReadFile {
   return { path, read, size: () => Promise.resolve(backup.bytes), close: () => Promise.resolve() };
 }
 
-/** Wraps a runtime so that its file system also contains `file`, for reading only. */
 function withFile(runtime: Runtime, file: ReadFile): Runtime {
   const { name, version, network, clock, random } = runtime;
   const files = new Proxy(runtime.files, {

@@ -36,32 +36,22 @@ export interface KeeperOptions {
   readonly runtime: Pick<Runtime, "clock" | "random">;
   readonly place: BackupPlace;
   readonly everyMs: number;
-  /** The retention rule. Null keeps all backups. */
+  /** Null keeps all backups. */
   readonly keep: KeepRule | null;
-  /** Receives the log messages and backup events. */
   readonly logger: Logger;
-  /**
-   * Returns true if this process should currently write backups, or false if it should only monitor
-   * the destination.
-   */
+  /** Returns false if this process should currently only monitor the destination. */
   readonly writes: () => boolean;
-  /** Returns the cluster to back up. Called once per attempt. */
+  /** Called once per attempt. */
   readonly source: () => Promise<BackupSource>;
   readonly taken?: (backup: TakenBackup) => void;
 }
 
 type Taking = Omit<Parameters<typeof takeBackup>[1], "runtime" | "prune" | "pruneSkipped">;
 
-/**
- * The minimum time before a due backup counts as late, in milliseconds. This leaves time for an
- * election.
- */
+/** The minimum time before a due backup counts as late. This leaves time for an election. */
 const GRACE_MS_MIN = 5_000;
 
-/**
- * While attempts are failing, a due backup counts as late after at most this many milliseconds,
- * even if the backup interval is long.
- */
+/** The maximum time before a due backup counts as late while attempts are failing. */
 const FAILING_GRACE_MS = 60_000;
 
 const RETENTION_IGNORED = "The retention rule is ignored";
@@ -70,14 +60,10 @@ export class BackupKeeper {
   readonly #options: KeeperOptions;
   /** The cluster's newest verified backup, as of the last listing or write. */
   #last: Backup | null = null;
-  /**
-   * The time at which the pending backup became due, by the monotonic clock. Null if no backup is
-   * due.
-   */
+  /** When the pending backup became due, by the monotonic clock. Null if no backup is due. */
   #dueSinceMs: number | null = null;
   #nextAttemptMs = 0;
   #attempt: { readonly ending: AbortController; readonly ended: Promise<void> } | null = null;
-  /** The reason why the last attempt failed, or null if it succeeded. */
   #failure: string | null = null;
   #failuresInRow = 0;
   #failedCount = 0;
@@ -88,7 +74,6 @@ export class BackupKeeper {
     this.#options = options;
   }
 
-  /** Warnings for the node's status: one note if a backup is late, otherwise none. */
   get notes(): Note[] {
     if (!this.#isLate) return [];
     return [{ code: "backup_late", message: `a backup is late: ${this.#lateness}` }];
@@ -98,10 +83,7 @@ export class BackupKeeper {
     return { ageMs: this.#ageMs, isLate: this.#isLate, failedCount: this.#failedCount };
   }
 
-  /**
-   * Runs the schedule until `signal` is aborted. Then cancels the attempt in progress and waits for
-   * its cleanup.
-   */
+  /** Runs until `signal` is aborted, then cancels the current attempt and waits for its cleanup. */
   async run(signal: AbortSignal): Promise<void> {
     const { runtime: { clock }, keep, everyMs, logger } = this.#options;
     if (keep !== null && longestSpanMs(keep) < everyMs) {
@@ -126,8 +108,7 @@ export class BackupKeeper {
     if (this.#last === null) return true;
     const nowMs = runtime.clock.wallMs();
     const { timeMs } = this.#last;
-    // A last backup dated in the future means that the writer's clock or the local clock is wrong.
-    // Take a new backup instead of waiting for that date.
+    // A backup dated in the future means that a clock is wrong. Do not wait for that date.
     return Math.floor(nowMs / everyMs) > Math.floor(timeMs / everyMs) || timeMs > nowMs + everyMs;
   }
 
@@ -147,16 +128,12 @@ export class BackupKeeper {
     this.#attempt = { ending, ended: this.#try(ending.signal).finally(() => this.#attempt = null) };
   }
 
-  /**
-   * Resets the due time after a new backup appears. If the next backup is already due, it gets its
-   * own grace period.
-   */
+  /** If the next backup is already due, it gets its own grace period. */
   #arrived(): void {
     this.#dueSinceMs = null;
     this.#judge();
   }
 
-  /** Raises or clears the alarm for a late backup. */
   #judge(): void {
     const { everyMs, runtime: { clock }, logger, place } = this.#options;
     const patienceMs = Math.min(everyMs / 2, this.#failure === null ? Infinity : FAILING_GRACE_MS);
@@ -186,10 +163,7 @@ export class BackupKeeper {
     return `${last}, and the backup interval is ${formatDuration(everyMs)}; ${why}`;
   }
 
-  /**
-   * Lists the destination, and writes a backup if one is due and this process is the writer. Never
-   * rejects.
-   */
+  /** Never rejects. */
   async #try(signal: AbortSignal): Promise<void> {
     const { runtime: { clock }, place, everyMs, logger } = this.#options;
     let pauseMs = Math.min(BACKUP_LOOK_MS, everyMs / 10);
@@ -208,8 +182,8 @@ export class BackupKeeper {
       if (signal.aborted) return;
       const reason = reasonOf(error);
       const message = this.#writes ? "Backup failed" : "Cannot read the backup destination";
-      // Record an event only if the reason has changed. Ignore hex digits in the comparison,
-      // because file names and request ids differ in every attempt.
+      // Record an event only if the reason has changed. Ignore hex digits, because file names and
+      // request ids differ in every attempt.
       const [now, before] = [reason, this.#failure].map((one) => one?.replace(/[\da-f]/gi, ""));
       const event = now === before ? {} : { event: "backup_failed" };
       logger.warn(message, { ...event, place: place.name, reason });

@@ -18,11 +18,10 @@
 import type { ClusterId, Index } from "../../base/types.ts";
 import type { PlacedFile } from "./backup_place.ts";
 
-/** The fields encoded in the file name of a backup. */
 export interface BackupName {
   readonly clusterName: string;
   readonly number: number;
-  /** The start time of the backup by the writer's clock, in milliseconds since the Unix epoch. */
+  /** The start time by the writer's clock, in milliseconds since the Unix epoch. */
   readonly timeMs: number;
   readonly clusterId: ClusterId;
   /** The index of the last log entry that the backup includes. */
@@ -30,7 +29,6 @@ export interface BackupName {
   readonly token: string;
 }
 
-/** A backup that is stored at a destination. */
 export interface Backup extends BackupName {
   readonly file: string;
   readonly bytes: number;
@@ -42,25 +40,17 @@ const BACKUP_FILE = new RegExp(
     "\\.([0-9a-f]{32})\\.(\\d{1,16})\\.([0-9a-f]{8})\\.(?:snapshot|verified)$",
 );
 
-/**
- * Returns the prefix of all file names for a cluster name. Characters that a destination may not
- * accept are percent-encoded, with `=` instead of `%`.
- */
+/** Characters that a destination may not accept are percent-encoded, with `=` instead of `%`. */
 export function prefixOf(clusterName: string): string {
   const escaped = encodeURIComponent(clusterName)
     .replace(/[.!~*'()]/g, (sign) => `%${sign.charCodeAt(0).toString(16).toUpperCase()}`);
   return `${escaped.replaceAll("%", "=")}.`;
 }
 
-/**
- * Returns the cluster name at the start of a file name. This is the inverse of
- * {@linkcode prefixOf}.
- */
 export function clusterNameOf(file: string): string {
   return decodeURIComponent(file.slice(0, file.indexOf(".")).replaceAll("=", "%"));
 }
 
-/** Returns the name of a backup's `.snapshot` or `.verified` file. */
 export function fileOf(name: BackupName, kind: "snapshot" | "verified"): string {
   const { clusterName, number, timeMs, clusterId, index, token } = name;
   const time = new Date(timeMs).toISOString().replaceAll(":", "");
@@ -68,10 +58,7 @@ export function fileOf(name: BackupName, kind: "snapshot" | "verified"): string 
   return prefixOf(clusterName) + parts.join(".");
 }
 
-/**
- * Parses the name of a `.snapshot` or `.verified` file. Returns null for any name that
- * {@linkcode fileOf} would not produce.
- */
+/** Returns null for any name that {@linkcode fileOf} would not produce. */
 export function parseBackupName(file: string): BackupName | null {
   const [, escaped, number, hour, minute, second, clusterId, index, token] =
     BACKUP_FILE.exec(file) ?? [];
@@ -92,10 +79,7 @@ export function parseBackupName(file: string): BackupName | null {
   }
 }
 
-/**
- * Sorts backups from oldest to newest. Ties are broken by file name, so every node gets the same
- * order.
- */
+/** Sorts oldest first. The file name breaks ties, so every node gets the same order. */
 function byAge(a: Backup, b: Backup): number {
   return a.number - b.number || a.index - b.index || (a.file < b.file ? -1 : 1);
 }
@@ -111,9 +95,8 @@ export function backupsOf(files: readonly PlacedFile[]): Backup[] {
 }
 
 /**
- * Returns the latest of the given backups, which must share one cluster name. Finds the cluster
- * that wrote the newest verified backup, and picks that cluster's verified backup with the highest
- * log index. Returns null if no backup is verified.
+ * Finds the cluster that wrote the newest verified backup, and returns its verified backup with the
+ * highest log index. The backups must share one cluster name.
  */
 export function latestOf(backups: readonly Backup[]): Backup | null {
   const verified = backups.filter(({ isVerified }) => isVerified).sort(byAge);
@@ -121,7 +104,6 @@ export function latestOf(backups: readonly Backup[]): Backup | null {
   return own.sort((a, b) => a.index - b.index || byAge(a, b)).at(-1) ?? null;
 }
 
-/** Returns the name of the file that records the first revision of a restored cluster. */
 export function restoredFileOf(clusterName: string, revision: Index): string {
   return `${prefixOf(clusterName)}${revision}.restored`;
 }

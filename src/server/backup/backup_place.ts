@@ -6,7 +6,6 @@
  */
 import { AbortedError } from "../../base/errors.ts";
 
-/** An entry in the listing of a backup destination. */
 export interface PlacedFile {
   readonly name: string;
   readonly bytes: number;
@@ -19,35 +18,29 @@ export interface UnfinishedFile {
   discard(): Promise<void>;
 }
 
-/** The data to write to a file. */
 export interface FileContent {
   readonly totalBytes: number;
   readonly chunks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>;
 }
 
-/** A byte range in a file. */
 export interface Stretch {
   readonly offset: number;
   readonly bytes: number;
 }
 
 /**
- * The file operations of a backup destination, bound to an abort signal. After the signal is
- * aborted, calls fail and clean up their partial writes.
+ * File operations that are bound to an abort signal. After an abort, calls fail and clean up their
+ * partial writes.
  */
 export interface PlaceVisit {
-  /** Lists the complete files whose names start with `prefix`. */
+  /** Lists only complete files. */
   list(prefix: string): Promise<PlacedFile[]>;
-  /** Lists the partially written files whose names start with `prefix`. */
   listUnfinished(prefix: string): Promise<UnfinishedFile[]>;
-  /**
-   * Creates a file, which is durable when the promise resolves. The caller must choose a unique
-   * name.
-   */
+  /** The file is durable when the promise resolves. The caller must choose a unique name. */
   write(name: string, content: FileContent): Promise<void>;
-  /** Reads a byte range. Returns fewer bytes only if the file ends before the end of the range. */
+  /** Returns fewer bytes only at the end of the file. */
   read(name: string, stretch: Stretch): Promise<Uint8Array>;
-  /** Removes a file. Succeeds if the file does not exist. */
+  /** Succeeds if the file does not exist. */
   remove(name: string): Promise<void>;
 }
 
@@ -57,7 +50,6 @@ export interface BackupPlace {
   visit(signal: AbortSignal): PlaceVisit;
 }
 
-/** Throws an `AbortedError` if the signal was aborted. */
 export function checkWanted(signal: AbortSignal): void {
   if (signal.aborted) throw new AbortedError(signal, "no");
 }

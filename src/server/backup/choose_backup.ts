@@ -11,14 +11,11 @@ import { type Backup, backupsOf, prefixOf } from "./backup_names.ts";
 import type { BackupPlace } from "./backup_place.ts";
 import { surveyDestination } from "./destination_survey.ts";
 
-/** The operator's criteria for selecting backups. */
 export interface BackupSelection {
   readonly signal: AbortSignal;
-  /** Selects only the backups with this cluster name. Default: all cluster names. */
+  /** Default: all cluster names. */
   readonly clusterName?: string | undefined;
-  /**
-   * Selects one backup by its file name. The name may be prefixed with the path of the destination.
-   */
+  /** The file name may be prefixed with the path of the destination. */
   readonly file?: string | undefined;
 }
 
@@ -48,12 +45,10 @@ export async function selectBackups(
 }
 
 /**
- * Returns the backup with the given file name. Without a file name, returns the backup that
- * `--restore latest` would restore.
+ * Without a file name, returns the backup that `--restore latest` would restore.
  *
  * @throws {NotFoundError} If there is no such backup.
- * @throws {RefusedError} If the latest backup is ambiguous, because the destination has several
- *   cluster names or competing backup histories.
+ * @throws {RefusedError} If the destination has several cluster names or competing histories.
  */
 export async function chooseBackup(
   place: BackupPlace,

@@ -20,10 +20,6 @@ import {
 } from "./membership_record.ts";
 import { isIntact } from "./take_backup.ts";
 
-/**
- * The maximum number of times to list the destination again because a listed file was deleted
- * before it could be read.
- */
 const RELISTINGS_MAX = 3;
 
 /** A cluster that has written to the destination and is not retired. */
@@ -35,10 +31,7 @@ export interface SurveyedCluster {
    * for the cluster that wrote the latest backup.
    */
   readonly isCurrent: boolean;
-  /**
-   * The members according to the newest membership record, or the newest snapshot if that is more
-   * recent.
-   */
+  /** From the newest membership record, or the newest snapshot if that is more recent. */
   readonly members: readonly RecordedMember[];
 }
 
@@ -49,21 +42,17 @@ export interface DestinationSurvey {
   readonly clusters: readonly SurveyedCluster[];
 }
 
-/**
- * Caches the data that earlier surveys have read from the immutable files of one destination. The
- * keys are file names.
- */
+/** Caches data from the immutable files of one destination, by file name. */
 export class SurveyCache {
   readonly members: Map<string, readonly RecordedMember[]> = new Map();
   readonly headers: Map<string, SnapshotMeta> = new Map();
   readonly records: Map<string, MembershipRecord> = new Map();
   /**
-   * The verification results of snapshots that have no `.verified` file. The size is stored too,
-   * because a file that is still being copied must be verified again after it grows.
+   * The results for snapshots without a `.verified` file. A file that is still being copied must be
+   * verified again after it grows.
    */
   readonly verdicts: Map<string, { bytes: number; isIntact: boolean }> = new Map();
 
-  /** Drops the entries of files that are no longer listed. */
   retain(files: readonly PlacedFile[]): void {
     const names = new Set(files.map(({ name }) => name));
     for (const map of [this.members, this.headers, this.records, this.verdicts]) {
@@ -79,11 +68,8 @@ export interface SurveyOptions {
 }
 
 /**
- * Lists the backups and clusters at the destination, and determines the latest backup. Rejects if
- * the destination cannot be read.
- *
- * To repeat the survey cheaply, pass the same `SurveyCache` as `cache` each time. A repeated survey
- * then needs one listing and reads only new files.
+ * Rejects if the destination cannot be read. With the same `cache`, a repeated survey reads only
+ * new files.
  */
 export async function surveyDestination(
   visit: PlaceVisit,
@@ -102,10 +88,6 @@ export async function surveyDestination(
   return { backups, clusters, latest };
 }
 
-/**
- * Lists the files for one cluster name, groups them by cluster id, and reads the newest membership
- * record of each cluster.
- */
 export async function readHistories(
   visit: PlaceVisit,
   clusterName: string,
@@ -117,17 +99,13 @@ export async function readHistories(
     try {
       return await historiesIn(visit, files, cache);
     } catch (error) {
-      // A file can be missing because a leader replaced its membership record after the listing.
-      // List again in that case.
+      // A leader may have replaced its membership record after the listing.
       if (!isMissing(error) || relistings === RELISTINGS_MAX) throw error;
     }
   }
 }
 
-/**
- * Returns the last known members of a cluster. Also checks the snapshot headers, because a leader
- * that runs an older release writes no membership records.
- */
+/** Also checks the snapshot headers, because older releases write no membership records. */
 export async function membersOf(
   visit: PlaceVisit,
   { record, backups }: History,
@@ -145,8 +123,7 @@ export async function membersOf(
 
 /**
  * Handles snapshots that were copied without their `.verified` files. If a cluster could have the
- * latest backup but has no verified one, this function reads its snapshots and treats the newest
- * intact snapshot as verified.
+ * latest backup but has no verified one, its newest intact snapshot counts as verified.
  */
 async function verifyUnmarked(
   visit: PlaceVisit,

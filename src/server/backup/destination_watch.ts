@@ -42,21 +42,15 @@ import {
   retiredFileOf,
 } from "./membership_record.ts";
 
-/**
- * The interval for checking whether the node's configuration or leadership has changed, in
- * milliseconds.
- */
+/** How often to check whether the configuration or the leadership has changed. */
 const TICK_MS = 250;
 
-/**
- * The shorter interval between listings that is used after a failure or while another cluster is
- * writing, in milliseconds.
- */
+/** The listing interval after a failure, or while another cluster is writing. */
 const BUSY_LOOK_MS = 2_000;
 
 /**
- * How long a cluster counts as running after a new file from it appears, in milliseconds. This
- * allows for the other cluster listing the destination only every 10 s.
+ * How long a cluster counts as running after a new file from it appears. The other cluster may list
+ * the destination only every 10 s.
  */
 const EVIDENCE_MS = BACKUP_LOOK_MS + 3 * BUSY_LOOK_MS;
 
@@ -67,10 +61,6 @@ export interface WatchOptions {
   readonly startsNewHistory: boolean;
 }
 
-/**
- * Maintains this cluster's membership record, and reports conflicts with other clusters at the
- * destination.
- */
 export class DestinationWatch {
   readonly #node: BackedUpNode;
   readonly #options: WatchOptions;
@@ -79,24 +69,17 @@ export class DestinationWatch {
   /** The result of the last listing, plus any record that this node has written since. */
   #histories: readonly History[] = [];
   /**
-   * This cluster's last known lineage (its relation to other clusters). It is cached so that it is
-   * not lost if a different file system is mounted at the destination.
+   * The last known lineage. It is cached in case a different file system is mounted at the
+   * destination.
    */
   #lineage: Lineage | null = null;
-  /** The time at which a new file from each other cluster was last seen, by the monotonic clock. */
+  /** When each other cluster's newest file appeared, by the monotonic clock. */
   readonly #evidenceMs = new Map<ClusterId, number>();
   #others: readonly Omit<ClusterAtDestination, "isWriting">[] = [];
-  /**
-   * True if a new record must be written even if its content is unchanged. Set at startup and
-   * whenever another cluster writes a file.
-   */
+  /** True if a new record must be written even if its content is unchanged. */
   #owesRecord = true;
   /** True if any listing so far has contained no backups of other clusters. */
   #sawNoBackups = false;
-  /**
-   * A backup that has this cluster's id but was written by another cluster, or null if there is
-   * none.
-   */
   #foreign: Backup | null = null;
   #alarm: string | null = null;
   #ambiguity: string | null = null;
@@ -109,18 +92,17 @@ export class DestinationWatch {
     this.#visit = options.place.visit(node.stopping);
   }
 
-  /** Alarms for the node's status. Any note marks the cluster as unhealthy. */
+  /** Any note marks the cluster as unhealthy. */
   get notes(): Note[] {
     if (this.#alarm === null) return [];
     return [{ code: "backup_conflict", message: `ALARM: ${this.#alarm}` }];
   }
 
-  /** The other clusters at the destination that have the same name and are not retired. */
   get otherClusters(): ClusterAtDestination[] {
     return this.#others.map((one) => ({ ...one, isWriting: this.#isWriting(one.clusterId) }));
   }
 
-  /** Monitors the destination until the node stops. Never rejects. */
+  /** Runs until the node stops. Never rejects. */
   async run(): Promise<void> {
     const { runtime: { clock }, everyMs } = this.#options;
     const { stopping: signal, leads, membership } = this.#node;
@@ -179,8 +161,7 @@ export class DestinationWatch {
     this.#sawNoBackups ||= histories.every((one) => one === this.#own || one.backups.length === 0);
     try {
       await this.#checkBackups();
-      // If another cluster with the same id has written backups, leave the record unchanged so that
-      // it still describes that cluster.
+      // Leave the record unchanged if it describes another cluster with the same id.
       if (this.#foreign === null) await this.#updateRecord();
     } finally {
       this.#report();
@@ -199,10 +180,7 @@ export class DestinationWatch {
     this.#others = others;
   }
 
-  /**
-   * Looks for a backup that another cluster with the same id has written. Keeps the previous result
-   * while this node cannot confirm its membership.
-   */
+  /** Keeps the previous result while this node cannot confirm its membership. */
   async #checkBackups(): Promise<void> {
     const backups = this.#own?.backups ?? [];
     const known = this.#node.confirmedMembership();
@@ -211,9 +189,7 @@ export class DestinationWatch {
     this.#foreign = await findForeignBackup(this.#visit, { backups, known, headers });
   }
 
-  /**
-   * Compares a listing with the previous listing to detect other clusters that are still writing.
-   */
+  /** Detects the other clusters that have written since the previous listing. */
   #noteEvidence(histories: readonly History[]): void {
     const ownBefore = this.#own;
     const own = histories.find(({ clusterId }) => clusterId === ownBefore?.clusterId);
@@ -238,8 +214,8 @@ export class DestinationWatch {
     const { leads, membership, formerClusterIds } = this.#node;
     const own = this.#own;
     const stored = own?.record ?? null;
-    // Only the node that ran the restore knows the source cluster. That node therefore writes the
-    // record even if it is not the leader.
+    // Only the node that ran the restore knows the source cluster, so it writes the record even as
+    // a follower.
     const lacksSource = formerClusterIds.length > 0 && !stored?.lineage.sources.length;
     const lineage = stored === null || lacksSource
       ? this.#firstLineage()
@@ -275,8 +251,7 @@ export class DestinationWatch {
   async #write(record: MembershipRecord): Promise<void> {
     const { clusterName, clusterId } = this.#node.cluster;
     const own = this.#own;
-    // Include the sequence numbers that records refer to. A record may refer to a cluster whose
-    // files were deleted by hand.
+    // A record may refer to a cluster whose files were deleted by hand, so count those numbers too.
     const positions = this.#histories.flatMap((one) => [
       positionOf(one),
       ...one.record?.lineage.supersedes ?? [],
@@ -297,8 +272,7 @@ export class DestinationWatch {
       ...this.#histories.filter((one) => one !== own),
       { clusterId, backups, isRetired, record, recordFiles: [{ ...name, file }] },
     ];
-    // Cleanup is best effort, because the credentials may lack delete permission. An outdated
-    // record is harmless.
+    // The credentials may lack delete permission, and an outdated record is harmless.
     try {
       for (const one of outdated) await this.#visit.remove(one.file);
       const unfinished = await this.#visit.listUnfinished(prefixOf(clusterName));
@@ -322,7 +296,6 @@ export class DestinationWatch {
     return this.#sawNoBackups ? this.#firstLineage().yieldsTo : [];
   }
 
-  /** Raises or clears the backup conflict alarm, and logs each new conflict. */
   #report(): void {
     const { logger, cluster: { clusterName, clusterId } } = this.#node;
     const place = this.#options.place.name;

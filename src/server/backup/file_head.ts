@@ -11,13 +11,10 @@ import { SnapshotFault, type SnapshotMeta } from "../../core/storage/snapshots/s
 import type { Backup } from "./backup_names.ts";
 import type { PlaceVisit } from "./backup_place.ts";
 
-/** The maximum size of a membership record or a snapshot header, in bytes. */
+/** The maximum size of a membership record or a snapshot header. */
 const HEAD_BYTES_MAX = 1_048_576;
 
-/**
- * Returns the start of a file, or an empty array if only this file is unreadable. Rejects on any
- * other error.
- */
+/** Returns an empty array if only this file is unreadable. Rejects on any other error. */
 export async function readHead(
   visit: PlaceVisit,
   { file, bytes }: Pick<Backup, "file" | "bytes">,
@@ -38,14 +35,11 @@ export function isUnreadable(error: unknown): error is FileError | DeniedError {
     : error instanceof DeniedError;
 }
 
-/** True if the error means that a file does not exist. */
 export function isMissing(error: unknown): boolean {
   return error instanceof FileError ? error.code === "ENOENT" : error instanceof NotFoundError;
 }
 
-/**
- * Returns the snapshot header of a backup, or null if the file is damaged, unreadable or missing.
- */
+/** Returns null if the file is damaged, unreadable or missing. */
 export async function readHeader(visit: PlaceVisit, backup: Backup): Promise<SnapshotMeta | null> {
   const scanner = new SnapshotScanner();
   try {

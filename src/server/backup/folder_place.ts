@@ -28,9 +28,7 @@ const PARTIAL = /\.[0-9a-f]{8}\.partial$/;
 export class FolderPlace implements BackupPlace {
   readonly name: string;
   readonly #runtime: Runtime;
-  /**
-   * Resolves when the file system call that timed out finally returns. Null if no call is hanging.
-   */
+  /** Resolves when the call that timed out finally returns. */
   #hanging: Promise<void> | null = null;
 
   constructor(runtime: Runtime, path: string) {
@@ -77,7 +75,6 @@ export class FolderPlace implements BackupPlace {
   async #list(prefix: string, signal: AbortSignal): Promise<PlacedFile[]> {
     const found: PlacedFile[] = [];
     for (const name of await this.#names(prefix, signal)) {
-      // Skip unrelated files without reading their size.
       if (!/\.(?:snapshot|verified|restored|members|retired)$/.test(name)) continue;
       const bytes = await this.#call(signal, () => this.#runtime.files.size(this.#pathOf(name)));
       if (bytes !== null) found.push({ name, bytes });
@@ -86,8 +83,7 @@ export class FolderPlace implements BackupPlace {
   }
 
   async #write(name: string, { chunks }: FileContent, signal: AbortSignal): Promise<void> {
-    // Give the file to the owner of the directory, so that the service user can restore a backup
-    // that root has written.
+    // The service user must be able to restore a backup that root has written.
     const options = { path: this.#pathOf(name), overwrite: true, isForDirectoryOwner: true };
     let file: SavedFile | undefined;
     try {

@@ -24,24 +24,19 @@ import type { PlaceVisit } from "./backup_place.ts";
 import { readHeader } from "./file_head.ts";
 
 /**
- * The number of most recent backups to check. Checking only the newest is not enough, because older
- * releases lack this check and may have added backups of the empty cluster.
+ * Checking only the newest backup is not enough, because older releases lack this check and may
+ * have added backups of the empty cluster.
  */
 const NEWEST_CHECKED = 8;
 
-/** The membership of the running cluster, which backups are compared with. */
 export interface KnownMembers {
   readonly configuration: Configuration;
   /** At least one of these members has been in the cluster since this log index. */
   readonly sinceIndex: Index;
-  /** The log time (the cluster's replicated clock) at or after `sinceIndex`, if known. */
+  /** The log time at or after `sinceIndex`, if known. */
   readonly logTimeMs?: LogTimeMs;
 }
 
-/**
- * Thrown instead of writing a backup if another cluster with the same id has a backup at the
- * destination.
- */
 export class ForeignBackupError extends DeniedError {
   constructor({ file, clusterId }: Backup) {
     super(`Cannot write a backup, because another cluster with the same id has written ${file}`, {
@@ -50,16 +45,14 @@ export class ForeignBackupError extends DeniedError {
   }
 }
 
-/** The options of {@linkcode findForeignBackup}. */
 interface Search {
   /** The backups with this cluster's id, oldest first. */
   readonly backups: readonly Backup[];
   readonly known: KnownMembers;
-  /** A cache of snapshot headers from earlier calls, keyed by file name. */
+  /** A cache of snapshot headers by file name. */
   readonly headers?: Map<string, SnapshotMeta>;
 }
 
-/** Returns a backup that the running cluster cannot have written, or null if none is found. */
 export async function findForeignBackup(
   visit: PlaceVisit,
   { backups, known, headers = new Map() }: Search,
@@ -81,8 +74,7 @@ export async function findForeignBackup(
 function isForeign(header: SnapshotMeta, known: KnownMembers): boolean {
   const { configuration, sinceIndex, logTimeMs = Infinity } = known;
   if (header.lastIncludedIndex < sinceIndex && header.logTimeMs <= logTimeMs) return false;
-  // Empty instance ids do not count as a match. A member has no instance id if it was added but has
-  // not started yet.
+  // A member that was added but has not started has an empty instance id, which is no match.
   const instanceIds = allMembers(configuration).map(({ instanceId }) => instanceId);
   return !allMembers(header.configuration)
     .some(({ instanceId }) => instanceId !== "" && instanceIds.includes(instanceId));

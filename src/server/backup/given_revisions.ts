@@ -22,9 +22,8 @@ import { decodeKvCommand } from "../../core/wire/messages/kv_request_decoder.ts"
 import { readContents } from "./read_contents.ts";
 
 /**
- * Returns a revision above all revisions that the old cluster may have issued. The gap is large
- * enough that the key-value store treats the skipped revisions as rolled back, and uses the new log
- * index as its current revision.
+ * Returns a revision so far above the old revisions that the key-value store treats the gap as
+ * rolled back, and uses the new log index as its current revision.
  */
 export async function givenRevisions(
   runtime: Runtime,
@@ -40,8 +39,8 @@ export async function givenRevisions(
 }
 
 /**
- * Returns the highest revision that any `raiseRevision` command in the log could have set. Only the
- * key-value store knows which of these commands took effect, but overestimating is harmless.
+ * Only the key-value store knows which `raiseRevision` commands took effect, but overestimating is
+ * harmless.
  */
 async function highestRaise(log: Log): Promise<Index> {
   const { lastIndex } = log;
@@ -58,7 +57,6 @@ async function highestRaise(log: Log): Promise<Index> {
   return highest;
 }
 
-/** Returns the revision that a `raiseRevision` command sets, or 0 for any other command. */
 function raiseBy(bytes: Uint8Array): Index {
   try {
     const command = decodeKvCommand(bytes);

@@ -17,39 +17,30 @@ import type { ClusterId } from "../../base/types.ts";
 import { type Backup, latestOf } from "./backup_names.ts";
 import type { Lineage, MembershipRecord, RecordName, WritePosition } from "./membership_record.ts";
 
-/** The files that belong to one cluster id at a backup destination. */
 export interface History {
   readonly clusterId: ClusterId;
-  /** Sorted oldest first. */
+  /** Both lists are sorted oldest first. */
   readonly backups: readonly Backup[];
-  /** The files with membership records, oldest first. */
   readonly recordFiles: readonly (RecordName & { readonly file: string })[];
   /** The newest membership record, or null if it is missing or damaged. */
   readonly record: MembershipRecord | null;
   readonly isRetired: boolean;
 }
 
-/** The result of looking for the backup that `--restore latest` should restore. */
 export type LatestBackup =
   | { readonly kind: "none" }
   | { readonly kind: "backup"; readonly backup: Backup }
   /** Backup files exist, but none of them can be restored. */
   | { readonly kind: "unusable"; readonly files: readonly string[] }
-  /**
-   * Several clusters have competing backups. An operator must retire all but one of these clusters.
-   */
+  /** An operator must retire all but one of these competing clusters. */
   | { readonly kind: "ambiguous"; readonly clusterIds: readonly ClusterId[] };
 
 export interface Resolution {
   readonly latest: LatestBackup;
-  /**
-   * The ids of the clusters that no other cluster supersedes, and of the cluster that wrote the
-   * latest backup.
-   */
+  /** The clusters that are not superseded, and the cluster that wrote the latest backup. */
   readonly currentIds: readonly ClusterId[];
 }
 
-/** How and when a cluster was created. See {@linkcode Lineage} for the fields. */
 export interface Beginning {
   readonly clusterId: ClusterId;
   readonly origin: Lineage["origin"];
@@ -57,16 +48,12 @@ export interface Beginning {
   readonly sources: readonly ClusterId[];
 }
 
-/** Returns the highest backup number and record sequence number that a cluster has written. */
 export function positionOf({ clusterId, backups, recordFiles }: History): WritePosition {
   const backupNumber = backups.at(-1)?.number ?? 0;
   return { clusterId, backupNumber, sequence: recordFiles.at(-1)?.sequence ?? 0 };
 }
 
-/**
- * Returns the clusters whose backups take precedence over the backups of `history` (rule 2 at the
- * top of this file).
- */
+/** Returns the clusters whose backups take precedence over those of `history` (rule 2). */
 export function holdersOf(history: History, all: readonly History[]): History[] {
   const { record, recordFiles } = history;
   const others = all.filter((one) => one !== history && !one.isRetired);
@@ -76,10 +63,6 @@ export function holdersOf(history: History, all: readonly History[]): History[] 
   return recordFiles.at(-1)?.isHeld ? others.filter(({ backups }) => backups.length > 0) : [];
 }
 
-/**
- * Determines the latest backup and the current clusters for one cluster name, using the rules at
- * the top of this file.
- */
 export function resolveHistories(all: readonly History[]): Resolution {
   const counted = all.filter(({ isRetired }) => !isRetired);
   const free = counted.filter((one) => holdersOf(one, all).length === 0);
@@ -113,10 +96,7 @@ export function resolveHistories(all: readonly History[]): Resolution {
   };
 }
 
-/**
- * Computes the lineage for a cluster's first membership record: which existing clusters it
- * supersedes, and which take precedence over it.
- */
+/** Computes the lineage for a cluster's first membership record. */
 export function firstLineage(beginning: Beginning, all: readonly History[]): Lineage {
   const { clusterId, origin, sinceMs, sources } = beginning;
   const own = all.find((one) => one.clusterId === clusterId);
@@ -152,10 +132,7 @@ export function firstLineage(beginning: Beginning, all: readonly History[]): Lin
   return lineage(superseded.filter((one) => !yieldsTo.includes(one.clusterId)), yieldsTo);
 }
 
-/**
- * Returns the clusters with backups that a restored cluster will not supersede. Their backups will
- * compete with, or take precedence over, those of the restored cluster.
- */
+/** Returns the clusters with backups that a restored cluster will not supersede. */
 export function rivalsOfRestore(
   beginning: Omit<Beginning, "origin">,
   all: readonly History[],
@@ -168,8 +145,8 @@ export function rivalsOfRestore(
 }
 
 /**
- * Returns the lineage for a cluster's next membership record. If the cluster started empty, older
- * backups that were copied to the destination later also take precedence over its own backups.
+ * If the cluster started empty, older backups that were copied to the destination later also take
+ * precedence over its own backups.
  */
 export function nextLineage(own: History, lineage: Lineage, all: readonly History[]): Lineage {
   if (lineage.origin !== "empty") return lineage;
@@ -193,7 +170,7 @@ function unrelatedTo(clusterId: ClusterId, all: readonly History[]): History[] {
   });
 }
 
-/** True if another candidate supersedes `history` (rules 3 and 4 at the top of this file). */
+/** Implements rules 3 and 4. */
 function isSuperseded(history: History, candidates: readonly History[]): boolean {
   const { clusterId, backupNumber, sequence } = positionOf(history);
   return candidates.some((other) => {
@@ -217,9 +194,6 @@ function sourcesOf({ record }: History): readonly ClusterId[] {
   return record?.lineage.sources ?? [];
 }
 
-/**
- * Returns the clusters that a cluster was restored from or has superseded, directly or indirectly.
- */
 function predecessorsOf(history: History): ClusterId[] {
   const superseded = history.record?.lineage.supersedes ?? [];
   return [...sourcesOf(history), ...superseded.map(({ clusterId }) => clusterId)];

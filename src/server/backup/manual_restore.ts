@@ -25,9 +25,7 @@ interface ManualRestoreOptions extends Pick<RestoreChoice, "above" | "progressed
   readonly nodeId: NodeId;
 }
 
-/** The restored directory, and the facts to show to the operator before the node is started. */
 export interface ManualRestore extends RestoredDirectory {
-  /** True if the backup contains the state of a custom state machine. */
   readonly hasCustomMachine: boolean;
   /** The last known member addresses of the old clusters, which may still be running. */
   readonly oldAddresses: readonly Address[];
@@ -35,10 +33,7 @@ export interface ManualRestore extends RestoredDirectory {
   readonly rivalIds: readonly ClusterId[];
 }
 
-/**
- * Restores a backup into the data directory of a new single-node cluster. The new cluster keeps the
- * cluster name from the backup.
- */
+/** Creates the data directory of a new single-node cluster, with the backup's cluster name. */
 export async function restoreManually(
   site: RestoreSite,
   options: ManualRestoreOptions,
@@ -74,9 +69,8 @@ export async function restoreManually(
 }
 
 /**
- * Returns the highest revision found in the newest readable backup of each cluster. File names are
- * not enough, because they contain only log indexes. An import after the chosen backup may have
- * raised the revisions far above the indexes.
+ * Reads the newest readable backup of each cluster. File names contain only log indexes, and an
+ * import may have raised the revisions far above those.
  */
 async function highestStoredRevision(
   site: RestoreSite,
@@ -94,10 +88,7 @@ async function highestStoredRevision(
   return highest;
 }
 
-/**
- * Returns a summary of the backup's contents, or null if the backup is damaged, unreadable or
- * deleted. Rejects on other errors of the destination.
- */
+/** Returns null if the backup is damaged, unreadable or deleted. */
 async function contentsOf(
   { runtime, place, signal }: RestoreSite,
   backup: Backup,

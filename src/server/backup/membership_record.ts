@@ -19,7 +19,6 @@ import type { Address, ClusterId, Index, NodeId } from "../../base/types.ts";
 import { prefixOf } from "./backup_names.ts";
 import type { PlaceVisit } from "./backup_place.ts";
 
-/** A cluster member as stored in a membership record. */
 export interface RecordedMember {
   readonly id: NodeId;
   readonly address: Address;
@@ -27,8 +26,7 @@ export interface RecordedMember {
 }
 
 /**
- * The highest backup number and record sequence number that a cluster had written at some point.
- * Any later file has a higher number.
+ * The highest numbers that a cluster had written at some point. Any later file has a higher number.
  */
 export interface WritePosition {
   readonly clusterId: ClusterId;
@@ -44,19 +42,13 @@ export interface Lineage {
    * before its first record.
    */
   readonly origin: "empty" | "new" | "restored" | "existing";
-  /** The wall clock time of the cluster's first record, in milliseconds since the Unix epoch. */
+  /** The time of the cluster's first record, in milliseconds since the Unix epoch. */
   readonly sinceMs: number;
   /** The clusters that this cluster was restored or recovered from. */
   readonly sources: readonly ClusterId[];
-  /**
-   * The clusters that this cluster replaces. An entry no longer applies if the replaced cluster
-   * writes another file.
-   */
+  /** The clusters that this cluster replaces, unless they write another file. */
   readonly supersedes: readonly WritePosition[];
-  /**
-   * The clusters whose backups take precedence over this cluster's backups, until an operator
-   * retires them.
-   */
+  /** The clusters whose backups take precedence, until an operator retires them. */
   readonly yieldsTo: readonly ClusterId[];
 }
 
@@ -68,7 +60,6 @@ export interface MembershipRecord {
   readonly lineage: Lineage;
 }
 
-/** The fields encoded in the name of a `.members` file. */
 export interface RecordName {
   readonly sequence: number;
   readonly clusterId: ClusterId;
@@ -84,26 +75,22 @@ export function recordFileOf(clusterName: string, name: RecordName): string {
   return `${prefixOf(clusterName)}${parts.join(".")}${name.isHeld ? ".held" : ""}.members`;
 }
 
-/** Parses the name of a `.members` file. Returns null for any other file. */
 export function parseRecordName(file: string): RecordName | null {
   const [, sequence, clusterId, token, held] = RECORD_FILE.exec(file) ?? [];
   if (clusterId === undefined) return null;
   return { sequence: Number(sequence), clusterId, token: token!, isHeld: held !== undefined };
 }
 
-/** Returns the cluster id in the name of a `.retired` file, or null for any other file. */
 export function parseRetiredName(file: string): ClusterId | null {
   return RETIRED_FILE.exec(file)?.[1] ?? null;
 }
 
-/** Returns the name of the file that marks a cluster as retired. */
 export function retiredFileOf(clusterName: string, clusterId: ClusterId): string {
   return `${prefixOf(clusterName)}${clusterId}.retired`;
 }
 
 /**
- * Marks a cluster as retired, so that `--restore latest` ignores its backups. This is idempotent
- * and deletes no files.
+ * Makes `--restore latest` ignore the cluster's backups. This is idempotent and deletes no files.
  */
 export async function retireCluster(
   visit: PlaceVisit,
@@ -117,7 +104,6 @@ export async function retireCluster(
   await visit.write(file, { totalBytes: bytes.length, chunks: [bytes] });
 }
 
-/** Serializes a record as one line of JSON, followed by a line with the SHA-256 of that JSON. */
 export function encodeRecord(record: MembershipRecord): Uint8Array {
   const json = JSON.stringify(record);
   return new TextEncoder().encode(`${json}\n${checksumOf(json)}\n`);

@@ -15,23 +15,19 @@ import { DestinationWatch } from "./destination_watch.ts";
 import { retireCluster } from "./membership_record.ts";
 import type { OpenedSnapshot } from "./take_backup.ts";
 
-/**
- * How long to wait for an aborted upload to be cleaned up after the node stops, in milliseconds.
- */
+/** How long to wait for the cleanup of an aborted upload after the node stops. */
 const CLEARING_MS = 1_000;
 
-/** The backup destination, interval and retention rule. */
 export interface ScheduleOptions {
   readonly runtime: Runtime;
   readonly place: BackupPlace;
   readonly everyMs: number;
-  /** The retention rule. Null keeps all backups. */
+  /** Null keeps all backups. */
   readonly keep: KeepRule | null;
   /** True if the node was started with `--new` and without `--restore`. */
   readonly startsNewHistory: boolean;
 }
 
-/** Takes backups and maintains the membership record for each node that the process starts. */
 export class BackupSchedule {
   readonly #options: ScheduleOptions;
   /** Resolves when the backup tasks of the most recently started node have finished. */
@@ -41,7 +37,7 @@ export class BackupSchedule {
     this.#options = options;
   }
 
-  /** Starts the backup tasks for a node. They run until that node stops. */
+  /** Starts the backup tasks, which run until the node stops. */
   keep(node: BackedUpNode): NodeBackups {
     const { place, everyMs } = this.#options;
     const watch = new DestinationWatch(node, this.#options);

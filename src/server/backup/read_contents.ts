@@ -16,10 +16,6 @@ import {
 } from "../../core/state_machine/key_value/key_value_snapshot.ts";
 import { readSnapshotState } from "../../core/storage/snapshots/snapshot_file.ts";
 
-/**
- * A summary of a snapshot: the numbers of sessions and cached results, and the summary of the
- * key-value store.
- */
 export interface SnapshotContents {
   readonly sessions: number;
   readonly answers: number;
@@ -27,10 +23,7 @@ export interface SnapshotContents {
   readonly keyValue: KeyValueSummary | null;
 }
 
-/**
- * Reads the summary from the start of a snapshot file. Returns null if that part of the file is
- * corrupt.
- */
+/** Returns null if the start of the file is corrupt. */
 export async function readContents(
   runtime: Runtime,
   path: string,

@@ -33,7 +33,6 @@ import {
 import type { BackupPlace, PlaceVisit } from "./backup_place.ts";
 import { givenRevisions } from "./given_revisions.ts";
 
-/** The backup destination to read from, and the data directory to restore into. */
 export interface RestoreSite {
   readonly runtime: Runtime;
   readonly place: BackupPlace;
@@ -42,15 +41,12 @@ export interface RestoreSite {
   readonly signal: AbortSignal;
 }
 
-/** The backup to restore, and the options for the restore. */
 export interface RestoreChoice extends Pick<RestoreOptions, "nodeId" | "above" | "progressed"> {
   readonly backup: Backup;
   readonly isAutomatic: boolean;
-  /** The advice to give if the backup is damaged. */
   readonly damageFix: string;
 }
 
-/** Restores the latest backup for a node that starts with `--restore latest`. */
 export async function restoreBackup(
   site: RestoreSite & { readonly logger: Logger },
   { backup, nodeId }: { readonly backup: Backup; readonly nodeId: NodeId },
@@ -91,17 +87,13 @@ export async function restoreFromPlace(
     path: dataPath,
     clusterName,
     segmentBytes,
-    // Leave a large gap, because the old cluster may have accepted more writes after its last
-    // backup.
+    // Leave a large gap, because the old cluster may have accepted writes after its last backup.
     above: Math.max(above, highestRevisionOf(files) + INDEX_LEAP / 2),
     aboveOf: (kept) => givenRevisions(runtime, kept),
   }).catch(explained);
 }
 
-/**
- * Records a restored cluster's first revision at the destination, so that a later restore starts
- * above that revision.
- */
+/** Records a restored cluster's first revision, so that a later restore starts above it. */
 export async function claimRevision(
   visit: PlaceVisit,
   { clusterName, revision }: { readonly clusterName: string; readonly revision: Index },

@@ -19,17 +19,13 @@ import type { KeepRule, KeepTerm } from "../../core/config/keep_rule.ts";
 import type { ClusterId } from "../../base/types.ts";
 import { type Backup, latestOf } from "./backup_names.ts";
 
-/** An unusually long gap between two backups counts as only 1/SPAN_PARTS of the retention span. */
+/** An unusually long gap between two backups counts as 1/SPAN_PARTS of the retention span. */
 const SPAN_PARTS = 24;
 
-/** The offset that aligns weekly periods to Mondays. The Unix epoch was on a Thursday. */
+/** Aligns weekly periods to Mondays. The Unix epoch was on a Thursday. */
 const MONDAY_MS = 4 * 86_400_000;
 
-/**
- * Returns the verified backups of one cluster that the retention rule does not keep.
- *
- * @param backups Sorted oldest first. May include backups of other clusters.
- */
+/** `backups` must be sorted oldest first, and may include backups of other clusters. */
 export function expiredBackups(
   backups: readonly Backup[],
   { clusterId, keep }: { readonly clusterId: ClusterId; readonly keep: KeepRule },
@@ -43,15 +39,11 @@ export function expiredBackups(
   return own.filter((backup) => !kept.has(backup));
 }
 
-/** Returns the longest time span in a retention rule, in milliseconds. */
 export function longestSpanMs(keep: KeepRule): number {
   return Math.max(...keep.map(({ count, unitMs }) => count * unitMs));
 }
 
-/**
- * Returns the median interval between the verified backups of a cluster in milliseconds, or 0 if
- * there are fewer than two.
- */
+/** Returns 0 if the cluster has fewer than two verified backups. */
 export function usualIntervalMs(backups: readonly Backup[], clusterId: ClusterId): number {
   const own = backups.filter((backup) => backup.isVerified && backup.clusterId === clusterId);
   const gaps = own.slice(1).map(({ timeMs }, at) => timeMs - own[at]!.timeMs);
@@ -59,9 +51,8 @@ export function usualIntervalMs(backups: readonly Backup[], clusterId: ClusterId
 }
 
 /**
- * Returns the snapshots without a `.verified` file that would have expired even if they were
- * verified. Such a snapshot may be intact, so it is returned only if a later verified backup has at
- * least the same log index.
+ * Returns the expired snapshots without a `.verified` file. Such a snapshot may be intact, so it
+ * expires only if a later verified backup has at least the same log index.
  */
 export function expiredUnmarked(
   backups: readonly Backup[],
@@ -76,10 +67,7 @@ export function expiredUnmarked(
   );
 }
 
-/**
- * Returns all backups within the time span of a retention term, and one backup before that span
- * (rule 2 at the top of this file).
- */
+/** Implements rule 2. */
 function allWithin(newestFirst: readonly Backup[], { count, unitMs }: KeepTerm): Backup[] {
   const spanMs = count * unitMs;
   const pauseBefore = (at: number): number => {
@@ -93,10 +81,7 @@ function allWithin(newestFirst: readonly Backup[], { count, unitMs }: KeepTerm):
   return newestFirst.slice(0, at + 1);
 }
 
-/**
- * Returns the last backup of the newest period, and of up to `count` earlier periods (rule 3 at the
- * top of this file).
- */
+/** Implements rule 3. The newest period is kept in addition to `count` earlier periods. */
 function oneOfEach(newestFirst: readonly Backup[], { count, unitMs }: KeepTerm): Backup[] {
   const lastOf = new Map<number, Backup>();
   for (const backup of newestFirst) {

@@ -19,48 +19,39 @@ import type { S3Credentials } from "./s3_credentials.ts";
 import { isThrottled, rejectionError, unreachableError } from "./s3_errors.ts";
 import { exchange, type ExchangeOptions, type S3Response } from "./s3_exchange.ts";
 
-/** The location of a bucket, and the credentials for accessing it. */
 export interface S3Options extends ExchangeOptions {
-  /** The URL of the bucket, without a trailing slash. */
+  /** Has no trailing slash. */
   readonly bucketUrl: string;
   readonly region: string;
   /** Called for each attempt, so that credentials can be rotated without a restart. */
   readonly credentials: () => Promise<S3Credentials>;
   readonly random: Random;
-  /** The HTTP proxy that the runtime uses for the bucket, or null. Used only in error messages. */
+  /** The HTTP proxy that the runtime uses. Used only in error messages. */
   readonly proxy: EnvironmentProxy | null;
 }
 
-/** An S3 request before it is signed. */
 export interface S3Call {
   readonly method: "GET" | "PUT" | "POST" | "DELETE";
-  /** The object key. Empty for a request on the bucket itself. */
+  /** Empty for a request on the bucket itself. */
   readonly key: string;
   readonly query?: Readonly<Record<string, string>>;
   readonly body?: Uint8Array;
   readonly stretch?: Stretch;
-  /**
-   * Null for a cleanup request, which is sent even after the operation was aborted and is not
-   * retried.
-   */
+  /** Null for a cleanup request, which is sent even after an abort and is not retried. */
   readonly signal: AbortSignal | null;
 }
 
 interface Failure {
   readonly error: Error;
-  /**
-   * Null unless the server is throttling requests. Otherwise the Retry-After delay in milliseconds,
-   * or 0 if the server sent none.
-   */
+  /** Null unless the server is throttling requests. 0 if the server sent no Retry-After header. */
   readonly retryAfterMs: number | null;
 }
 
 type HeaderValues = Readonly<Record<string, string>>;
 
-/** The maximum backoff before the first retry, in milliseconds. It doubles with each attempt. */
+/** The maximum backoff before the first retry. It doubles with each attempt. */
 const RETRY_MS = 250;
 
-/** The maximum number of characters of a server's error text to include in an error message. */
 const SAID_LENGTH_MAX = 200;
 
 export class S3Client {
@@ -72,11 +63,7 @@ export class S3Client {
     this.#host = new URL(options.bucketUrl).host;
   }
 
-  /**
-   * Sends a request, and retries temporary failures with exponential backoff.
-   *
-   * @throws {RaftError} If the request does not succeed.
-   */
+  /** @throws {RaftError} If the request does not succeed, even after retries. */
   async call(call: S3Call): Promise<S3Response> {
     const { clock, random } = this.#options;
     const { signal } = call;
@@ -123,8 +110,7 @@ export class S3Client {
       return { error: unreachableError({ code, reason }, failed), retryAfterMs: null };
     }
     const { status } = response;
-    // Completing a multipart upload can fail after the server has sent status 200. The error is
-    // then in the body.
+    // Completing a multipart upload can fail with status 200 and an error in the body.
     const hasFailed = method === "POST" && elementsOf(textOf(response), "Error").length > 0;
     if (status < 300 && !hasFailed) return response;
     const [code = "", words = ""] = ["Code", "Message"]
@@ -176,14 +162,11 @@ export class S3Client {
   }
 }
 
-/**
- * Returns the Retry-After delay in milliseconds, or 0 if the header is missing. The header contains
- * either seconds or a date.
- */
+/** The header contains either seconds or a date. Returns 0 if it is missing. */
 function retryAfterMsOf({ headers }: S3Response, wallMs: number): number {
   const value = headers.get("retry-after") ?? "";
   if (/^[\d.]+$/.test(value)) return 1000 * Number(value) || 0;
-  // Compare the date with the server's Date header, because the local clock may differ.
+  // Use the server's Date header, because the local clock may differ.
   const nowMs = Date.parse(headers.get("date") ?? "") || wallMs;
   return Math.max(0, Date.parse(value) - nowMs || 0);
 }
@@ -194,25 +177,18 @@ function escaped(text: string): string {
     .replace(/[!'()*]/g, (sign) => `%${sign.charCodeAt(0).toString(16).toUpperCase()}`);
 }
 
-/**
- * Makes external error text safe to log: masks credentials, removes control characters and limits
- * the length.
- */
+/** Makes external error text safe to log. */
 function withoutSecrets(text: string, credentials: S3Credentials): string {
   const secrets = Object.values(credentials).sort((a, b) => b.length - a.length);
   const hidden = secrets.reduce((rest, secret) => rest.replaceAll(secret, "***"), text);
   return hidden.replace(/\p{Cc}+/gu, " ").slice(0, SAID_LENGTH_MAX);
 }
 
-/** Decodes the response body as UTF-8. */
 export function textOf({ body }: S3Response): string {
   return new TextDecoder().decode(body);
 }
 
-/**
- * Returns the content of every XML element with the given name. S3 responses are simple enough that
- * no full XML parser is needed.
- */
+/** Returns the content of each element. S3 responses are too simple to need an XML parser. */
 export function elementsOf(xml: string, name: string): string[] {
   return xml.split(new RegExp(`<${name}(?: [^<>]*)?>`)).slice(1)
     .flatMap((rest) => rest.includes(`</${name}>`) ? rest.split(`</${name}>`, 1) : []);
@@ -226,10 +202,7 @@ const ENTITIES: Readonly<Record<string, string>> = {
   apos: "'",
 };
 
-/**
- * Returns the unescaped text of the first XML element with the given name, or an empty string if
- * there is none.
- */
+/** Returns the unescaped text of the first element with the given name, or "". */
 export function valueOf(xml: string, name: string): string {
   return (elementsOf(xml, name)[0] ?? "").replace(
     /&(?:#(x[\da-fA-F]{1,4}|\d{1,5})|(amp|lt|gt|quot|apos));/g,

@@ -12,18 +12,14 @@ export interface S3Credentials {
   readonly sessionToken?: string;
 }
 
-/**
- * Validates and returns the credentials in a map of `RAFT_S3_*` variables. `source` describes the
- * origin of the values in error messages.
- */
+/** `source` describes the origin of the `RAFT_S3_*` values in error messages. */
 export function credentialsOf(
   values: Readonly<Record<string, string | undefined>>,
   source: string,
 ): S3Credentials {
   const valueOf = (name: string): string => {
     const value = values[`RAFT_S3_${name}`]?.trim() ?? "";
-    // Reject invalid characters here. The runtime's error for an invalid HTTP header would include
-    // the secret.
+    // The runtime's own error for an invalid HTTP header would include the secret.
     if (/^[!-~]*$/.test(value)) return value;
     throw new UsageError(
       `Invalid ${name} in ${source}: it contains a space or a non-ASCII character`,
@@ -58,23 +54,22 @@ const SECTION = /^\[([^\]]*)\]/;
 const KEY_ID = "RAFT_S3_ACCESS_KEY_ID";
 const SECRET = "RAFT_S3_SECRET_ACCESS_KEY";
 
-/** The internal profile name for the lines before the first profile header. */
+/** The profile name for the lines before the first header. */
 const NO_SECTION = "";
 
 /** A variable name in the `RAFT_S3_*` form, and its value. */
 type Assignment = readonly [name: string, value: string];
 
 /**
- * Parses a credentials file with `NAME=VALUE` lines. If several profiles have an access key id,
- * `[default]` is used. Values from different named profiles are never combined.
+ * If several profiles have an access key id, `[default]` is used. Values from different named
+ * profiles are never combined.
  */
 export function parseCredentials(text: string, path: string): S3Credentials {
   const profiles = readProfiles(text);
   const keyIdsOf = (name: string): string[] =>
     (profiles.get(name) ?? []).filter(([key]) => key === KEY_ID).map(([, value]) => value);
   const candidates = [...profiles.keys()].filter((name) => keyIdsOf(name).length > 0);
-  // If [default] is incomplete, fail instead of using another profile, which may belong to another
-  // account.
+  // Do not fall back from an incomplete [default]: another profile may belong to another account.
   const hasDefault = profiles.get("default")?.some(([key]) => key === KEY_ID || key === SECRET);
   const chosen = hasDefault ? "default" : candidates[0] ?? NO_SECTION;
   if (chosen !== "default" && candidates.length > 1) {
@@ -87,13 +82,11 @@ export function parseCredentials(text: string, path: string): S3Credentials {
       fix: ["remove the credentials that are not in use, or start their lines with #"],
     });
   }
-  // Lines before the first header apply to every profile, unless those lines include an access key
-  // id.
+  // Lines before the first header apply to every profile, unless they include an access key id.
   const shared = candidates.includes(NO_SECTION) ? [] : profiles.get(NO_SECTION)!;
   return credentialsOf(Object.fromEntries([...shared, ...profiles.get(chosen)!]), `"${path}"`);
 }
 
-/** Returns the assignments of each profile, in file order. Other lines are ignored. */
 function readProfiles(text: string): Map<string, Assignment[]> {
   let current: Assignment[] = [];
   const profiles = new Map([[NO_SECTION, current]]);
@@ -115,11 +108,10 @@ function readProfiles(text: string): Map<string, Assignment[]> {
 }
 
 /**
- * Removes the quotes and the trailing comment from a value. Secrets may contain `#` and `;`, so
- * these characters start a comment only after whitespace or a closing quote.
+ * Removes the quotes and the trailing comment. Secrets may contain `#` and `;`, so these start a
+ * comment only after whitespace or a closing quote.
  *
- * @param isShell True if the line starts with `export`. A trailing `;` then ends the statement and
- *   is removed.
+ * @param isShell True if the line starts with `export`, so a trailing `;` ends the statement.
  */
 function readValue(text: string, isShell: boolean): string {
   const quoted = /^(["'])(\S*)\1$/.exec(text) ?? /^(["'])(.*?)\1\s*(?:[#;].*)?$/.exec(text);

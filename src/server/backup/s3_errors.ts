@@ -10,17 +10,15 @@ import { S3_PART_BYTES } from "../../base/limits.ts";
 import type { EnvironmentProxy } from "../../base/runtime/fetch_behavior.ts";
 import { NetworkError } from "../../base/runtime/runtime.ts";
 
-/** The details of a failed request that error messages need. */
 export interface FailedRequest {
   readonly host: string;
   readonly proxy: EnvironmentProxy | null;
   readonly bodyBytes: number;
 }
 
-/** An error response from the S3 server. */
 export interface Rejection {
   readonly status: number;
-  /** The S3 error code; empty if the body is not an S3 error document. */
+  /** Empty if the body is not an S3 error document. */
   readonly code: string;
   /** The status, code and message, without secrets. */
   readonly summary: string;
@@ -36,15 +34,13 @@ const COMMON_BODY_LIMIT_BYTES = 1_048_576;
 const RENEW_FIX = "renew the credentials in the --s3-credentials file, or set new RAFT_S3_ " +
   "variables and restart";
 
-/** Advice for a response that does not contain the requested byte range. */
 export const RANGE_FIX = "the S3 server and any proxy in front of it must support Range requests";
 
-/** True if the server is overloaded or is rate-limiting requests. */
 export function isThrottled({ status, code }: Rejection): boolean {
   return status === 503 || status === 429 || code === "SlowDown";
 }
 
-/** Converts an S3 error response into an error. Returns a `NetworkError` if a retry may succeed. */
+/** Returns a `NetworkError` if a retry may succeed. */
 export function rejectionError(rejection: Rejection, request: FailedRequest): RaftError {
   const { status, code, summary } = rejection;
   const message = `The S3 server at ${routeOf(request)} returned ${summary}`;
@@ -73,7 +69,6 @@ export function rejectionError(rejection: Rejection, request: FailedRequest): Ra
     : new RefusedError(message, [], withFallback("check --s3-endpoint and --s3-region"));
 }
 
-/** Returns the error for a request that did not receive a complete response. */
 export function unreachableError(
   { code, reason }: { readonly code: string; readonly reason: string },
   request: FailedRequest,
@@ -94,10 +89,6 @@ export function unreachableError(
   });
 }
 
-/**
- * Returns advice for the specific cause of an error response, or an empty list if the cause is
- * unknown.
- */
 function causesOf(rejection: Rejection, { proxy, bodyBytes }: FailedRequest): string[] {
   const { status, code } = rejection;
   if (EXPIRED_CODES.includes(code)) return [`the session token has expired: ${RENEW_FIX}`];
@@ -119,7 +110,7 @@ function causesOf(rejection: Rejection, { proxy, bodyBytes }: FailedRequest): st
     const variable = proxy?.variable ?? "HTTPS_PROXY or HTTP_PROXY";
     return [`the proxy requires a login: set ${variable} to http://USER:PASSWORD@HOST:PORT`];
   }
-  // A response without an S3 error code probably comes from a proxy, not from the S3 server.
+  // A response without an S3 error code probably comes from a proxy.
   if (code === "" && proxy !== null) return [proxyFix(proxy)];
   if (code === "" && (status === 502 || status === 504)) {
     return ["a proxy or load balancer got no response from the S3 server: check both"];
@@ -129,7 +120,6 @@ function causesOf(rejection: Rejection, { proxy, bodyBytes }: FailedRequest): st
     : [];
 }
 
-/** Returns advice for a request that a proxy may have blocked or responded to itself. */
 export function proxyFix({ variable }: EnvironmentProxy): string {
   return `check the proxy in ${variable}, or add the S3 host to NO_PROXY`;
 }

@@ -20,7 +20,6 @@ export interface S3Request {
   readonly signal: AbortSignal | null;
 }
 
-/** A response whose body has been read completely. */
 export interface S3Response {
   readonly status: number;
   readonly headers: Headers;
@@ -29,20 +28,13 @@ export interface S3Response {
 
 export interface ExchangeOptions {
   readonly clock: Clock;
-  /**
-   * True to stream request bodies. Upload progress can be observed only if the body is streamed.
-   */
+  /** Upload progress can be observed only if the body is streamed. */
   readonly streamsUploads: boolean;
 }
 
-/** The chunk size of a streamed request body. */
 const CHUNK_BYTES = 65_536;
 
-/**
- * Sends a request and reads the response.
- *
- * @throws {NetworkError} If no complete response arrives. The message may contain secrets.
- */
+/** @throws {NetworkError} If no complete response arrives. The message may contain secrets. */
 export async function exchange(
   { url, method, headers, body, responseBytesMax, signal }: S3Request,
   { clock, streamsUploads }: ExchangeOptions,
@@ -61,8 +53,7 @@ export async function exchange(
   };
   const isStreamed = streamsUploads && body !== null && body.length > CHUNK_BYTES;
   const onSent = (sentBytes: number): void => {
-    // Ignore upload progress after the response has started. The upload may continue after an early
-    // response.
+    // The upload may continue after an early response, but no longer counts as progress.
     if (phase === "sending") restartTimer(sentBytes);
   };
   restartTimer(isStreamed ? 0 : body?.length ?? 0);
@@ -96,9 +87,7 @@ export async function exchange(
   }
 }
 
-/**
- * Returns a stream of `body` that calls `onSent` with the total number of bytes consumed so far.
- */
+/** Calls `onSent` with the total number of bytes consumed so far. */
 function streamOf(body: Uint8Array, onSent: (bytes: number) => void): ReadableStream<Uint8Array> {
   let sentBytes = 0;
   return new ReadableStream({

@@ -22,23 +22,19 @@ import type { S3Response } from "./s3_exchange.ts";
 export interface S3PlaceOptions extends S3Options {
   /** The `s3://` URL. */
   readonly name: string;
-  /** The prefix of all object keys. It is either empty or ends with a slash. */
+  /** Either empty or ends with a slash. */
   readonly prefix: string;
 }
 
-/** Creates an S3 backup destination. Sends no request until the first file operation. */
+/** Sends no request until the first file operation. */
 export function s3Place(options: S3PlaceOptions): BackupPlace {
   const client = new S3Client(options);
   return { name: options.name, visit: (signal) => new S3Visit(client, options, signal) };
 }
 
-/** Describes a paginated S3 list request. */
 interface Listing {
   readonly query: Readonly<Record<string, string>>;
-  /**
-   * The name of the XML element that encloses a page. `item` names the element that encloses each
-   * entry.
-   */
+  /** The XML elements that enclose a page (`root`) and each entry (`item`). */
   readonly root: string;
   readonly item: string;
   /** Maps each query parameter for the next page to the XML element that contains its value. */
@@ -102,7 +98,7 @@ class S3Visit implements PlaceVisit {
       const body = new TextEncoder().encode(list);
       await this.#call(name, { method: "POST", query: { uploadId }, body }).catch(async (error) => {
         // If an earlier attempt succeeded but its response was lost, the retry fails with "not
-        // found". Check whether the file exists.
+        // found".
         const files = error instanceof NotFoundError ? await this.list(name) : [];
         if (!files.some((one) => one.name === name && one.bytes === content.totalBytes)) {
           throw error;
@@ -121,7 +117,7 @@ class S3Visit implements PlaceVisit {
   async read(name: string, { offset, bytes }: Stretch): Promise<Uint8Array> {
     const chunks: Uint8Array[] = [];
     const end = offset + bytes;
-    // Read in a loop, because the server may return less than the requested range.
+    // The server may return less than the requested range.
     for (let at = offset; at < end;) {
       const stretch = { offset: at, bytes: end - at };
       const response = await this.#call(name, { method: "GET", stretch });
@@ -167,8 +163,8 @@ class S3Visit implements PlaceVisit {
     for (let page = 0; page < S3_PAGES_MAX; page += 1) {
       const call = { method: "GET", key: "", query: { ...query, ...from } } as const;
       const answer = await this.#client.call({ ...call, signal: this.#signal });
-      // Do not treat a response from a non-S3 server as an empty listing. A node would then assume
-      // that there are no backups, and bootstrap an empty cluster.
+      // A response from a non-S3 server must not count as an empty listing, because a node would
+      // then bootstrap an empty cluster.
       const [xml] = elementsOf(textOf(answer), root);
       if (xml === undefined) break;
       items.push(...elementsOf(xml, item));
@@ -194,7 +190,6 @@ class S3Visit implements PlaceVisit {
 }
 
 /**
- * Returns the file offset of the first byte in a response, and the file size if it is known.
  * Content-Range takes precedence over the status, because some servers send a partial response with
  * status 200.
  */
@@ -209,9 +204,8 @@ function rangeOf(
 }
 
 /**
- * Splits the content into parts of equal size, except for the last part. The last part is yielded
- * only after the content has ended without an error. The buffer is reused, so each part is valid
- * only until the next part is requested.
+ * The last part is yielded only after the content has ended without an error. The buffer is reused,
+ * so each part is valid only until the next part is requested.
  */
 async function* partsOf({ chunks }: FileContent, bytes: number): AsyncGenerator<Uint8Array, void> {
   const part = new Uint8Array(bytes);

@@ -10,17 +10,14 @@ import { parentDirectory } from "../../base/runtime/file_path.ts";
 import { type File, FileError, type Runtime } from "../../base/runtime/runtime.ts";
 import { syncFile } from "../../core/storage/sync_file.ts";
 
-/** The target path, and whether an existing file may be replaced. */
 export interface SavedFileOptions {
   readonly path: string;
   readonly overwrite: boolean;
-  /**
-   * True if a file that root writes should belong to the owner of its directory. Default: false.
-   */
+  /** True if a file that root writes should belong to the owner of its directory. */
   readonly isForDirectoryOwner?: boolean;
 }
 
-/** A file that is being written. It appears under its final name only after `finish()`. */
+/** The file appears under its final name only after `finish()`. */
 export class SavedFile {
   readonly #runtime: Runtime;
   readonly #options: SavedFileOptions;
@@ -43,8 +40,6 @@ export class SavedFile {
   }
 
   /**
-   * Creates the temporary file.
-   *
    * @throws {RefusedError} If the target is a directory, or exists and may not be overwritten.
    * @throws {FileError} If the temporary file cannot be created.
    */
@@ -53,8 +48,8 @@ export class SavedFile {
     await checkFree(runtime, options);
     const random = runtime.random.uint32().toString(16).padStart(8, "0");
     const temporary = `${path}.${random}.partial`;
-    // By default the current user owns the file. It contains the cluster's data, which the owner of
-    // the directory may not be allowed to read.
+    // By default the current user owns the file, because the owner of the directory may not be
+    // allowed to read the cluster's data.
     const file = await runtime.files.open(temporary, "create", {
       staysOwn: !isForDirectoryOwner,
       isForGroup: isForDirectoryOwner,
@@ -62,7 +57,6 @@ export class SavedFile {
     return new SavedFile(runtime, options, temporary, file);
   }
 
-  /** Appends bytes, and fsyncs periodically to limit the amount of unsynced data. */
   async write(bytes: Uint8Array): Promise<void> {
     if (this.#file.writeAside === undefined) this.#file.write([bytes], this.#bytes);
     else await this.#file.writeAside(bytes, this.#bytes);
@@ -72,10 +66,7 @@ export class SavedFile {
     this.#syncedBytes = this.#bytes;
   }
 
-  /**
-   * Fsyncs the file and renames it to its final name. The file is durable when the promise
-   * resolves.
-   */
+  /** The file is durable under its final name when the promise resolves. */
   async finish(): Promise<void> {
     const { files } = this.#runtime;
     const { path } = this.#options;
@@ -86,7 +77,6 @@ export class SavedFile {
     await files.syncDirectory(parentDirectory(path));
   }
 
-  /** Closes the file, and removes the temporary file if it still exists. */
   async discard(): Promise<void> {
     await this.#close();
     const { files } = this.#runtime;
@@ -100,11 +90,7 @@ export class SavedFile {
   }
 }
 
-/**
- * Checks that a file may be saved at `path`.
- *
- * @throws {RefusedError} If the path is a directory, or exists and may not be overwritten.
- */
+/** @throws {RefusedError} If the path is a directory, or exists and may not be overwritten. */
 export async function checkFree(
   runtime: Runtime,
   { path, overwrite }: SavedFileOptions,
@@ -120,7 +106,6 @@ export async function checkFree(
   });
 }
 
-/** True if `path` is a readable directory. */
 export function isDirectory({ files }: Runtime, path: string): Promise<boolean> {
   return files.readDirectory(path).then(() => true, () => false);
 }

@@ -26,24 +26,21 @@ import { findForeignBackup, ForeignBackupError } from "./foreign_backups.ts";
 import { expiredBackups, expiredUnmarked, longestSpanMs, usualIntervalMs } from "./retention.ts";
 import { checkComplete, verifySnapshot } from "./verified_state.ts";
 
-/** Identifies the cluster that a backup belongs to. */
 export interface BackedUpCluster {
   readonly clusterName: string;
   readonly clusterId: ClusterId;
 }
 
-/** A snapshot that is open for reading. */
 export interface OpenedSnapshot {
-  /** A description of the snapshot's source, such as "this node", for error messages. */
+  /** The source, such as "this node", for error messages. */
   readonly origin: string;
   readonly index: Index;
   readonly totalBytes: number;
-  /** Returns the bytes of the snapshot file. May be iterated only once. */
+  /** May be iterated only once. */
   chunks(): AsyncIterable<Uint8Array>;
   close(): void | Promise<void>;
 }
 
-/** A cluster that can provide snapshots for backups. */
 export interface BackupSource extends BackedUpCluster {
   /** Opens a snapshot that includes every write that was acknowledged before the call. */
   openSnapshot(signal: AbortSignal): Promise<OpenedSnapshot>;
@@ -54,29 +51,24 @@ export interface TakenBackup extends Backup {
   readonly checksum: string;
 }
 
-/** The options of {@linkcode takeBackup}. */
 interface Taking {
   readonly runtime: Pick<Runtime, "clock" | "random">;
   readonly source: BackupSource;
-  /** The backups with this cluster name that the destination already has, oldest first. */
+  /** The existing backups with this cluster name, oldest first. */
   readonly earlier: readonly Backup[];
   readonly signal: AbortSignal;
   /** Called as soon as the backup is verified, before old backups are deleted. */
   readonly verified?: (backup: TakenBackup) => void;
-  /** Deletes old backups according to the retention rule. Must not reject. */
+  /** Deletes expired backups. Must not reject. */
   readonly prune: () => Promise<void>;
-  /**
-   * Called instead of `prune` if the check for backups of another cluster fails after the write.
-   */
+  /** Called instead of `prune` if the check for foreign backups fails after the write. */
   readonly pruneSkipped: (error: unknown) => void;
 }
 
-/** Lists the backups with the given cluster name, oldest first. */
 export async function listBackups(place: PlaceVisit, clusterName: string): Promise<Backup[]> {
   return backupsOf(await place.list(prefixOf(clusterName)));
 }
 
-/** A snapshot whose header has been read. */
 interface SnapshotStream extends Pick<OpenedSnapshot, "index" | "totalBytes"> {
   readonly meta: SnapshotMeta;
   /** The whole file, including the header. */
@@ -84,9 +76,8 @@ interface SnapshotStream extends Pick<OpenedSnapshot, "index" | "totalBytes"> {
 }
 
 /**
- * Writes and verifies a backup, and then deletes expired backups. Expired backups are deleted even
- * if the write fails, because that may free space. They are never deleted without a check for
- * backups of another cluster (foreign_backups.ts), which needs the header of the new snapshot.
+ * Expired backups are deleted even if the write fails, because that may free space. They are never
+ * deleted without a check for foreign backups, which needs the header of the new snapshot.
  */
 export async function takeBackup(place: PlaceVisit, taking: Taking): Promise<TakenBackup> {
   const { runtime, source, signal, prune } = taking;
@@ -108,7 +99,7 @@ export async function takeBackup(place: PlaceVisit, taking: Taking): Promise<Tak
     taking.verified?.(backup);
     return backup;
   } finally {
-    // Check again before pruning, because a network share may have been mounted during the write.
+    // Check again, because a network share may have been mounted during the write.
     await check().then(prune, (error) => {
       if (!signal.aborted) taking.pruneSkipped(error);
     });
@@ -132,9 +123,6 @@ async function readToHeader(snapshot: OpenedSnapshot): Promise<SnapshotStream> {
   }
 }
 
-/**
- * Writes the snapshot, reads it back, and writes its `.verified` file. Rejects if any step fails.
- */
 async function writeBackup(
   place: PlaceVisit,
   stream: SnapshotStream,
@@ -166,7 +154,7 @@ async function writeBackup(
     await readBack(place, backup, clock);
     await place.write(markFile, { totalBytes: mark.length, chunks: [mark] });
   } catch (error) {
-    // Remove the files of the failed attempt. Otherwise every retry would leave another snapshot.
+    // Remove the files, or every retry would leave another snapshot.
     await place.remove(markFile).then(() => place.remove(file)).catch(() => {});
     throw error;
   }
@@ -174,8 +162,7 @@ async function writeBackup(
 }
 
 /**
- * Returns a function that rejects if the destination has a backup from another cluster with the
- * same id as the new snapshot. Each call lists the destination again.
+ * Each call of the returned function lists the destination, and rejects if it has a foreign backup.
  */
 function foreignBackupCheck(
   place: PlaceVisit,
@@ -194,9 +181,7 @@ function foreignBackupCheck(
   };
 }
 
-/**
- * Reads a whole backup. Returns false if it is damaged or its header does not match its file name.
- */
+/** Reads the whole backup. Returns false if it is damaged or does not match its file name. */
 export async function isIntact(place: PlaceVisit, backup: Backup, clock: Clock): Promise<boolean> {
   try {
     const { meta } = await readBack(place, backup, clock);
@@ -208,8 +193,7 @@ export async function isIntact(place: PlaceVisit, backup: Backup, clock: Clock):
 }
 
 /**
- * Reads a backup from the destination and verifies every byte, as `raft snapshot verify` does. Also
- * compares the SHA-256 if `backup.checksum` is set.
+ * Verifies every byte, as `raft snapshot verify` does, and the SHA-256 if `backup.checksum` is set.
  */
 export async function readBack(
   place: PlaceVisit,
@@ -249,16 +233,14 @@ export async function readBack(
   }
 }
 
-/** The options of {@linkcode pruneBackups}. */
 interface Pruning extends BackedUpCluster {
-  /** The retention rule. Null keeps all verified backups. */
+  /** Null keeps all verified backups. */
   readonly keep: KeepRule | null;
-  /** The backup interval in milliseconds, or null to estimate it from the existing backups. */
+  /** Null estimates the interval from the existing backups. */
   readonly everyMs: number | null;
   /** Called with the reason if the retention rule is ignored. */
   readonly refused: (reason: string) => void;
   readonly nowMs: number;
-  /** Called for each deleted file. */
   readonly removed: (file: string, reason: string) => void;
 }
 

@@ -10,16 +10,14 @@ import { SnapshotFault, type SnapshotMeta } from "../../core/storage/snapshots/s
 interface VerifiedPiece {
   readonly bytes: Uint8Array;
   readonly state: readonly Uint8Array[];
-  /** The snapshot header, or null until the whole header has been received. */
+  /** Null until the whole header has been received. */
   readonly meta: SnapshotMeta | null;
 }
 
 /**
- * Verifies a stream of snapshot bytes. Yields each input chunk together with the state data that
- * the chunk completes.
+ * Yields each input chunk together with the state data that the chunk completes.
  *
- * @param bytes The snapshot file, in chunks of any size.
- * @param origin A description of the snapshot's source, for error messages.
+ * @param origin The snapshot's source, for error messages.
  * @throws {BadDataError} If the snapshot is corrupt or truncated.
  */
 export async function* verifySnapshot(

@@ -17,18 +17,16 @@ import { readBack } from "./take_backup.ts";
 /** The length of the hexadecimal SHA-256 at the start of a `.verified` file. */
 const CHECKSUM_BYTES = 64;
 
-/** The reason why a backup failed verification. */
 export interface BackupProblem {
   readonly kind: "bad_snapshot" | "bad_checksum" | "newer_format" | "unreadable";
   readonly message: string;
 }
 
 /**
- * Checks a backup against its internal checksums, its file name, and its `.verified` file if it has
- * one. Rejects if the destination itself fails.
+ * Checks the internal checksums, the file name and any `.verified` file. Rejects if the destination
+ * itself fails.
  *
- * @returns "removed" if the backup was deleted after it was listed. Retention may delete backups at
- *   any time.
+ * @returns "removed" if the backup was deleted after it was listed, for example by retention.
  */
 export async function verifyStoredBackup(
   visit: PlaceVisit,
