@@ -14,17 +14,14 @@ import type { ProcessUsage } from "../../base/runtime/process.ts";
 import type { HttpAnswer } from "./http/calls.ts";
 
 export interface MetricsPageOptions {
-  /** Returns the resource usage of the process, or null if it is not available. */
   readonly usage: () => ProcessUsage | null;
-  /** Metrics to export in addition to the standard node metrics. Default: none. */
   readonly moreMetrics?: readonly Metric[];
 }
 
 export class MetricsPage {
   readonly #options: MetricsPageOptions;
-  /** Loaded lazily on the first request. */
   #metrics: Promise<PrometheusMetrics> | null = null;
-  /** The node readings for the response that is being rendered. */
+  /** The readings for the response that is being rendered. */
   #readings: NodeReadings | null = null;
 
   constructor(options: MetricsPageOptions) {

@@ -11,8 +11,5 @@ export const ETCD_LEFT_OUT = {
 
 export type EtcdLeftOut = keyof typeof ETCD_LEFT_OUT;
 
-/**
- * Advice for etcd clients that connect without a certificate. It mentions no `raft` flags, because
- * these clients do not have them.
- */
+/** Advice for clients without a certificate. It names no `raft` flags, which etcd clients lack. */
 export const ETCD_WAY_IN = "etcd clients need https:// and a certificate, see raft help tls client";

@@ -27,7 +27,6 @@ import type { EtcdGateway } from "./etcd_gateway.ts";
 import { answerGrpc } from "./protocols/grpc_calls.ts";
 import { answerHttp } from "./protocols/json_gateway.ts";
 
-/** The callbacks and limits that the etcd port passes to each connection. */
 export interface EtcdConnectionOptions
   extends Required<Pick<HttpOptions, "closed" | "gone" | "takesCalls">> {
   /** The memory limit that all connections share. */
@@ -39,9 +38,7 @@ export class EtcdConnection implements HttpHandler, Holder, WatchLine {
   readonly #gateway: EtcdGateway;
   readonly #http: HttpConnection;
   readonly #takesCalls: () => boolean;
-  /**
-   * Created on the first call, because the client's identity is not known earlier. Null until then.
-   */
+  /** Created on the first call, because the client's identity is not known earlier. */
   #answering: Answering | null = null;
   #release: () => void = () => {};
   /** Closes the connection of a rejected client that does not send a request. */
@@ -73,10 +70,6 @@ export class EtcdConnection implements HttpHandler, Holder, WatchLine {
     });
   }
 
-  /**
-   * The common name in the client's certificate, or the client's IP address if there is no such
-   * name.
-   */
   get clientName(): string {
     return this.#stream.certificate?.commonName || hostOf(this.#stream.remoteAddress);
   }
@@ -85,7 +78,6 @@ export class EtcdConnection implements HttpHandler, Holder, WatchLine {
     return this.#http.heldBytes;
   }
 
-  /** The number of bytes queued for the client that it has not read yet. */
   get unreadBytes(): number {
     return this.#http.unreadBytes;
   }
@@ -94,7 +86,6 @@ export class EtcdConnection implements HttpHandler, Holder, WatchLine {
     this.#http.cut();
   }
 
-  /** Handles a gRPC call. */
   grpc(call: GrpcCall): void {
     if (this.#refusal !== null) {
       call.finish(GRPC_STATUS.unauthenticated, `etcdserver: ${this.#refusal}; ${ETCD_WAY_IN}`);
@@ -124,15 +115,11 @@ export class EtcdConnection implements HttpHandler, Holder, WatchLine {
     void this.#http.stop();
   }
 
-  /**
-   * Drains the connection before the node stops. Resolves after all pending responses have been
-   * sent.
-   */
+  /** Drains the connection. Resolves after all pending responses have been sent. */
   leave(): Promise<void> {
     return this.#http.leave(etcdError("stopped").message);
   }
 
-  /** The reason why the client is denied access, or null if it is allowed. */
   get #refusal(): string | null {
     return this.#stream.refusal ?? null;
   }

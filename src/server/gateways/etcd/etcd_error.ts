@@ -9,11 +9,9 @@ import { GRPC_STATUS, type GrpcStatus } from "../http/grpc_status.ts";
 
 export { GRPC_STATUS, type GrpcStatus };
 
-/** An error that is sent to an etcd client, with a gRPC status code. */
 export class EtcdError extends Error {
-  /** The class name, stable under minification. */
+  /** Stable under minification. */
   override readonly name = "EtcdError";
-  /** The gRPC status code. */
   readonly status: GrpcStatus;
   /** The name of the standard etcd error, or undefined for any other error. */
   readonly kind: keyof typeof TEXTS | undefined;
@@ -53,7 +51,6 @@ const TEXTS = {
   corrupt: ["dataLoss", "corrupt cluster"],
 } as const satisfies Record<string, readonly [keyof typeof GRPC_STATUS, string]>;
 
-/** Creates one of etcd's standard errors. */
 export function etcdError(what: keyof typeof TEXTS): EtcdError {
   const [status, text] = TEXTS[what];
   return new EtcdError(GRPC_STATUS[status], `etcdserver: ${text}`, what);

@@ -28,7 +28,6 @@ import { Stopping } from "./stopping.ts";
 export class EtcdGateway {
   readonly #answering: AnsweringNode;
   readonly #node: EtcdNode;
-  /** The connections that forward commands to the leader. */
   readonly #forwarders: Forwarders;
   readonly #metrics: MetricsPage;
   /** Signals to long-lived streams that the node is shutting down. */
@@ -47,15 +46,14 @@ export class EtcdGateway {
     });
   }
 
-  /** The shared dependencies of HTTP connections. */
   get world(): Pick<HttpOptions, "clock" | "limitReports"> {
     const { clock, port } = this.#answering.node;
     return { clock, limitReports: port.limitReports };
   }
 
   /**
-   * Determines a client's permissions from its certificate, and creates its cluster client. Called
-   * once per connection. The caller must call `release` after the client disconnects.
+   * Creates the cluster client for one connection. The caller must call `release` after the client
+   * disconnects.
    */
   admit(
     { certificate, remoteAddress }: HttpClient,
@@ -90,14 +88,12 @@ export class EtcdGateway {
     return this.#metrics.answer(this.#answering.requests.readings());
   }
 
-  /** Ends all long-lived streams and closes the forwarding connections. */
   stop(): void {
     this.stopping.begin();
     this.#forwarders.close();
   }
 }
 
-/** Adapts the local node to the {@linkcode EtcdNode} interface. */
 class SeenNode implements EtcdNode {
   readonly clock: Clock;
   readonly nodeId: EtcdNode["nodeId"];
@@ -121,7 +117,7 @@ class SeenNode implements EtcdNode {
     this.#store = store;
   }
 
-  /** The first 64 bits of the Raft cluster id. Returns 0 until the node knows its cluster id. */
+  /** The first 64 bits of the Raft cluster id, or 0 until the node knows it. */
   get clusterId(): bigint {
     if (this.#clusterId !== 0n) return this.#clusterId;
     return this.#clusterId = BigInt(`0x0${this.#node.identity.clusterId.slice(0, 16)}`);

@@ -1,17 +1,17 @@
 /**
  * The port that serves the etcd v3 API (`raft start --etcd`). Without that flag, this code is not
- * loaded and no port is opened.
+ * loaded.
  *
- * The port is opened before the node opens its data directory, so that an "address in use" error is
- * reported before any work is done. Until the node has started, clients are rejected so that they
- * try another node immediately. (etcd makes its clients wait instead.)
+ * The port is opened before the data directory, so that "address in use" is reported before any
+ * work is done. Until the node has started, clients are rejected so that they try another node.
+ * (etcd makes its clients wait instead.)
  *
- * Clients are also rejected while the node is a follower that cannot store more log entries. Such a
- * node cannot serve reads, and its watches would receive no events. etcd exits in this situation.
- * This port keeps serving the health and metrics pages.
+ * Clients are also rejected while the node is a follower that cannot store more log entries,
+ * because it cannot serve reads or watches. etcd exits in this situation, but this port keeps
+ * serving the health and metrics pages.
  *
- * etcd clients have the same certificates, roles, access rules and limits as clients of the node's
- * main port. Connections on both ports count towards the same limits.
+ * etcd clients share the certificates, roles, access rules and connection limits of the node's main
+ * port.
  *
  * @module
  */
@@ -29,7 +29,7 @@ import { GRPC_STATUS } from "../http/grpc_status.ts";
 import { EtcdConnection } from "./etcd_connection.ts";
 import { EtcdGateway } from "./etcd_gateway.ts";
 
-/** The ALPN protocol names to offer in the TLS handshake, in order of preference. */
+/** The ALPN protocols, in order of preference. */
 const PROTOCOLS = ["h2", "http/1.1"];
 /**
  * The ALPN order while the port serves only health and metrics pages, and drops HTTP/2 connections.
@@ -38,7 +38,7 @@ const PROTOCOLS = ["h2", "http/1.1"];
  */
 const PROTOCOLS_OF_PAGES = ["http/1.1", "h2"];
 
-/** The interval for checking whether the node can still store log entries, in milliseconds. */
+/** How often to check whether the node can still store log entries. */
 const LOOK_MS = 1_000;
 
 export class EtcdPort implements Gateway {
@@ -49,7 +49,7 @@ export class EtcdPort implements Gateway {
   #listener: NamedListener<Listener> | null = null;
   /** Null until the node has started. */
   #gateway: EtcdGateway | null = null;
-  /** True while calls are rejected because the node is a follower that cannot store new entries. */
+  /** True while the node is a follower that cannot store new entries. */
   #isStuck = false;
   #timer: TimerHandle | null = null;
 
@@ -57,11 +57,7 @@ export class EtcdPort implements Gateway {
     this.#port = port;
   }
 
-  /**
-   * Opens the port and starts listening.
-   *
-   * @throws {NetworkError} If listening on the address fails.
-   */
+  /** @throws {NetworkError} If listening on the address fails. */
   static async open(
     port: Port,
     listen: { readonly host: string; readonly port: number },
@@ -75,7 +71,6 @@ export class EtcdPort implements Gateway {
     return opened;
   }
 
-  /** The address that the port listens on. */
   get address(): Address {
     assert(this.#listener !== null, "a port that was opened listens");
     return this.#listener.address;
@@ -85,12 +80,10 @@ export class EtcdPort implements Gateway {
     return this.#connections.size;
   }
 
-  /** The metrics of each API method, summed over all clients. */
   get calls(): readonly CallReadings[] {
     return this.#gateway?.calls.read() ?? [];
   }
 
-  /** Starts serving etcd requests with the given node. */
   serve(node: AnsweringNode): void {
     this.#listener?.onExposed((address) => this.#port.warnOfStrangers(address));
     this.#gateway = new EtcdGateway(node);
@@ -105,18 +98,12 @@ export class EtcdPort implements Gateway {
     await this.#listener?.follow(neighbours);
   }
 
-  /**
-   * Always returns false, because the etcd gateway does not handle connections on the node's main
-   * port.
-   */
+  /** The etcd gateway does not handle connections on the node's main port. */
   take(): boolean {
     return false;
   }
 
-  /**
-   * Stops listening and drains all connections while the node is still running. Resolves after the
-   * clients have received their pending responses.
-   */
+  /** Stops listening and drains all connections while the node is still running. */
   async leave(): Promise<void> {
     void this.#listener?.close();
     const leaving = [...this.#connections.keys()].map((connection) => connection.leave());
@@ -152,8 +139,8 @@ export class EtcdPort implements Gateway {
   }
 
   /**
-   * Rejects a connection while the node is starting. HTTP/1.1 clients get a 503 response, because
-   * after a connection reset they would not know whether their write was applied.
+   * HTTP/1.1 clients get a 503 response, because after a connection reset they would not know
+   * whether their write was applied.
    */
   #sendAway(stream: ByteStream): void {
     const { connections, limitReports, runtime: { clock } } = this.#port;
@@ -196,7 +183,7 @@ export class EtcdPort implements Gateway {
       memory,
       takesCalls: () => !this.#isStuck,
       // The connection counts towards the limits until its socket is closed, because it uses a file
-      // descriptor and possibly memory until then.
+      // descriptor until then.
       gone: () => {
         this.#connections.delete(connection);
         memory.delete(connection);

@@ -9,18 +9,16 @@ export class Stopping {
   readonly #listeners = new Set<() => void>();
   #hasBegun = false;
 
-  /** True if the node is shutting down or has stopped. */
   get hasBegun(): boolean {
     return this.#hasBegun;
   }
 
-  /** Registers a shutdown listener. Returns a function that removes it. */
+  /** Returns a function that removes the listener. */
   listen(listener: () => void): () => void {
     this.#listeners.add(listener);
     return () => void this.#listeners.delete(listener);
   }
 
-  /** Signals the shutdown to all listeners. */
   begin(): void {
     this.#hasBegun = true;
     for (const listener of [...this.#listeners]) listener();

@@ -7,13 +7,9 @@
 import { EXPIRED_PATIENCE_MS } from "../../../base/limits.ts";
 import type { ByteStream, Clock } from "../../../base/runtime/runtime.ts";
 
-/** Polling interval for the write buffer, in milliseconds. A `ByteStream` has no drain event. */
+/** A `ByteStream` has no drain event, so the write buffer is polled. */
 const CHECK_MS = 50;
 
-/**
- * Closes the stream when the operating system has accepted all written data, or after
- * `EXPIRED_PATIENCE_MS` at the latest.
- */
 export function closeWhenSent(stream: ByteStream, clock: Clock): void {
   const endMs = clock.nowMs() + EXPIRED_PATIENCE_MS;
   const look = (): void => {

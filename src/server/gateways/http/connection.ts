@@ -19,48 +19,33 @@ import { Http1Connection } from "./http1/http1_connection.ts";
 import { PREFACE } from "./http2/frames.ts";
 import { Http2Connection } from "./http2/http2_connection.ts";
 
-/** Number of bytes needed to distinguish the HTTP/2 preface (`PRI`) from every HTTP/1.1 method. */
+/** This many bytes distinguish the HTTP/2 preface (`PRI`) from every HTTP/1.1 method. */
 const TELLING_BYTES = 3;
 
 /**
- * Within this many milliseconds before the client's certificate expires, an HTTP/1.1 response
- * closes the connection, so that the client reconnects. Otherwise a request could race with the
- * close at expiry, and its outcome would be unknown.
+ * This long before the client's certificate expires, an HTTP/1.1 response closes the connection.
+ * Otherwise a request could race with the close, and its outcome would be unknown.
  */
 const FOREWARN_MS = 2_000;
 
-/** An accepted HTTP connection of either version. */
 export interface HttpConnection {
-  /** Approximate memory use in bytes: pending requests and unread responses. */
+  /** Approximate memory use of pending requests and unread responses. */
   readonly heldBytes: number;
-  /**
-   * Bytes that the client has not read yet, excluding the queued remainder of completed responses.
-   */
+  /** Excludes the queued remainder of completed responses. */
   readonly unreadBytes: number;
-  /** Destroys the connection immediately. */
   cut(): void;
-  /**
-   * Stops accepting requests, completes the pending responses, and closes the connection.
-   * Bidirectional streams end with status 14 (UNAVAILABLE).
-   *
-   * @returns A promise that resolves when the connection has ended.
-   */
+  /** See {@linkcode HttpProtocol}. Resolves when the connection has ended. */
   stop(): Promise<void>;
-  /**
-   * Like `stop`, but also serves requests that the client has already sent and that have not
-   * arrived yet. See {@linkcode HttpProtocol}.
-   */
+  /** Like `stop`, but also serves the requests that are still in transit. */
   leave(reason: string): Promise<void>;
 }
 
-/** Starts serving HTTP on a newly accepted stream. */
 export function acceptHttp(stream: ByteStream, options: HttpOptions): HttpConnection {
   return new Acceptor(stream, options);
 }
 
 class Acceptor implements ByteStreamHandler, HttpConnection {
   readonly #stream: ByteStream;
-  /** The options for the protocol handler, with `closed` redirected to this object. */
   readonly #options: HttpOptions;
   readonly #tellClosed: HttpOptions["closed"];
   readonly #over: Promise<void>;
@@ -68,14 +53,13 @@ class Acceptor implements ByteStreamHandler, HttpConnection {
   #isOver = false;
   /** Closes the connection if the client does not send its first bytes in time. */
   #timer: TimerHandle;
-  /** Null until enough bytes have arrived to detect the HTTP version. */
+  /** Null until the HTTP version is known. */
   #protocol: HttpProtocol | null = null;
   #first = new Uint8Array(0);
   /** Functions that cancel the certificate expiry timers. */
   readonly #forget: (() => void)[] = [];
-  /** The reason for disconnecting a client whose certificate expired. Null otherwise. */
   #dismissal: string | null = null;
-  /** The reason that was passed to `leave`. Null if the connection is not being drained. */
+  /** Null unless the connection is being drained. */
   #farewell: string | null = null;
 
   constructor(stream: ByteStream, options: HttpOptions) {
@@ -112,8 +96,7 @@ class Acceptor implements ByteStreamHandler, HttpConnection {
   closed(error: Error | null): void {
     this.#options.gone?.();
     if (this.#protocol !== null) return this.#protocol.closed(error);
-    // A client that fails the TLS handshake never sends any HTTP data, so report the TLS error
-    // here.
+    // A failed TLS handshake sends no HTTP data, so the error is reported here.
     const isKeptOut = error instanceof NetworkError && error.code.startsWith("ETLS");
     this.#end(isKeptOut ? error.message : null);
   }

@@ -8,7 +8,6 @@ import { FRAME_BYTES_MAX } from "../../../base/limits.ts";
 import { ByteBuilder } from "../../../core/wire/format/byte_builder.ts";
 import type { AnswerBody, GrpcListener } from "./calls.ts";
 
-/** The default listener of a request, used until the handler sets its own. */
 export const NOBODY: GrpcListener = {
   message: () => {},
   ended: () => {},
@@ -16,27 +15,18 @@ export const NOBODY: GrpcListener = {
   drained: () => {},
 };
 
-/** Collects a request body as its chunks arrive. */
 export class RequestBody {
-  /**
-   * The chunks are copied, because a small chunk can be a view that would keep a much larger buffer
-   * alive.
-   */
+  /** Chunks are copied, because a small view could keep a much larger buffer alive. */
   readonly #builder = new ByteBuilder();
-  /** The complete body or the error. Null while the body is still arriving. */
   #outcome: Uint8Array | Error | null = null;
   #settle: (() => void) | null = null;
 
-  /**
-   * Approximate memory use in bytes. An incomplete body counts twice, because its buffer grows by
-   * doubling.
-   */
+  /** An incomplete body counts twice, because its buffer grows by doubling. */
   get heldBytes(): number {
     const whole = this.#outcome instanceof Uint8Array ? this.#outcome.length : 0;
     return whole + 2 * this.#builder.length;
   }
 
-  /** Resolves with the whole body. Rejects if the body is too large or the client disconnects. */
   read(): Promise<Uint8Array> {
     return new Promise((resolve, reject) => {
       this.#settle = (): void => {
@@ -47,7 +37,6 @@ export class RequestBody {
     });
   }
 
-  /** Appends a chunk. Fails the body if it exceeds `FRAME_BYTES_MAX`. */
   push(bytes: Uint8Array): void {
     if (this.#outcome !== null) return;
     this.#builder.append(bytes);
@@ -55,25 +44,22 @@ export class RequestBody {
     this.fail(`The request has more than ${FRAME_BYTES_MAX} bytes`);
   }
 
-  /** Marks the body as complete. */
   end(): void {
     this.#conclude(this.#builder.take());
   }
 
-  /** Discards the buffered data and makes `read` reject, unless the body is already complete. */
+  /** Makes `read` reject, unless the body is already complete. */
   fail(reason: string): void {
     this.#builder.take();
     this.#conclude(new Error(reason));
   }
 
-  /** Records the outcome. Only the first outcome counts. */
   #conclude(outcome: Uint8Array | Error): void {
     this.#outcome ??= outcome;
     this.#settle?.();
   }
 }
 
-/** Converts a response body to a list of byte chunks. */
 export function bodyPieces(body: AnswerBody): readonly Uint8Array[] {
   return typeof body === "string" || body instanceof Uint8Array ? [toBytes(body)] : body;
 }
@@ -82,7 +68,6 @@ export function lengthOf(pieces: readonly Uint8Array[]): number {
   return pieces.reduce((sum, { length }) => sum + length, 0);
 }
 
-/** Splits a request target into the path and the query string. */
 export function splitTarget(target: string): [path: string, query: string] {
   const question = target.indexOf("?");
   return question < 0 ? [target, ""] : [target.slice(0, question), target.slice(question + 1)];

@@ -1,10 +1,9 @@
 /**
- * gRPC status codes.
+ * The gRPC status codes that this server uses.
  *
  * @module
  */
 
-/** The subset of gRPC status codes that this server uses. */
 export const GRPC_STATUS = {
   ok: 0,
   cancelled: 1,
@@ -23,5 +22,4 @@ export const GRPC_STATUS = {
   unauthenticated: 16,
 } as const;
 
-/** A numeric gRPC status code. */
 export type GrpcStatus = typeof GRPC_STATUS[keyof typeof GRPC_STATUS];

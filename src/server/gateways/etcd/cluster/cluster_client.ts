@@ -53,30 +53,19 @@ import type { EtcdNode } from "./etcd_node.ts";
 import type { NodeAdministration } from "./node_administration.ts";
 import { invalidError, type Refusal, refusalOf } from "./refusal.ts";
 
-/** The interval for checking whether requests have timed out, in milliseconds. */
 const TICK_MS = 500;
-/** The request timeout, in ticks of `TICK_MS`. It matches the request timeout of etcd. */
+/** Matches the request timeout of etcd. */
 const PATIENCE_TICKS = 14;
-/**
- * The initial retry delay, in milliseconds. The delay doubles after each retry until a request
- * succeeds.
- */
+/** The retry delay doubles until a request succeeds. */
 const RETRY_MS = 20;
-/** The maximum retry delay, in milliseconds. */
 const RETRY_MS_MAX = 320;
 
 const LINEARIZABLE: QueryFreshness = { consistency: "linearizable", maxAgeMs: 0 };
 const STALE: QueryFreshness = { consistency: "stale", maxAgeMs: 0 };
 
-/**
- * A cache of decoded watch notifications, keyed by their byte array. Thousands of watches may
- * receive the same notification.
- */
+/** Decoded watch notifications. Thousands of watches may receive the same byte array. */
 const read = new WeakMap<Uint8Array, KvResult>();
 
-/**
- * Decodes a watch notification. Watches that receive the same byte array share one decoded object.
- */
 export function readNews(bytes: Uint8Array): KvResult {
   const known = read.get(bytes);
   if (known !== undefined) return known;
@@ -92,26 +81,21 @@ export interface ClusterClientOptions {
   /** Forwards commands to the leader. Default: `requests`. */
   readonly forwarder?: Pick<Requests, "proposeTo">;
   readonly random: Random;
-  /** Checks the client's permissions. Null if the client is allowed to do everything. */
+  /** Null if the client is allowed to do everything. */
   readonly judge: RequestJudge | null;
-  /** The client's certificate name or address, used to apply per-client limits. */
+  /** The certificate name or address, for per-client limits. */
   readonly clientName?: string | undefined;
-  /**
-   * The client's connection, whose unread bytes count towards the backpressure on watches. See
-   * {@linkcode WatchSink}.
-   */
+  /** The client's connection, whose unread bytes count towards the backpressure on watches. */
   readonly line?: WatchLine;
 }
 
-/** A pending request, with the state that is kept across its retries. */
 interface Asked {
   /** The encoded command or query. */
   readonly bytes: Uint8Array;
-  /** The command id for deduplication, or null for a query. */
+  /** Null for a query. */
   commandId: Uint8Array | null;
-  /** The read consistency. Used only for queries. */
   readonly freshness: QueryFreshness;
-  /** The value of the tick counter when the request started. */
+  /** The tick at which the request started. */
   readonly tick: number;
   readonly taker: ResultTaker;
   /** True if an earlier attempt may have been applied. */
@@ -121,13 +105,8 @@ interface Asked {
 }
 
 export class ClusterClient implements EtcdClient, ProposalSink, QuerySink {
-  /** The node that the client is connected to. */
   readonly node: EtcdNode;
   readonly administration: NodeAdministration | undefined;
-  /**
-   * Checks the client's permissions when a request is executed. Null if the client is allowed to do
-   * everything.
-   */
   readonly judge: RequestJudge | null;
   readonly clientName: string | undefined;
   readonly #requests: Requests;
@@ -135,27 +114,19 @@ export class ClusterClient implements EtcdClient, ProposalSink, QuerySink {
   readonly #commandIds: RequestIds;
   readonly #commandBytesMax: number;
   readonly #line: WatchLine | undefined;
-  /** The pending requests, in the order in which they started. */
+  /** In the order in which the requests started. */
   readonly #asked = new RequestWindow<Asked>();
-  /** The ids of the requests that are waiting for the retry timer. */
   #held: number[] = [];
   #retryMs = RETRY_MS;
   #retryTimer: TimerHandle | null = null;
-  /**
-   * A coarse clock that advances while requests are pending. It is cheaper than reading the real
-   * clock for every request.
-   */
+  /** A coarse clock, which is cheaper than reading the real clock for every request. */
   #tick = 0;
   #tickTimer: TimerHandle | null = null;
   /**
-   * The highest log time (the cluster's replicated clock) that a leader has reported. New command
-   * ids need it, because the local log time is stale if this node was partitioned.
+   * The highest log time that a leader has reported. New command ids need it, because the local log
+   * time is stale after a partition.
    */
   #heardLogTimeMs: LogTimeMs = 0;
-  /**
-   * The index of the client's last applied command. The leader may report it before this node has
-   * applied that entry.
-   */
   knownIndex: Index = 0;
 
   constructor(options: ClusterClientOptions) {
@@ -183,9 +154,8 @@ export class ClusterClient implements EtcdClient, ProposalSink, QuerySink {
     { isSerializable = false }: { readonly isSerializable?: boolean } = {},
   ): Promise<Carried> {
     const bytes = encodeKvQuery(query);
-    // A read at a fixed revision has the same result on every node that has that revision, so serve
-    // it locally. If the next page of a large range waited for other nodes, the revision could be
-    // compacted in the meantime.
+    // A read at a fixed revision has the same result on every node, so serve it locally. If a page
+    // of a large range waited for other nodes, the revision could be compacted meanwhile.
     const isSettled = query.type === "range" && query.revision > 0 &&
       query.revision <= this.node.lastChange;
     const isHere = isSerializable && (isSettled || !this.#isBehind);
@@ -249,7 +219,6 @@ export class ClusterClient implements EtcdClient, ProposalSink, QuerySink {
     this.#answer(requestId, result);
   }
 
-  /** Called if a command was rejected, or if its outcome is unknown. */
   proposalFailed(requestId: number, error: RaftError): void {
     this.#onFailure(requestId, error);
   }
@@ -270,10 +239,7 @@ export class ClusterClient implements EtcdClient, ProposalSink, QuerySink {
     return this.node.appliedIndex < this.knownIndex;
   }
 
-  /**
-   * Starts a request. Takes four positional parameters to avoid allocating an options object for
-   * every request.
-   */
+  /** Takes positional parameters to avoid allocating an options object for every request. */
   #begin(
     bytes: Uint8Array,
     commandId: Uint8Array | null,
@@ -303,9 +269,7 @@ export class ClusterClient implements EtcdClient, ProposalSink, QuerySink {
     else this.#proposer.proposeTo(commandId, bytes, this, requestId);
   }
 
-  /**
-   * Delivers a result. Ignores a late result for a request that has already completed or timed out.
-   */
+  /** Ignores a late result for a request that has already completed or timed out. */
   #answer(requestId: number, bytes: Uint8Array): void {
     const asked = this.#asked.take(requestId);
     if (asked === null) return;
@@ -336,8 +300,8 @@ export class ClusterClient implements EtcdClient, ProposalSink, QuerySink {
 
   #mayTryAgain(asked: Asked, { next, isInDoubt }: Refusal): boolean {
     if (next === "renew") {
-      // The command id has expired. Retrying with a new id is safe only if no earlier attempt may
-      // have been applied.
+      // The command id has expired. A new id is safe only if no earlier attempt may have been
+      // applied.
       if (asked.isInDoubt) return false;
       asked.commandId = this.#newCommandId();
     }
@@ -371,7 +335,6 @@ export class ClusterClient implements EtcdClient, ProposalSink, QuerySink {
   }
 }
 
-/** Decodes the result of a request and settles a promise with it. */
 class PromisedResult implements ResultTaker {
   readonly #resolve: (result: Carried) => void;
   readonly #reject: (error: EtcdError) => void;

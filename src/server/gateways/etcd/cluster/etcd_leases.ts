@@ -15,14 +15,10 @@ import { EtcdError, etcdError, GRPC_STATUS } from "../etcd_error.ts";
 import { type Abortable, catchUp, type EtcdClient } from "./etcd_client.ts";
 import { expectResult } from "./refusal.ts";
 
-/** An id that no lease has. Using it makes the key-value store report "lease not found". */
+/** No lease has this id, so the key-value store reports "lease not found". */
 const NO_SUCH_LEASE: Index = INTEGER_MAX;
 
-/**
- * Grants a lease.
- *
- * @throws {EtcdError} If another lease already has the requested id.
- */
+/** @throws {EtcdError} If another lease already has the requested id. */
 export async function grantLease(
   client: EtcdClient,
   command: KvLeaseGrant | KvLeaseGrantAs,
@@ -33,17 +29,13 @@ export async function grantLease(
     const result = await client.command(command, wait);
     if (result.type !== "leaseIdTaken") return expectResult(result, "lease").lease;
     if (result.etcdId === wantedId) break;
-    // The generated id, which is the command's log index, is already used by another lease. Retry,
-    // because the next index is very likely free.
+    // Another lease uses the generated id, which is the log index. The next index is very likely
+    // free.
   }
   throw etcdError("leaseExists");
 }
 
-/**
- * Translates an etcd lease id into the key-value store's lease id.
- *
- * @throws {EtcdError} If there is no such lease.
- */
+/** @throws {EtcdError} If there is no such lease. */
 export async function ownLeaseId(client: EtcdClient, etcdId: bigint): Promise<Index> {
   const { leaseIds } = client.node;
   const known = leaseIds.ours(etcdId);
@@ -58,9 +50,8 @@ export async function ownLeaseId(client: EtcdClient, etcdId: bigint): Promise<In
 }
 
 /**
- * Like {@linkcode ownLeaseId}, but returns `NO_SUCH_LEASE` if the lease does not exist. In a
- * transaction, a missing lease is an error only if its operation is executed, and the key-value
- * store then reports that error.
+ * Returns `NO_SUCH_LEASE` if the lease does not exist. In a transaction, a missing lease is an
+ * error only if its operation is executed.
  */
 export async function ownLeaseIdInStep(client: EtcdClient, etcdId: bigint): Promise<Index> {
   try {

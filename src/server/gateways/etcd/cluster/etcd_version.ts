@@ -11,11 +11,7 @@
  * @module
  */
 
-/** The reported server version. */
 export const ETCD_VERSION = "3.5.30";
 
-/**
- * The reported cluster version, which all members support. Patroni uses it to choose which API
- * calls to make.
- */
+/** Patroni uses the cluster version to choose which API calls to make. */
 export const ETCD_CLUSTER_VERSION = "3.5.0";

@@ -18,43 +18,33 @@ export class NodeAdministration {
   readonly #asked: AdministeredNode;
   readonly #judge: ClientJudge | null;
 
-  /** If `judge` is null, all operations are allowed. */
+  /** Without a permission checker (null), all operations are allowed. */
   constructor(node: ThisNode, asked: AdministeredNode, judge: ClientJudge | null) {
     this.#node = node;
     this.#asked = asked;
     this.#judge = judge;
   }
 
-  /** Returns the node's current status and metrics, including its view of the cluster. */
   readings(): NodeReadings {
     return this.#asked.readings();
   }
 
-  /**
-   * The ids of the nodes whose disks are full. A leader knows this for all members, and a follower
-   * only for itself.
-   */
+  /** A leader knows this for all members, and a follower only for itself. */
   get withoutRoom(): readonly NodeId[] {
     return this.#node.running?.consensus.status().withoutRoom ?? [];
   }
 
-  /** The URL scheme for node addresses: "https://" with TLS, otherwise "http://". */
   get scheme(): string {
     return this.#node.port.certificate === null ? "http://" : "https://";
   }
 
-  /**
-   * Returns the URL at which a member serves the etcd API. Returns null if the member does not
-   * serve it, or has not yet reported the URL to this node.
-   */
+  /** Returns null if the member does not serve the etcd API, or has not reported its URL yet. */
   etcdUrlOf(member: NodeId): string | null {
     if (member === this.#node.options.nodeId) return this.#node.etcdUrl;
     return this.#node.transport.peerReply(member)?.etcdUrl ?? null;
   }
 
   /**
-   * Transfers leadership to `target`.
-   *
    * @throws {EtcdError} If this node is not the leader, or the target cannot become the leader.
    * @throws {DeniedError} If the client does not have permission.
    */
@@ -70,7 +60,6 @@ export class NodeAdministration {
   }
 }
 
-/** Returns the client's `administration`, and asserts that it is present. */
 export function administrationOf(
   { administration }: { readonly administration?: NodeAdministration | undefined },
 ): NodeAdministration {

@@ -12,18 +12,14 @@ import { EtcdError, etcdError, GRPC_STATUS } from "../etcd_error.ts";
 import type { Carried } from "./etcd_client.ts";
 
 export interface Refusal {
-  /** The error to send to the client if the request is not retried, or if the retries time out. */
+  /** The error for the client if the request is not retried, or if the retries time out. */
   readonly error: EtcdError;
-  /**
-   * The next action. `again` retries the same request, and `renew` retries a command with a new
-   * command id.
-   */
+  /** `again` retries the same request, and `renew` retries with a new command id. */
   readonly next: "fail" | "again" | "renew";
   /** True if the command may have been applied. */
   readonly isInDoubt: boolean;
 }
 
-/** Maps a node's error to an etcd error and a retry decision. */
 export function refusalOf(error: RaftError): Refusal {
   const isInDoubt = error.applied !== "no";
   const answer = error instanceof ForwardedError ? error.answer : null;
@@ -70,30 +66,19 @@ export function refusalOf(error: RaftError): Refusal {
   }
 }
 
-/** Converts any error from a call into the error to send to the client. */
 export function etcdErrorOf(error: Error): EtcdError {
   if (error instanceof EtcdError) return error;
   if (error instanceof RaftError) return refusalOf(error).error;
-  // Any other error is a bug. Raise an unhandled rejection so that it is noticed, and still respond
-  // to the client.
+  // Any other error is a bug. Raise an unhandled rejection, but still respond to the client.
   void Promise.reject(error);
   return new EtcdError(GRPC_STATUS.internal, `etcdserver: ${error}`);
 }
 
-/**
- * Returns the etcd error for a request that the state machine rejected as invalid, with the state
- * machine's message.
- */
 export function invalidError(message: string): EtcdError {
   return new EtcdError(GRPC_STATUS.invalidArgument, `etcdserver: ${message}`);
 }
 
-/**
- * Returns `result` if it has the expected type.
- *
- * @throws {EtcdError} If the result reports a failure, such as a compacted revision, or has an
- *   unexpected type.
- */
+/** @throws {EtcdError} If the result reports a failure, or has an unexpected type. */
 export function expectResult<Type extends Carried["type"]>(
   result: Carried,
   type: Type,

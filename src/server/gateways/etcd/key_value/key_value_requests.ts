@@ -58,13 +58,12 @@ const ONE_KEY = new Uint8Array(0);
 const WITHOUT_END = new Uint8Array(1);
 
 /**
- * Converts an etcd range request into a range query. The query always counts all matching keys,
- * because etcd reports the total count regardless of the limit.
+ * The query always counts all matching keys, because etcd reports the total regardless of the
+ * limit.
  */
 export function rangeOf(request: RangeRequest): KvRange {
   const { key, rangeEnd, sortOrder, sortTarget, maxModRevision, maxCreateRevision } = request;
-  // A negative maximum revision matches no key. Express that as a minimum revision of
-  // `INTEGER_MAX`, which also matches no key.
+  // A negative maximum revision matches no key, and neither does a minimum of `INTEGER_MAX`.
   const isNoneWanted = maxModRevision < 0 || maxCreateRevision < 0;
   return {
     type: "range",
@@ -83,16 +82,14 @@ export function rangeOf(request: RangeRequest): KvRange {
 }
 
 /**
- * Converts `rangeEnd`. If the field is absent, the range is a single key. If it is present but
- * empty, the range covers all keys from the start key on, which is how Node.js client libraries
- * request that.
+ * An absent `rangeEnd` means a single key. An empty one means all keys from the start key on, as
+ * Node.js client libraries expect.
  */
 function endOf(rangeEnd: Uint8Array | undefined): Uint8Array {
   if (rangeEnd === undefined) return ONE_KEY;
   return rangeEnd.length === 0 ? WITHOUT_END : rangeEnd;
 }
 
-/** Converts an etcd put request into a transaction operation. */
 export function putOf(request: PutRequest, leases: NamedLeases): KvPutOperation {
   const { key, value, lease, prevKv, ignoreValue, ignoreLease } = request;
   const lifetime: KvLifetime | null = lease === 0n
@@ -109,7 +106,6 @@ export function putOf(request: PutRequest, leases: NamedLeases): KvPutOperation 
   };
 }
 
-/** Converts an etcd delete request into a transaction operation. */
 export function deleteOf({ key, rangeEnd, prevKv }: DeleteRangeRequest): KvDeleteOperation {
   return { type: "delete", keys: { key, end: rangeEnd }, returnPrevious: prevKv };
 }
@@ -142,10 +138,6 @@ function compareOf(compare: Compare, leases: NamedLeases): KvCompare {
   return { keys: { key, end }, relation, ...operand, operand: INTEGER_MAX };
 }
 
-/**
- * Returns the target and operand of a comparison. A missing operand defaults to zero or to an empty
- * value.
- */
 function operandOf(compare: Compare, leases: NamedLeases): KvCompareOperand {
   const { target, version = 0, createRevision = 0, modRevision = 0, lease = 0n } = compare;
   switch (target) {
@@ -164,9 +156,6 @@ function operandOf(compare: Compare, leases: NamedLeases): KvCompareOperand {
   }
 }
 
-/**
- * Returns all etcd lease ids that a transaction refers to, including those in nested transactions.
- */
 export function leasesIn({ compare, success, failure }: TxnRequest): bigint[] {
   const steps = [...success, ...failure];
   const named = [
@@ -180,19 +169,14 @@ export function leasesIn({ compare, success, failure }: TxnRequest): bigint[] {
 
 type Header = Partial<ResponseHeader>;
 
-/** Converts an entry of the key-value store into etcd's `KeyValue` message. */
 export function etcdKeyValue(entry: KvEntry, leaseIds: LeaseIds): KeyValue {
   const { key, value, revision, createRevision, version, leaseId } = entry;
   const lease = leaseId === 0 ? 0n : leaseIds.theirs(leaseId);
   return { key, value, modRevision: revision, createRevision, version, lease };
 }
 
-/**
- * The result of a range query. If the result spans several pages, its keys are already
- * protobuf-encoded.
- */
 export interface FoundRange extends KvRangeResult {
-  /** All keys of the range, in encoded form. If this field is set, `entries` is empty. */
+  /** All keys of a range that spans several pages. If this field is set, `entries` is empty. */
   readonly encoded?: EncodedItems<KeyValue>;
 }
 
@@ -223,8 +207,7 @@ export function deleteResponse(
 }
 
 /**
- * Converts a transaction result into an etcd response. The header of each operation contains only a
- * revision, and the header of a nested transaction is empty.
+ * The header of each operation contains only a revision, and that of a nested transaction is empty.
  */
 export function transactionResponse(
   { succeeded, results }: KvTransactionResult,

@@ -18,19 +18,18 @@ import type { KvRange } from "../../../../core/wire/messages/kv_messages.ts";
 import type { EtcdNode } from "../cluster/etcd_node.ts";
 import type { FoundRange } from "./key_value_requests.ts";
 
-/** The interval for checking whether clients have read their pending responses, in milliseconds. */
+/** How often to check whether clients have read their pending responses. */
 const CHECK_MS = 10;
 /**
- * Clients count as stalled if they read fewer than `READ_BYTES` within `IDLE_LOOKS_MAX` checks.
- * Stalled clients must not block other clients. The limit counts checks and not time, so clients
- * get more time if the node is busy.
+ * Clients count as stalled if they read fewer than `READ_BYTES` within `IDLE_CHECKS_MAX` checks.
+ * The limit counts checks, so clients get more time if the node is busy.
  */
 const READ_BYTES = 64 * 1024;
 const IDLE_LOOKS_MAX = 50;
-/** How long a result is cached for other clients that request the same range, in milliseconds. */
+/** How long a result is cached for other clients. */
 const KEPT_MS = 1_000;
 
-/** A semaphore that admits waiting callers in FIFO order. */
+/** Admits waiting callers in FIFO order. */
 class Gate {
   #free: number;
   readonly #waiting: (() => void)[] = [];
@@ -57,21 +56,13 @@ const NOTHING = (): void => {};
 export class RangeTurns {
   static readonly #ofNodes = new WeakMap<EtcdNode, RangeTurns>();
   readonly #node: EtcdNode;
-  /**
-   * The reads in progress and the most recently completed read, keyed by the serialized request.
-   */
+  /** The reads in progress and the last completed read, by serialized request. */
   readonly #readings = new Map<string, Promise<FoundRange>>();
-  /**
-   * Evicts the most recently completed read. Only one result is cached, because results are large
-   * and one client may read many ranges.
-   */
+  /** Evicts the last completed read. Only one result is cached, because results are large. */
   #forgetLast = NOTHING;
   readonly #toRead = new Gate(RANGES_TOGETHER_MAX);
   readonly #toAnswer = new Gate(1);
-  /**
-   * The number of unread bytes at the last significant change. The next field counts the checks
-   * since clients last made progress.
-   */
+  /** The number of unread bytes at the last significant change. */
   #seenBytes = 0;
   #idleLooks = 0;
 
@@ -79,7 +70,6 @@ export class RangeTurns {
     this.#node = node;
   }
 
-  /** Returns the shared instance for a node, and creates it on first use. */
   static at(node: EtcdNode): RangeTurns {
     let turns = this.#ofNodes.get(node);
     if (turns === undefined) this.#ofNodes.set(node, turns = new RangeTurns(node));
@@ -104,12 +94,11 @@ export class RangeTurns {
     ]);
     for (let theirs = this.#readings.get(name);; theirs = this.#readings.get(name)) {
       if (theirs === undefined) return await this.#begin(name, read);
-      // The other client's read may fail because that client disconnected. In that case, try again.
+      // The other read may fail because its client disconnected, so try again.
       const result = await theirs.catch(() => null);
       if (result === null) continue;
       await this.#toAnswer.pass(async () => {
-        // Yield to the event loop, so that the previous response is sent and counted in `heldBytes`
-        // first.
+        // Yield so that the previous response is sent and counted in `heldBytes` first.
         await nextTurn(this.#node.clock);
         await this.#untilRead();
       });

@@ -43,10 +43,7 @@ const BACKWARDS_MAX = 10 * LIST_ITEMS_MAX;
 
 const NO_BYTES: KvEntry["value"] = new Uint8Array(0);
 
-/**
- * The size of the range responses that are being assembled, in bytes, for each client and for each
- * node.
- */
+/** The bytes of the range responses that are being assembled, per client and per node. */
 const gathered = new WeakMap<EtcdClient | EtcdNode, number>();
 
 /**
@@ -82,8 +79,8 @@ export async function wholeRange(
       return { ...first, entries: [], encoded: new EncodedItems(pieces), more };
     });
   }
-  // Read all keys in ascending order and sort them afterwards. Sorting by another field needs all
-  // entries, and a large descending range is faster this way.
+  // Sorting by another field needs all entries, and a large descending range is faster if it is
+  // read in ascending order.
   const withValues = range.withValues || order.by === "value";
   const byKey = { by: "key", descending: false } as const;
   const all = { ...range, revision, limit: 0, withValues, order: byKey };
@@ -104,10 +101,7 @@ export async function wholeRange(
   };
 }
 
-/**
- * Reads the pages after `first` in key order, and passes each page to the callback. Returns true if
- * more keys remain beyond the limit.
- */
+/** Reads the pages after `first`. Returns true if more keys remain beyond the limit. */
 async function readOn(
   client: EtcdClient,
   range: KvRange,
@@ -120,8 +114,8 @@ async function readOn(
   let bytes = 0;
   try {
     while (more && (range.limit === 0 || keyCount < range.limit)) {
-      // Yield to the event loop. Local queries complete immediately, so this loop would otherwise
-      // starve other requests.
+      // Local queries complete immediately, so this loop would starve other requests without
+      // yielding.
       if (!isAtOnce) await nextTurn(client.node.clock);
       const found = await nextPage(client, { range, last, keyCount });
       take(found.entries);
@@ -147,37 +141,27 @@ async function readOn(
 /** The cursor of a paginated range read. `range` must specify a fixed revision. */
 export interface RangeProgress {
   readonly range: KvRange;
-  /** The last entry read so far, or undefined before the first page. */
+  /** Undefined before the first page. */
   readonly last: KvEntry | undefined;
   readonly keyCount: number;
 }
 
-/**
- * Reads the next page of a range.
- *
- * @throws {EtcdError} If the revision has been compacted.
- */
+/** @throws {EtcdError} If the revision has been compacted. */
 export async function nextPage(
   client: EtcdClient,
   { range, last, keyCount }: RangeProgress,
 ): Promise<KvRangeResult> {
   const limit = range.limit === 0 ? 0 : range.limit - keyCount;
   const page = { ...range, keys: rest(range, last), limit, withCount: false };
-  // A serializable read is enough, because this node already had the revision when it returned the
-  // first page.
+  // A serializable read is enough, because this node already had the revision for the first page.
   return expectResult(await client.query(page, { isSerializable: true }), "range");
 }
 
-/** Encodes a page of entries as the `kvs` field of a range response. */
 function encodeKeys({ leaseIds }: EtcdNode, entries: readonly KvEntry[]): Uint8Array {
   const kvs = entries.map((entry) => etcdKeyValue(entry, leaseIds));
   return encodeMessage(RangeResponse, { kvs });
 }
 
-/**
- * Encodes entries that are already in memory, one page at a time. Yields to the event loop between
- * pages unless `isAtOnce` is true.
- */
 async function encodeInTurns(
   node: EtcdNode,
   entries: readonly KvEntry[],

@@ -1,6 +1,5 @@
 /**
- * The gRPC front end of the etcd API. Decodes each request, passes it to its service, and sends the
- * response.
+ * The gRPC front end of the etcd API.
  *
  * @module
  */
@@ -31,15 +30,11 @@ import {
 import { EtcdError, etcdError, GRPC_STATUS } from "../etcd_error.ts";
 import type { Stopping } from "../stopping.ts";
 
-/**
- * The interval at which a stream with the `hasleader` header checks that the cluster has a leader,
- * in milliseconds.
- */
+/** How often a stream with the `hasleader` header checks for a leader. */
 const LEADER_CHECK_MS = 1_000;
-/** The number of consecutive checks without a leader after which such a stream is ended. */
+/** Such a stream ends after this many consecutive checks without a leader. */
 const LEADERLESS_CHECKS = 3;
 
-/** Dispatches a new gRPC call to the handler of its method. */
 export function answerGrpc(call: GrpcCall, { client, calls, stopping }: Answering): void {
   const served = calls.grpc.get(call.path);
   if (served !== undefined) call.tally = served.tally.begin();
@@ -56,10 +51,7 @@ export function answerGrpc(call: GrpcCall, { client, calls, stopping }: Answerin
   call.listen(new UnaryAnswer(call, client, served.unary));
 }
 
-/**
- * Returns the standard gRPC error for an unknown service or method. Clients use this error to
- * detect which features a server supports.
- */
+/** Clients use this standard gRPC error to detect which features a server supports. */
 function unknownError(path: string, calls: ServedCalls): EtcdError {
   const [, service = "", method = ""] = path.split("/");
   const isKnown = [...calls.grpc.keys()].some((known) => known.startsWith(`/${service}/`));
@@ -69,7 +61,6 @@ function unknownError(path: string, calls: ServedCalls): EtcdError {
   );
 }
 
-/** Handles a gRPC call with one request and one response. */
 class UnaryAnswer extends Wait implements GrpcListener, Reply<unknown> {
   readonly #call: GrpcCall;
   readonly #client: EtcdClient;
@@ -128,14 +119,11 @@ class UnaryAnswer extends Wait implements GrpcListener, Reply<unknown> {
   }
 }
 
-/** Handles a bidirectional streaming gRPC call. */
 class StreamAnswer implements GrpcListener, ResponseStream<unknown> {
   readonly #call: GrpcCall;
   readonly #client: EtcdClient;
   readonly #stream: StreamCall;
-  /**
-   * The service's handler for incoming messages. Null before the stream starts and after it ends.
-   */
+  /** Null before the stream starts and after it ends. */
   #requests: RequestStream<unknown> | null = null;
   #isOver = false;
   #forget: () => void = () => {};
@@ -185,8 +173,7 @@ class StreamAnswer implements GrpcListener, ResponseStream<unknown> {
   }
 
   /**
-   * Only etcd's own client sends the `client-api-version` header, and that client has no message
-   * size limit. Other clients are assumed to have the gRPC default limit.
+   * Only etcd's own client sends `client-api-version`, and that client has no message size limit.
    */
   get messageBytesMax(): number {
     return this.#call.header("client-api-version") === null ? GRPC_MESSAGE_BYTES_MAX : Infinity;
@@ -203,7 +190,6 @@ class StreamAnswer implements GrpcListener, ResponseStream<unknown> {
     finishCall(this.#call, error);
   }
 
-  /** Ends the stream with an error, and notifies the service that the stream was cancelled. */
   #abandon(error: EtcdError): void {
     const requests = this.#requests;
     this.finish(error);
@@ -211,11 +197,11 @@ class StreamAnswer implements GrpcListener, ResponseStream<unknown> {
   }
 
   /**
-   * Starts a periodic check that ends the stream after several seconds without a leader. Returns a
-   * function that stops the check.
+   * Ends the stream after several seconds without a leader. Returns a function that stops the
+   * check.
    *
-   * The delay is needed because etcd's Go client abandons a watch on a "no leader" error. A client
-   * whose node has just failed may reconnect here while the election is still running.
+   * The delay is needed because etcd's Go client abandons a watch on a "no leader" error, and a
+   * client may reconnect here during an election.
    */
   #checkLeader(): () => void {
     const { node } = this.#client;
@@ -237,14 +223,13 @@ class StreamAnswer implements GrpcListener, ResponseStream<unknown> {
   }
 }
 
-/** Ends a call with the gRPC status for `error`, or with OK if `error` is null. */
 function finishCall(call: GrpcCall, error: Error | null): void {
   if (error === null) return call.finish(GRPC_STATUS.ok);
   const { status, message } = etcdErrorOf(error);
   call.finish(status, message);
 }
 
-/** Decodes a request. If the request is malformed, ends the call with an error and returns null. */
+/** Ends the call and returns null if the request is malformed. */
 function readRequest<Request>(
   call: GrpcCall,
   type: MessageType<Request>,

@@ -1,10 +1,8 @@
 /**
- * The health endpoints of etcd: `/livez`, `/readyz` and `/health`. Probes use them to decide
- * whether to restart a node, and whether to route clients to it.
+ * etcd's health endpoints: `/livez`, `/readyz` and `/health`.
  *
- * The liveness check examines only the local node and responds immediately. It passes even if the
- * node is still waiting for its peers or is far behind. Otherwise such a node would be restarted
- * repeatedly, which would not help it recover.
+ * The liveness check examines only the local node. It passes even if the node is waiting for its
+ * peers or is far behind, because a restart would not help such a node.
  *
  * @module
  */
@@ -24,10 +22,8 @@ type HealthPage = (asked: Asked, query: string) => Promise<HttpAnswer>;
 type Check = (client: EtcdClient) => string | null | Promise<string | null>;
 type NamedCheck = readonly [name: string, check: Check];
 
-/** The checks of `/livez`: the node is running and its state has not diverged. */
 const LIVENESS: readonly NamedCheck[] = [["serializable_read", checkState]];
 
-/** The checks of `/readyz`: the node is live, and can also serve linearizable reads. */
 const READINESS: readonly NamedCheck[] = [
   ["data_corruption", checkCorruption],
   ...LIVENESS,
@@ -35,7 +31,6 @@ const READINESS: readonly NamedCheck[] = [
   ["non_learner", checkVoter],
 ];
 
-/** The health endpoints, as pairs of path and handler. */
 export const HEALTH_PAGES: readonly (readonly [string, HealthPage])[] = [
   ["/health", healthPage],
   ...pagesOf("/livez", LIVENESS),
@@ -43,9 +38,9 @@ export const HEALTH_PAGES: readonly (readonly [string, HealthPage])[] = [
 ];
 
 /**
- * Serves `/health`. A node is healthy if it can serve a linearizable read and has no alarm. With
- * `?serializable=true`, a local check replaces the read. Probes that restart unhealthy nodes should
- * pass `?exclude=NOSPACE` to ignore the alarm for a full disk.
+ * A node is healthy if it can serve a linearizable read and has no alarm. With
+ * `?serializable=true`, a local check replaces the read. Probes that restart nodes should pass
+ * `?exclude=NOSPACE`.
  */
 async function healthPage({ client }: Asked, query: string): Promise<HttpAnswer> {
   const reason = await illnessOf(client, new URLSearchParams(query));
@@ -53,10 +48,7 @@ async function healthPage({ client }: Asked, query: string): Promise<HttpAnswer>
   return { status: reason === "" ? 200 : 503, contentType: TEXT_TYPE, body };
 }
 
-/**
- * Returns the reason why the node is unhealthy, with the same text as etcd. Returns an empty string
- * if the node is healthy.
- */
+/** Returns the same text as etcd, or an empty string if the node is healthy. */
 async function illnessOf(client: EtcdClient, asked: URLSearchParams): Promise<string> {
   const alarm = alarmsAt(client).find((name) => !asked.getAll("exclude").includes(name));
   if (alarm !== undefined) return `ALARM ${alarm}`;
@@ -66,15 +58,11 @@ async function illnessOf(client: EtcdClient, asked: URLSearchParams): Promise<st
   return failure === null ? "" : `RANGE ERROR:${failure}`;
 }
 
-/**
- * Returns the endpoint `path`, which runs all checks except those named by `?exclude=NAME`, and an
- * endpoint `path/NAME` for each single check.
- */
+/** Returns the endpoint `path` for all checks, and an endpoint `path/NAME` for each check. */
 function pagesOf(path: string, checks: readonly NamedCheck[]): (readonly [string, HealthPage])[] {
   const all: HealthPage = ({ client }, query) => {
     const excluded = new URLSearchParams(query).getAll("exclude");
-    // A learner counts as ready, because it serves all calls. In etcd, a learner rejects most
-    // calls.
+    // Unlike in etcd, a learner is ready, because it serves all calls.
     if (checkVoter(client) !== null) excluded.push("non_learner");
     return checksPage(checks.filter(([name]) => !excluded.includes(name)), { client, query });
   };
@@ -83,10 +71,6 @@ function pagesOf(path: string, checks: readonly NamedCheck[]): (readonly [string
   return [[path, all], ...checks.map((check) => [`${path}/${check[0]}`, alone(check)] as const)];
 }
 
-/**
- * Runs the checks and builds the response. The body lists each check if any check fails or if
- * `?verbose` is set.
- */
 async function checksPage(
   checks: readonly NamedCheck[],
   { client, query }: Asked & { readonly query: string },
@@ -112,8 +96,7 @@ function checkCorruption(client: EtcdClient): string | null {
 }
 
 async function checkRead(client: EtcdClient): Promise<string | null> {
-  // Fail immediately. A read would wait several seconds for a leader, which is longer than a
-  // probe's timeout.
+  // A read would wait for a leader for longer than a probe's timeout.
   if (client.node.leader === null) return etcdError("noLeader").message;
   return await catchUp(client).then(() => null, (error: Error) => error.message);
 }

@@ -1,7 +1,6 @@
 /**
- * Serves the etcd API as JSON over HTTP, for clients without gRPC such as curl and Patroni. The API
- * methods are listed in services/catalogue.ts. This module also serves etcd's version, health and
- * metrics pages.
+ * Serves the etcd API as JSON over HTTP, for clients such as curl and Patroni. Also serves etcd's
+ * version, health and metrics pages.
  *
  * A streaming call takes a single request message, and sends each response as one line: `{"result":
  * …}`.
@@ -33,7 +32,7 @@ import { etcdErrorOf } from "../cluster/refusal.ts";
 const PREFIXES = ["/v3/", "/v3beta/"];
 const JSON_TYPE = "application/json";
 
-/** Maps gRPC status codes to HTTP status codes. All other gRPC codes map to 500. */
+/** All other gRPC codes map to 500. */
 const HTTP_STATUS: Readonly<Partial<Record<GrpcStatus, number>>> = {
   [GRPC_STATUS.invalidArgument]: 400,
   [GRPC_STATUS.failedPrecondition]: 400,
@@ -46,37 +45,29 @@ const HTTP_STATUS: Readonly<Partial<Record<GrpcStatus, number>>> = {
   [GRPC_STATUS.unavailable]: 503,
 };
 
-/**
- * The number of JSON characters to generate before yielding to the event loop. This is about one
- * page of keys, and takes a few milliseconds.
- */
+/** JSON characters to generate between yields to the event loop. This takes a few milliseconds. */
 const TURN_CHARACTERS = 256 * 1024;
 
 const decoder = new TextDecoder();
 const encoder = new TextEncoder();
 
-/** The context for handling an HTTP request. */
 export interface JsonAnswering extends Answering {
-  /** Returns the response for `/metrics`. */
   metrics(): Promise<HttpAnswer>;
 }
 
 type Page = (answering: JsonAnswering, query: string) => Promise<HttpAnswer>;
 
-/** The read-only pages that etcd serves in addition to its API, keyed by path. */
 const pages: ReadonlyMap<string, Page> = new Map<string, Page>([
   ["/version", versionPage],
   ...HEALTH_PAGES,
   ["/metrics", (answering) => answering.metrics()],
 ]);
 
-/** Routes an HTTP request to a page or to an API method. */
 export function answerHttp(exchange: HttpExchange, answering: JsonAnswering): void {
   const { method, path } = exchange;
   const refuse = (status: number, reason: string): void =>
     exchange.answer(status, TEXT_TYPE, `${reason}\n`);
-  // Reject browser requests. Otherwise any web page could write to a node that the visitor's
-  // computer can reach.
+  // Otherwise any web page could write to a node that the visitor's browser can reach.
   if (exchange.header("origin") !== null) {
     return refuse(403, "Browser requests are not allowed: the request has an Origin header");
   }
@@ -130,10 +121,7 @@ function answerError(exchange: HttpExchange, { status, message }: EtcdError): vo
   exchange.answer(HTTP_STATUS[status] ?? 500, JSON_TYPE, body);
 }
 
-/**
- * Encodes a sequence of strings as UTF-8 chunks. Yields to the event loop after every
- * `TURN_CHARACTERS` characters.
- */
+/** Encodes the strings as UTF-8 chunks, and yields to the event loop after each chunk. */
 async function writeInTurns(
   pieces: Iterable<string>,
   clock: Clock,
@@ -172,7 +160,6 @@ async function answerUnary(
   }
 }
 
-/** Handles a streaming call, and sends each response as one line of JSON. */
 class StreamAnswer implements ResponseStream<unknown> {
   readonly messageBytesMax = Infinity;
   readonly #exchange: HttpExchange;
@@ -193,7 +180,6 @@ class StreamAnswer implements ResponseStream<unknown> {
     return this.#exchange.takesMore;
   }
 
-  /** Reads the single request message and passes it to the service. */
   async answer({ client, stopping }: Answering): Promise<void> {
     this.#exchange.listen({
       cancelled: () => this.#abandon(),
@@ -258,10 +244,7 @@ class StreamAnswer implements ResponseStream<unknown> {
   }
 }
 
-/**
- * Formats an error as a line of the stream. The error must go in the body, because HTTP status 200
- * has already been sent.
- */
+/** The error must go in the body, because HTTP status 200 has already been sent. */
 function lineOf({ status, message }: EtcdError): Readonly<Record<string, unknown>> {
   return { grpc_code: status, http_code: HTTP_STATUS[status] ?? 500, message };
 }

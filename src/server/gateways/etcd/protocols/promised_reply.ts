@@ -1,6 +1,6 @@
 /**
- * Adapts a unary call to a promise of the decoded response. It works both for handlers that return
- * a promise and for fast-path handlers that call `send` directly.
+ * Adapts a unary call to a promise of the decoded response, also for fast-path handlers that call
+ * `send` directly.
  *
  * @module
  */
@@ -20,7 +20,6 @@ export class PromisedReply<Request, Response> extends Wait {
     this.#call = call;
   }
 
-  /** Runs the call's handler and resolves with its response. */
   ask(client: EtcdClient, request: Request): Promise<Sendable<Response>> {
     return new Promise((resolve, reject) => {
       this.#resolve = resolve;
@@ -29,9 +28,7 @@ export class PromisedReply<Request, Response> extends Wait {
     });
   }
 
-  /**
-   * Implements {@linkcode Reply}. Decodes the response if the handler has already serialized it.
-   */
+  /** Implements {@linkcode Reply}. */
   send(response: Sendable<Response> | Uint8Array): void {
     if (!(response instanceof Uint8Array)) return this.#resolve(response);
     this.#resolve(decodeMessage(this.#call.response, response) as Sendable<Response>);

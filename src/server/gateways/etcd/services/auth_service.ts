@@ -1,7 +1,6 @@
 /**
- * etcd's Auth service, for clients that query the authentication status, users or roles. It always
- * reports that authentication is disabled and that no users or roles exist, because this server
- * identifies clients by their certificates.
+ * etcd's Auth service. It always reports that authentication is disabled and that no users or roles
+ * exist, because this server identifies clients by their certificates.
  *
  * @module
  */
@@ -16,7 +15,7 @@ import { type EtcdCalls, unary, type UnaryCall } from "../etcd_calls.ts";
 import { etcdError } from "../etcd_error.ts";
 import { leftOut } from "./left_out.ts";
 
-/** Unsupported calls that manage users and roles, mapped to their JSON gateway paths. */
+/** The values are the JSON gateway paths. */
 const LEFT_OUT = {
   AuthEnable: "auth/enable",
   UserAdd: "auth/user/add",
@@ -30,7 +29,7 @@ const LEFT_OUT = {
   RoleRevokePermission: "auth/role/revoke",
 };
 
-/** A call that succeeds with only a header, which is also how an empty list is encoded. */
+/** A response with only a header also encodes an empty list. */
 function headerOnly(path: string): UnaryCall {
   return unary({
     request: Empty,
@@ -40,7 +39,6 @@ function headerOnly(path: string): UnaryCall {
   }) as UnaryCall;
 }
 
-/** Returns a call that looks up a user or a role by name and always fails with "not found". */
 function noneOf(what: "userNotFound" | "roleNotFound", path: string): UnaryCall {
   const answer = (): Promise<never> => Promise.reject(etcdError(what));
   return unary({ request: Empty, response: Empty, json: [path], answer }) as UnaryCall;
@@ -48,8 +46,7 @@ function noneOf(what: "userNotFound" | "roleNotFound", path: string): UnaryCall 
 
 export const AUTH_CALLS: EtcdCalls = {
   unary: {
-    // Clients that are configured with a user name and password continue without authentication
-    // after they receive this error.
+    // After this error, clients that have a password continue without authentication.
     "etcdserverpb.Auth/Authenticate": unary({
       request: AuthenticateRequest,
       response: HeaderResponse,

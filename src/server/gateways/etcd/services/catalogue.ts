@@ -28,7 +28,6 @@ const services: readonly EtcdCalls[] = [
   WATCH_CALLS,
 ];
 
-/** The calls of all services, keyed by gRPC path. */
 export const etcdCalls: EtcdCalls = {
   unary: Object.assign({}, ...services.map(({ unary }) => unary)),
   streams: Object.assign({}, ...services.map(({ streams }) => streams)),

@@ -33,8 +33,6 @@ async function memberList(
   client: EtcdClient,
   { linearizable }: MessageValue<typeof MemberListRequest>,
 ): Promise<Sendable<MessageValue<typeof MemberListResponse>>> {
-  // After catching up, this node has applied every membership change that was committed before the
-  // request.
   if (linearizable) await catchUp(client);
   const node = administrationOf(client);
   const { members } = node.readings().status;
@@ -42,14 +40,13 @@ async function memberList(
     // etcd reports no revision in this response, because members are not keys.
     header: client.header(0),
     members: members.map(({ id, address, voter, reachable }) => {
-      // If a reachable member has taken over the address of this unreachable member, omit the
-      // client URL. Otherwise a client that checks each member's health would confuse the two.
+      // Omit the client URL if a reachable member has taken over the address. Otherwise a client's
+      // health check would confuse the two members.
       const hasHeir = !reachable && members.some((one) => one.address === address && one.reachable);
       const etcdUrl = hasHeir ? null : node.etcdUrlOf(id);
       return {
         id: BigInt(id),
-        // The name must not be empty: etcd clients treat a member without a name as not yet
-        // started.
+        // etcd clients treat a member without a name as not yet started.
         name: `node${id}`,
         peerUrls: [`${node.scheme}${address}`],
         clientUrls: etcdUrl === null ? [] : [etcdUrl],

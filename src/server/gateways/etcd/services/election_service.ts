@@ -1,7 +1,6 @@
 /**
- * etcd's Election service, for clients that do not implement the election queue themselves (see
- * lock_queue.ts). The first candidate in the queue is the leader, and publishes a value that other
- * clients can read.
+ * etcd's Election service (see lock_queue.ts). The first candidate in the queue is the leader, and
+ * publishes a value that other clients can read.
  *
  * @module
  */
@@ -101,10 +100,7 @@ export const ELECTION_CALLS: EtcdCalls = {
   },
 };
 
-/**
- * The Observe stream. Sends each new election leader, and every value that the leader publishes, in
- * order.
- */
+/** Sends each new election leader, and every value that it publishes, in order. */
 class Observer implements RequestStream<LeaderRequest> {
   readonly #client: EtcdClient;
   readonly #responses: ResponseStream<LeaderResponse>;
@@ -144,8 +140,7 @@ class Observer implements RequestStream<LeaderRequest> {
       const kv = etcdKeyValue(leader, client.node.leaseIds);
       this.#responses.send({ header: client.header(leader.revision), kv });
     };
-    // Each iteration reads the queue at the revision of the last observed change, so that no leader
-    // is skipped.
+    // Read at the revision of the last observed change, so that no leader is skipped.
     for (let revision = 0;;) {
       const found = await client.query(firstOf(queueOf(name), revision));
       signal.throwIfAborted();
@@ -173,8 +168,8 @@ function given(leader: LeaderKey | undefined): LeaderKey {
     throw new EtcdError(GRPC_STATUS.unknown, `"leader" field must be provided`);
   }
   checkKey(leader);
-  // A negative revision can match no key. Replace it with a revision that is valid in a request but
-  // is never reached, so that it also matches no key.
+  // A negative revision matches no key, but is invalid in a store request. Substitute one that is
+  // never reached.
   return leader.rev < 0 ? { ...leader, rev: Number.MAX_SAFE_INTEGER } : leader;
 }
 

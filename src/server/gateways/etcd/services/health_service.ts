@@ -1,6 +1,6 @@
 /**
- * The standard gRPC health service, which load balancers and some clients use to choose a server. A
- * node reports SERVING while it has a leader. The service name in the request is ignored.
+ * The standard gRPC health service. A node reports SERVING while it has a leader. The service name
+ * in the request is ignored.
  *
  * @module
  */
@@ -22,12 +22,10 @@ import {
 const SERVING = 1;
 const NOT_SERVING = 2;
 
-/** Interval at which a health watch checks for a leader, in milliseconds. */
 const LOOK_MS = 500;
 /**
- * Number of consecutive checks without a leader before a health watch reports NOT_SERVING. The
- * delay covers a normal election. The server holds calls until the election ends, but a client
- * fails its calls immediately if all nodes report NOT_SERVING.
+ * A health watch reports NOT_SERVING after this many checks without a leader. The delay covers a
+ * normal election, because a client fails its calls if all nodes report NOT_SERVING.
  */
 const LEADERLESS_LOOKS = 6;
 
@@ -49,14 +47,12 @@ export const HEALTH_CALLS: EtcdCalls = {
   },
 };
 
-/** Sends the current health status immediately, and again whenever the status changes. */
 function watchHealth(
   node: EtcdNode,
   responses: ResponseStream<{ readonly status: number }>,
 ): RequestStream<unknown> {
   let told: number | null = null;
-  // Start at the threshold, so that a watch opened while there is no leader reports NOT_SERVING
-  // immediately.
+  // A watch that opens without a leader reports NOT_SERVING immediately.
   let leaderless = LEADERLESS_LOOKS;
   let timer: TimerHandle | null = null;
   const look = (): void => {

@@ -1,13 +1,11 @@
 /**
  * etcd's KV service: reads, writes and transactions on keys.
  *
- * gRPC and JSON requests use the same handlers. Each request is validated first. `checkPut`,
- * `checkRange` and `checkTransaction` find the errors that do not depend on the stored data. They
- * check in the same order as etcd, so that a request with several errors gets the same error as
- * from etcd.
+ * The `check…` functions validate in the same order as etcd, so that a request with several errors
+ * gets the same error as from etcd.
  *
- * After validation, the three most frequent requests take a fast path: a plain put, a range of a
- * single key, and the conditional put transaction that Kubernetes uses for its writes.
+ * The three most frequent requests take a fast path: a plain put, a range of a single key, and the
+ * conditional put transaction of Kubernetes.
  *
  * @module
  */
@@ -76,10 +74,6 @@ import {
 import { RangeTurns } from "../key_value/range_turns.ts";
 import { wholeRange } from "../key_value/whole_range.ts";
 
-/**
- * Maximum number of attempts for a multi-page read. The read restarts if its revision is compacted
- * before the last page.
- */
 const READS_MAX = 3;
 
 export const KEY_VALUE_CALLS: EtcdCalls = {
@@ -120,20 +114,14 @@ export const KEY_VALUE_CALLS: EtcdCalls = {
   },
 };
 
-/** @throws {EtcdError} If the key is empty. */
 export function checkKey({ key }: { readonly key: Uint8Array }): void {
   if (key.length === 0) throw etcdError("emptyKey");
 }
 
-/** Validates a Range request, either standalone or inside a transaction. */
 export function checkRange(range: RangeRequest): void {
   checkKey(range);
 }
 
-/**
- * Validates a Put request, either standalone or in any branch of a transaction, including the
- * branch that is not executed.
- */
 function checkPut(put: PutRequest): void {
   checkKey(put);
   if (put.ignoreValue && put.value.length > 0) throw etcdError("valueProvided");
@@ -142,7 +130,7 @@ function checkPut(put: PutRequest): void {
 }
 
 /**
- * Validates a transaction. The check for keys that are written twice is done separately.
+ * Does not check for keys that are written twice.
  *
  * @param stepsMax The operation limit, minus the operations of the enclosing transactions.
  */
@@ -191,7 +179,6 @@ async function anyRange(
   return rangeResponse(result, client.header(result.revision), client.node.leaseIds);
 }
 
-/** Reads the first page of a range. The store limits the size of a page. */
 export async function firstPage(
   client: EtcdClient,
   { wanted, isSerializable }: { readonly wanted: KvRange; readonly isSerializable: boolean },
@@ -224,10 +211,7 @@ async function anyPut(
   return putResponse({ previous }, client.header(revision), client.node.leaseIds);
 }
 
-/**
- * Executes a put. Uses the cheaper `put` command if possible, and a single-step transaction for the
- * options that need one.
- */
+/** Uses the cheaper `put` command unless an option needs a transaction. */
 async function putStep(
   client: EtcdClient,
   step: KvPutOperation,
@@ -248,8 +232,7 @@ async function deleteRange(
   wait: Wait,
 ): Promise<Sendable<DeleteRangeResponse>> {
   checkKey(request);
-  // Use a transaction, because its result includes the current revision even if nothing was
-  // deleted.
+  // A transaction returns the current revision even if nothing was deleted.
   const result = await carryOut(client, deleteOf(request), "delete", wait);
   return deleteResponse(result, client.header(result.revision), client.node.leaseIds);
 }
@@ -289,8 +272,7 @@ async function compact(
 ): Promise<Sendable<HeaderResponse>> {
   const command = { type: "compact", revision: Math.max(0, revision) } as const;
   const result = await client.command(command, wait);
-  // The store can reject a compaction at or before the first revision, because there is nothing to
-  // discard. etcd accepts such a request, so report success.
+  // The store can reject a compaction at or before the first revision, but etcd accepts it.
   const keepsAll = result.type === "futureRevision" ||
     (result.type === "compacted" && result.keptFrom <= REVISION_FIRST);
   if (keepsAll && revision >= 0 && revision <= REVISION_FIRST) {
@@ -299,7 +281,6 @@ async function compact(
   return { header: client.header(expectResult(result, "history").revision) };
 }
 
-/** Executes one operation as a single-step transaction. */
 async function carryOut<Type extends "put" | "delete">(
   client: EtcdClient,
   step: KvOperation & { readonly type: Type },
@@ -311,7 +292,7 @@ async function carryOut<Type extends "put" | "delete">(
   return results[0] as Extract<KvOperationResult, { readonly type: typeof type }>;
 }
 
-/** Executes a read-only transaction on this node, without writing a log entry. */
+/** Executes a read-only transaction without writing a log entry. */
 async function readTransaction(
   client: EtcdClient,
   transaction: KvTransaction,
@@ -358,15 +339,12 @@ function checkRevision({ node }: EtcdClient, { revision }: KvRange, lastChange: 
   if (revision > 0 && revision < node.keptFrom) throw etcdError("compacted");
 }
 
-/** The revision of an empty store, before any command. */
 const REVISION_FIRST = 1;
 
 /**
- * Returns a copy of the transaction in which every range older than `keptFrom` reads
- * `REVISION_FIRST` instead, so that the store rejects it as compacted. Otherwise the store would
- * accept revision `keptFrom - 1`, which etcd rejects. The error cannot be thrown here, because it
- * applies only to the branch that is executed, and that branch is chosen when the transaction is
- * applied.
+ * Makes every range older than `keptFrom` read `REVISION_FIRST`, so that the store rejects it as
+ * compacted. Otherwise the store would accept `keptFrom - 1`, which etcd rejects. The error cannot
+ * be thrown here, because the branch to execute is not known yet.
  */
 function withoutForgotten(transaction: KvTransaction, keptFrom: Index): KvTransaction {
   const adapt = (step: KvOperation): KvOperation => {
@@ -379,9 +357,9 @@ function withoutForgotten(transaction: KvTransaction, keptFrom: Index): KvTransa
 }
 
 /**
- * Runs a multi-page read. If the read is for the newest revision and that revision is compacted
- * before the last page, the read restarts. In etcd a compaction never fails a running read, so the
- * last attempt reads all pages without yielding to the event loop.
+ * Runs a multi-page read. A read of the newest revision restarts if that revision is compacted
+ * meanwhile. In etcd a compaction never fails a running read, so the last attempt reads all pages
+ * without yielding to the event loop.
  */
 async function readWhole<Result>(
   client: EtcdClient,
@@ -392,8 +370,7 @@ async function readWhole<Result>(
     try {
       if (reads < READS_MAX) return await read(false);
       return await RangeTurns.at(client.node).pass(async () => {
-        // Catch up first, so that the read can use local queries, which complete without yielding
-        // to the event loop.
+        // After catching up, the read can use local queries, which do not yield.
         await catchUp(client);
         return await read(true);
       });
@@ -406,9 +383,8 @@ async function readWhole<Result>(
 }
 
 /**
- * True if this node may serve the range from its local state: the request is serializable, and the
- * node has reached the requested revision. A client can request a newer revision that it got from
- * another node. etcd's software transactional memory (STM) client does this.
+ * True if this node may serve the range from its local state. A client, such as etcd's software
+ * transactional memory client, can request a newer revision that it got from another node.
  */
 export function isForThisNode(
   { node }: EtcdClient,
@@ -417,10 +393,6 @@ export function isForThisNode(
   return serializable && revision <= node.lastChange;
 }
 
-/**
- * True if this node may serve a read-only transaction from its local state. Every step must be a
- * range that passes `isForThisNode`.
- */
 function isSerializable(client: EtcdClient, { success, failure }: TxnRequest): boolean {
   const steps: readonly RequestOp[] = [...success, ...failure];
   return steps.length > 0 &&
@@ -433,12 +405,10 @@ async function namedLeases(client: EtcdClient, ids: readonly bigint[]): Promise<
   return leases;
 }
 
-/** True if the put has only a key within the size limit and a value, with no lease or options. */
 function isPlainPut({ key, lease, prevKv, ignoreValue, ignoreLease }: PutRequest): boolean {
   return key.length <= KEY_BYTES_MAX && lease === 0n && !prevKv && !ignoreValue && !ignoreLease;
 }
 
-/** True if the request reads the current value of a single key, with no filters. */
 function isPlainRange(request: RangeRequest): boolean {
   return request.rangeEnd === undefined && request.limit === 0 && request.revision === 0 &&
     !request.keysOnly && !request.countOnly &&
@@ -447,9 +417,9 @@ function isPlainRange(request: RangeRequest): boolean {
 }
 
 /**
- * Converts the transaction that Kubernetes uses for all writes into a conditional put, which is as
- * cheap as a plain put. That transaction puts a key if its mod revision is unchanged, and otherwise
- * at most reads the key. Returns null for any other transaction.
+ * Converts the transaction that Kubernetes uses for all writes into a cheaper conditional put. That
+ * transaction puts a key if its mod revision is unchanged, and otherwise at most reads the key.
+ * Returns null for any other transaction.
  */
 export function conditionalPutOf({ compare, success, failure }: TxnRequest): KvPut | null {
   if (compare.length !== 1 || success.length !== 1 || failure.length > 1) return null;
@@ -468,18 +438,15 @@ export function conditionalPutOf({ compare, success, failure }: TxnRequest): KvP
 /** Converts the result of a simple command or query directly into a response. */
 interface FastPath<Request, Response> {
   /**
-   * Builds the response, or returns null if the result needs the slow path. Called synchronously
-   * when the store returns the result. Must not retain `result`, whose buffer is reused.
+   * Returns null if the result needs the slow path. Called synchronously when the store returns the
+   * result. Must not retain `result`, whose buffer is reused.
    */
   respond(
     result: Uint8Array,
     client: EtcdClient,
     request: Request,
   ): Sendable<Response> | Uint8Array | null;
-  /**
-   * The slow path, used if `respond` returns null. The fast attempt has not changed any data in
-   * that case.
-   */
+  /** Runs if `respond` returns null. The fast attempt has changed no data in that case. */
   otherwise(client: EtcdClient, request: Request, wait: Wait): Promise<Sendable<Response>>;
 }
 
@@ -495,8 +462,8 @@ const PLAIN_RANGE: FastPath<RangeRequest, RangeResponse> = {
   respond(result, client, { key }) {
     const item = readGetResult(result);
     if (item === null) return null;
-    // The result of a get has neither the lease id nor the store's revision. Read both from the
-    // node now, before it applies another entry.
+    // The result has neither the lease id nor the store's revision. Read both before the node
+    // applies another entry.
     const { node } = client;
     const leaseId = node.leaseOf(key);
     if (leaseId === 0 || !item.found) {
@@ -509,10 +476,7 @@ const PLAIN_RANGE: FastPath<RangeRequest, RangeResponse> = {
   otherwise: anyRange,
 };
 
-/**
- * If the comparison fails, the full transaction is run as a fallback to return the key's current
- * value.
- */
+/** If the comparison fails, the fallback returns the key's current value. */
 const CONDITIONAL_PUT: FastPath<TxnRequest, TxnResponse> = {
   respond(result, { node }) {
     const done = readPutResult(result);
@@ -521,10 +485,7 @@ const CONDITIONAL_PUT: FastPath<TxnRequest, TxnResponse> = {
   otherwise: anyTransaction,
 };
 
-/**
- * The state of one fast-path request. It is a single object, to avoid allocating a promise or a
- * closure per request.
- */
+/** One object per fast-path request, which avoids allocating a promise or a closure. */
 class FastAnswer<Request, Response> implements ResultTaker {
   readonly #path: FastPath<Request, Response>;
   readonly #client: EtcdClient;
@@ -551,8 +512,7 @@ class FastAnswer<Request, Response> implements ResultTaker {
     const reply = this.#reply;
     const response = this.#path.respond(result, this.#client, this.#request);
     if (response !== null) reply.send(response);
-    // The client has given up, so skip the fallback. It would cost a second log entry, and could
-    // perform a write that the client has abandoned.
+    // The fallback could perform a write that the client has abandoned.
     else if (reply.aborted) reply.fail(etcdError("timedOut"));
     else sendWhenThere(this.#path.otherwise(this.#client, this.#request, reply), reply);
   }
@@ -562,10 +522,7 @@ class FastAnswer<Request, Response> implements ResultTaker {
   }
 }
 
-/**
- * Response encoders, one per node. They are created lazily, because the cluster id is unknown until
- * the cluster has formed.
- */
+/** Created lazily, because the cluster id is unknown until the cluster has formed. */
 const hotResponses = new WeakMap<EtcdNode, HotResponses>();
 
 function responsesOf(node: EtcdNode): HotResponses {

@@ -36,12 +36,9 @@ import {
 } from "../etcd_calls.ts";
 import { etcdError } from "../etcd_error.ts";
 
-/** Minimum lease TTL in seconds, the same as in etcd with default settings. */
+/** In seconds, the same as etcd's default minimum. */
 const TTL_MIN = 2;
-/**
- * Largest accepted TTL, in seconds. An accepted TTL that exceeds `TTL_MS_MAX` is lowered to that
- * limit.
- */
+/** In seconds. An accepted TTL above `TTL_MS_MAX` is lowered to that limit. */
 const TTL_MAX = 9_000_000_000;
 
 export const LEASE_CALLS: EtcdCalls = {
@@ -133,7 +130,6 @@ async function tellTimeToLive(
   }
 }
 
-/** Lists all leases, sorted by remaining time, shortest first. */
 async function list(client: EtcdClient): Promise<Sendable<LeaseLeasesResponse>> {
   const leases: KvLease[] = [];
   for (let more = true; more;) {
@@ -147,9 +143,8 @@ async function list(client: EtcdClient): Promise<Sendable<LeaseLeasesResponse>> 
 }
 
 /**
- * The LeaseKeepAlive stream. Responses are sent in request order, because some clients match
- * responses to requests only by order. Keep-alives run concurrently, because a client may renew
- * thousands of leases over one stream.
+ * Responses are sent in request order, because some clients match them only by order. Keep-alives
+ * run concurrently, because a client may renew thousands of leases over one stream.
  */
 class KeepAliveStream implements RequestStream<LeaseKeepAliveRequest> {
   readonly #client: EtcdClient;
@@ -158,7 +153,7 @@ class KeepAliveStream implements RequestStream<LeaseKeepAliveRequest> {
   /** Ids of the leases whose keep-alive has not started yet. */
   #waiting: bigint[] = [];
   #underWay = 0;
-  /** Settles after the response to the most recently started keep-alive has been sent. */
+  /** Settles after the response to the latest started keep-alive has been sent. */
   #answered: Promise<void> = Promise.resolve();
   #hasEnded = false;
 
@@ -168,7 +163,7 @@ class KeepAliveStream implements RequestStream<LeaseKeepAliveRequest> {
   }
 
   message({ id }: LeaseKeepAliveRequest): void {
-    // Bound the queue. No client can have more than `LEASES_MAX` leases.
+    // No client can have more than `LEASES_MAX` leases.
     if (this.#waiting.length >= LEASES_MAX) return this.#finish(etcdError("tooManyRequests"));
     this.#waiting.push(id);
     this.#goOn();
@@ -219,7 +214,7 @@ class KeepAliveStream implements RequestStream<LeaseKeepAliveRequest> {
       );
       await before;
       if (signal.aborted) return;
-      // A TTL of 0 signals to the client that the lease no longer exists.
+      // A TTL of 0 means that the lease no longer exists.
       const ttl = result === null ? 0 : secondsOf(expectResult(result, "lease").lease.ttlMs);
       this.#responses.send({ header: client.header(), id, ttl });
     } catch (error) {
@@ -231,11 +226,10 @@ class KeepAliveStream implements RequestStream<LeaseKeepAliveRequest> {
 }
 
 /**
- * Translates an etcd lease id to the internal lease id and calls `ask` with it. Returns null if the
- * lease does not exist.
+ * Calls `run` with the internal id of the lease. Returns null if the lease does not exist.
  *
- * If the lease is not found, this node catches up with the leader and tries again. Another node may
- * have just granted the lease, or a new lease with the same etcd id.
+ * If the lease is not found, this node catches up with the leader and retries, because another node
+ * may have just granted a lease with this etcd id.
  */
 async function withLease(
   client: EtcdClient,
@@ -259,8 +253,8 @@ function etcdIdOf({ id, etcdId }: KvLease): bigint {
 }
 
 /**
- * Converts a TTL to whole seconds, with a minimum of 1. Leases created through the native API can
- * be shorter than a second, and etcd clients treat a TTL of 0 as expired.
+ * Returns at least 1. Native leases can be shorter than a second, and etcd clients treat 0 as
+ * expired.
  */
 function secondsOf(ttlMs: number): number {
   return Math.max(1, Math.floor(ttlMs / 1000));

@@ -1,6 +1,5 @@
 /**
- * Stubs for unsupported etcd API calls. Each stub returns an error that explains what to use
- * instead.
+ * Stubs for unsupported etcd API calls. Each error explains what to use instead.
  *
  * @module
  */
@@ -10,13 +9,11 @@ import { Empty } from "../../../../core/wire/etcd/cluster_messages.ts";
 import { stream, type StreamCall, unary, type UnaryCall } from "../etcd_calls.ts";
 import { EtcdError, GRPC_STATUS } from "../etcd_error.ts";
 
-/** Returns a unary call that always fails with UNIMPLEMENTED. */
 export function leftOut(what: EtcdLeftOut, ...json: readonly string[]): UnaryCall {
   const answer = (): Promise<never> => Promise.reject(leftOutError(what));
   return unary({ request: Empty, response: Empty, json, answer }) as UnaryCall;
 }
 
-/** Returns a streaming call that always fails with UNIMPLEMENTED. */
 export function leftOutStream(what: EtcdLeftOut, ...json: readonly string[]): StreamCall {
   return stream({
     request: Empty,

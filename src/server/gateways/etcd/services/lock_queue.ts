@@ -4,9 +4,8 @@
  * A client joins a queue by putting the key `NAME/LEASE`, attached to its lease. `LEASE` is the
  * lease id in hexadecimal. The key with the lowest create revision holds the lock.
  *
- * Most etcd client libraries implement this protocol themselves, and so does this project's client
- * (client/recipes/lock.ts). They all share the same queues with the callers of the Lock and
- * Election services.
+ * Most etcd client libraries, and client/recipes/lock.ts, implement this protocol themselves and
+ * share these queues.
  *
  * @module
  */
@@ -32,44 +31,33 @@ import { expectResult } from "../cluster/refusal.ts";
 import { etcdError } from "../etcd_error.ts";
 import { LastingWatch } from "../watches/lasting_watch.ts";
 
-/** A queue entry that has reached the front of its queue, and so holds the lock. */
+/** The queue entry that holds the lock. */
 export interface Turn {
   readonly key: Uint8Array;
-  /** The etcd lease id, as seen by etcd clients. */
+  /** The etcd lease id. */
   readonly lease: bigint;
-  /**
-   * Fencing token: the key's create revision. It is greater than the token of every previous
-   * holder.
-   */
+  /** Fencing token: the key's create revision. */
   readonly token: Index;
   /** The store's revision when the entry was found at the front of the queue. */
   readonly revision: Index;
 }
 
-/** A request to join the queue of a lock or an election. */
 export interface Candidate {
   readonly name: Uint8Array;
   /** The etcd lease id. If 0, a new lease is granted, which is never renewed. */
   readonly lease: bigint;
-  /**
-   * The value to store in the queue key. Null keeps the current value if the lease already has a
-   * key in the queue.
-   */
+  /** Null keeps the current value if the lease already has a key in the queue. */
   readonly value: Uint8Array | null;
 }
 
 const NO_BYTES = new Uint8Array(0);
 const encoder = new TextEncoder();
 
-/** Returns the key range of the queue with this name. */
 export function queueOf(name: Uint8Array): KvKeys {
   return prefixRange(joinBytes([name, encoder.encode("/")]));
 }
 
-/**
- * Builds a query for the key in `keys` with the lowest create revision. It reads at `revision`, or
- * the current state if `revision` is 0.
- */
+/** Queries the key with the lowest create revision. A `revision` of 0 reads the current state. */
 export function firstOf(keys: KvKeys, revision: Index = 0): KvRange {
   return {
     ...PLAIN_RANGE,
@@ -80,15 +68,11 @@ export function firstOf(keys: KvKeys, revision: Index = 0): KvRange {
   };
 }
 
-/** Returns the first entry of a range result, if there is one. */
 function foundBy(result: KvOperationResult | undefined): KvEntry | undefined {
   return result?.type === "range" ? result.entries[0] : undefined;
 }
 
-/**
- * Builds a transaction that runs `then` if the key has the given create revision. A create revision
- * of 0 means that the key must not exist.
- */
+/** A `createRevision` of 0 means that the key must not exist. */
 export function whereCreated(
   key: Uint8Array,
   createRevision: Index,
@@ -104,7 +88,6 @@ export function whereCreated(
   return { type: "transaction", compares: [isSame], then: [then], else: otherwise };
 }
 
-/** Builds the operation that writes a queue key and attaches it to the lease. */
 export function putPlace(key: Uint8Array, value: Uint8Array, leaseId: Index): KvPutOperation {
   const lifetime = { type: "lease", leaseId } as const;
   const isPlain = { returnPrevious: false, keepValue: false, keepLease: false };
@@ -138,7 +121,7 @@ export async function awaitTurn(
   try {
     return await turnOf(client, candidate, leaseId, signal);
   } catch (error) {
-    // The client does not know this lease, so revoke it here. That also deletes the queue key.
+    // The client does not know this lease. Revoking it also deletes the queue key.
     await client.command({ type: "leaseRevoke", leaseId }).catch(() => {});
     throw error;
   }
@@ -153,8 +136,7 @@ async function turnOf(
   const lease = wantedLease === 0n ? client.node.leaseIds.theirs(leaseId) : wantedLease;
   const key = joinBytes([name, encoder.encode(`/${lease.toString(16)}`)]);
   const put = putPlace(key, value ?? NO_BYTES, leaseId);
-  // Do not cancel this command if the client gives up. Its result is needed to delete the queue key
-  // again.
+  // This command must not be cancelled, because its result is needed to delete the queue key.
   const asked = await client.command(whereCreated(key, 0, put, [firstOf(keyRange(key))]));
   const { succeeded: isNew, revision, results } = expectResult(asked, "transaction");
   const token = isNew ? revision : foundBy(results[0])!.createRevision;
@@ -193,19 +175,18 @@ async function untilFirst(
 }
 
 /**
- * True if the change ends the previous life of the key. This includes a put that creates the key,
- * because a key can be deleted and created again in the same revision.
+ * True if the key was deleted. A put can also show this, because a key can be deleted and created
+ * again in the same revision.
  */
 export function isGone({ op, createRevision, revision }: KvChange): boolean {
   return op !== "put" || createRevision === revision;
 }
 
-/** Options for {@linkcode untilChange}. */
 export interface WatchedChanges {
   readonly keys: KvKeys;
   readonly from: Index;
   readonly signal: AbortSignal;
-  /** Backpressure: changes are delivered only while this returns true. Default: always true. */
+  /** Changes are delivered only while this returns true. Default: always true. */
   readonly takesMore?: () => boolean;
 }
 

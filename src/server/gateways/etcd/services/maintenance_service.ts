@@ -94,7 +94,7 @@ function status(client: EtcdClient): Sendable<MessageValue<typeof StatusResponse
     header: client.header(),
     version: ETCD_VERSION,
     dbSize,
-    // Cap at `dbSize`, because the keys can use more bytes in memory than on disk.
+    // The keys can use more bytes in memory than on disk.
     dbSizeInUse: Math.min(dbSize, readings.quota?.usedBytes ?? dbSize),
     dbSizeQuota: readings.quota?.quotaBytes ?? 0,
     leader: BigInt(leaderId),
@@ -112,17 +112,14 @@ function status(client: EtcdClient): Sendable<MessageValue<typeof StatusResponse
   };
 }
 
-/** An alarm in etcd's format. */
 export type Alarm = { readonly memberId: bigint; readonly alarm: "NOSPACE" | "CORRUPT" };
 
-/** Maps the problems that this node reports to etcd's NOSPACE and CORRUPT alarms. */
 export function alarmsOf({ status, quota, raft }: NodeReadings): readonly Alarm[] {
   const isFull = quota?.fullness === 2 || raft?.isFull === true;
   const own = BigInt(status.nodeId);
   return [
     ...(isFull ? [{ memberId: own, alarm: "NOSPACE" } as const] : []),
-    // Skip stuck nodes. Their data is intact, so CORRUPT would be wrong, and etcd has no other
-    // suitable alarm.
+    // The data of a stuck node is intact, so CORRUPT would be wrong.
     ...status.alarms.filter((alarm) => !isStuckAlarm(status, alarm)).map((
       { nodeId },
     ) => ({ memberId: BigInt(nodeId), alarm: "CORRUPT" } as const)),
@@ -130,9 +127,8 @@ export function alarmsOf({ status, quota, raft }: NodeReadings): readonly Alarm[
 }
 
 /**
- * Handles the Alarm call. Only GET has an effect: alarms clear automatically when their cause is
- * fixed, and clients cannot raise them. The leader also reports the full disks of other nodes,
- * because clients do not reach those nodes.
+ * Only GET has an effect, because alarms clear automatically and clients cannot raise them. The
+ * leader also reports the full disks of other nodes, which clients do not reach.
  */
 function alarm(
   client: EtcdClient,
@@ -155,8 +151,8 @@ function alarm(
 }
 
 /**
- * Hashes all keys in this node's local state at `revision`, or at the newest revision if it is 0.
- * Nodes with the same data return the same hash, regardless of concurrent writes.
+ * Hashes this node's keys at `revision`, or at the newest revision if it is 0. Concurrent writes do
+ * not affect the hash.
  */
 async function hashKeys(
   client: EtcdClient,

@@ -1,10 +1,9 @@
 /**
- * The RangeStream call of etcd 3.7's KV service. It returns the result of a Range request in
- * several messages. Only the last message has the header, `more` and `count`.
+ * The RangeStream call of etcd 3.7's KV service. It returns a range in several messages, one per
+ * page. Only the last message has the header, `more` and `count`.
  *
- * Each message holds one page from the store, and the next page is read only when the client can
- * accept more data. A range of any size therefore needs little memory. If the client is too slow,
- * the revision may be compacted, and the call then fails.
+ * The next page is read only when the client can accept it, so any range needs little memory. If
+ * the revision is compacted meanwhile, the call fails.
  *
  * @module
  */
@@ -20,7 +19,7 @@ import { etcdKeyValue, rangeOf } from "../key_value/key_value_requests.ts";
 import { nextPage } from "../key_value/whole_range.ts";
 import { checkRange, firstPage, isForThisNode } from "./key_value_service.ts";
 
-/** RangeStream has no JSON path, because etcd's JSON gateway does not offer it. */
+/** etcd's JSON gateway does not offer RangeStream. */
 export const RANGE_STREAM_CALLS: EtcdCalls = {
   streams: {
     "etcdserverpb.KV/RangeStream": stream({
@@ -89,8 +88,7 @@ class RangeStream implements RequestStream<RangeRequest> {
   }
 
   async #untilTaken(): Promise<void> {
-    // Yield to the event loop. Local reads complete immediately, so a large range would otherwise
-    // block all other work.
+    // Local reads complete immediately, so a large range would otherwise block the event loop.
     await nextTurn(this.#client.node.clock);
     while (!this.#responses.takesMore && !this.#isCancelled) {
       await new Promise<void>((resolve) => void (this.#wake = resolve));
@@ -98,10 +96,6 @@ class RangeStream implements RequestStream<RangeRequest> {
   }
 }
 
-/**
- * Validates the request like a Range, and rejects the options that etcd does not support in
- * RangeStream.
- */
 function checkStreamed(request: RangeRequest): void {
   checkRange(request);
   const refusal = (what: string): EtcdError =>

@@ -1,16 +1,15 @@
 /**
  * etcd's Watch service. One stream carries many watches, each with a numeric id.
  *
- * - A client matches watch ids to its create requests by the order of the responses. Requests that
- *   arrive while a watch is starting are therefore queued until that watch has started.
- * - The revision in a response header means that the watch has received all events up to that
- *   revision. A client that loses the stream resumes after that revision. The exception is the
- *   "created" response, which may carry the revision of the store's last change.
- * - A progress response covers all watches of the stream. Each watch has received all events up to
- *   the reported revision, which is never lower than a revision that was sent earlier.
- * - A watch receives no progress response below its start revision. Its client may have come from a
- *   node that is ahead of this one. The client would resume from the lower revision and receive
- *   duplicate events.
+ * - A client matches watch ids to its create requests by order. Requests are therefore queued while
+ *   a watch is starting.
+ * - A watch has received all events up to the revision in a response header, and a client resumes
+ *   after that revision. The exception is the "created" response, which may carry the revision of
+ *   the store's last change.
+ * - A progress response covers all watches of the stream. Its revision is never lower than one that
+ *   was sent earlier.
+ * - A watch receives no progress response below its start revision. Otherwise a client that came
+ *   from a node further ahead would resume too early and receive duplicate events.
  *
  * @module
  */
@@ -44,10 +43,9 @@ import { WatchEvents } from "../watches/watch_events.ts";
 /** The watch id of a response that belongs to no watch, or to all watches of the stream. */
 const NO_WATCH = -1n;
 
-/** Delay before a pending progress request is checked again, in milliseconds. */
 const PROGRESS_RETRY_MS = 10;
 
-/** Approximate overhead of a request or an event in bytes, excluding keys and values. */
+/** Approximate overhead of a request or an event, excluding keys and values. */
 const MESSAGE_BYTES = 64;
 
 const NO_KEY = new Uint8Array(0);
@@ -71,25 +69,19 @@ export const WATCH_CALLS: EtcdCalls = {
   },
 };
 
-/** A watch with its id in the stream. */
 interface NumberedWatch {
   readonly id: bigint;
   readonly request: WatchCreateRequest;
   readonly watch: LastingWatch;
-  /** Memory reserved for past events that are being batched for this watch. */
   readonly missed: MissedRoom;
 }
 
-/**
- * For each client, the one watch that may continue to buffer a revision that arrives in several
- * chunks.
- */
+/** For each client, the watch that may buffer an incomplete revision. */
 const holders = new WeakMap<EtcdClient, LastingWatch>();
 
 /**
- * True if the watch may receive more changes. Per client, only one watch at a time may continue an
- * incomplete revision, which bounds the total buffer size. The other watches wait after their first
- * chunk.
+ * Per client, only one watch at a time may continue an incomplete revision, which bounds the total
+ * buffer size. The other watches wait after their first chunk.
  */
 function mayHold(client: EtcdClient, watch: LastingWatch): boolean {
   if (!watch.isHolding) return true;
@@ -102,12 +94,10 @@ class WatchStream implements RequestStream<WatchRequest> {
   readonly #responses: ResponseStream<WatchResponse>;
   readonly #watches = new Map<bigint, NumberedWatch>();
   #nextId = 0n;
-  /** The watch that is starting and has not sent its "created" response yet, or null. */
+  /** The watch that has not sent its "created" response yet. */
   #beginning: NumberedWatch | null = null;
-  /** Requests that arrived while a watch was starting. */
   #waiting: WatchRequest[] = [];
   #waitingBytes = 0;
-  /** The highest revision sent on this stream. */
   #sentRevision: Index = 0;
   /** The last log index that the client knew to be applied when it requested progress. */
   #knownIndex: Index = 0;
@@ -117,15 +107,10 @@ class WatchStream implements RequestStream<WatchRequest> {
    */
   #wantedProgress: Index | null = null;
   #progressTimer: TimerHandle | null = null;
-  /**
-   * Watches that have sent no events since they started or since the last periodic progress
-   * notification.
-   */
+  /** Watches that have sent no events since the last periodic progress notification. */
   readonly #quiet = new Set<NumberedWatch>();
   #noticeTimer: TimerHandle | null = null;
-  /**
-   * Memory reserved for batches of past events that were sent but that the client has not read yet.
-   */
+  /** Memory reserved for sent batches of past events that the client has not read yet. */
   readonly #unread: MissedRoom;
 
   constructor(client: EtcdClient, responses: ResponseStream<WatchResponse>) {
@@ -202,8 +187,7 @@ class WatchStream implements RequestStream<WatchRequest> {
       get takesMore() {
         return responses.takesMore && mayHold(client, watch);
       },
-      // With fragmentation, each message is small enough for any client, so the client's message
-      // size limit does not apply.
+      // With fragmentation, each message is small enough for any client.
       gatheredBytesMax: request.fragment
         ? WATCH_MISSED_BYTES_MAX
         : Math.min(WATCH_MISSED_BYTES_MAX, responses.messageBytesMax),
@@ -248,8 +232,7 @@ class WatchStream implements RequestStream<WatchRequest> {
   }
 
   #begun(watch: NumberedWatch, revision: Index): void {
-    // If the request has no start revision, the client uses the header's revision as its starting
-    // point.
+    // Without a start revision, the client starts from the header's revision.
     const isNamed = watch.request.startRevision > 0;
     this.#send({ watchId: watch.id, created: true }, isNamed ? undefined : revision);
     this.#goOn();
@@ -276,8 +259,7 @@ class WatchStream implements RequestStream<WatchRequest> {
   #refused(watch: NumberedWatch, { status, message }: EtcdError): void {
     const name = STATUS_NAMES[status];
     if (name === undefined) {
-      // This node cannot serve any watch. End the whole stream with UNAVAILABLE, so that the client
-      // switches to another node.
+      // This node cannot serve any watch. UNAVAILABLE makes the client switch to another node.
       return this.#end(new EtcdError(GRPC_STATUS.unavailable, message));
     }
     this.#forget(watch);
@@ -289,10 +271,7 @@ class WatchStream implements RequestStream<WatchRequest> {
     this.#goOn();
   }
 
-  /**
-   * Marks the current watch as started. Queued requests are processed in a deferred callback, after
-   * the response for this watch has been sent.
-   */
+  /** Queued requests are deferred until the response for the started watch has been sent. */
   #goOn(): void {
     this.#beginning = null;
     if (this.#waiting.length > 0) this.#client.node.clock.defer(() => this.#takeWaiting());
@@ -322,20 +301,13 @@ class WatchStream implements RequestStream<WatchRequest> {
     this.#progressTimer = clock.setTimer(() => this.#tellProgress(), PROGRESS_RETRY_MS);
   }
 
-  /**
-   * Sends one progress response for all watches. If some watches start after `revision`, sends a
-   * separate response to each of the other watches instead.
-   */
+  /** If some watches start after `revision`, each of the other watches gets its own response. */
   #sendProgress(revision: Index): void {
     const reached = [...this.#watches.values()].filter((watch) => isReached(watch, revision));
     const ids = reached.length === this.#watches.size ? [NO_WATCH] : reached.map(({ id }) => id);
     for (const watchId of ids) this.#send({ watchId }, revision);
   }
 
-  /**
-   * Schedules the periodic progress notifications for watches that set `progressNotify` and had no
-   * events during the interval.
-   */
   #armNotices(): void {
     const { clock, watchProgressMs } = this.#client.node;
     this.#noticeTimer ??= clock.setTimer(() => {
@@ -346,7 +318,7 @@ class WatchStream implements RequestStream<WatchRequest> {
         this.#armNotices();
         const isQuiet = this.#quiet.has(numbered);
         this.#quiet.add(numbered);
-        // Skip a watch that is still starting, because the client does not know its id yet.
+        // The client does not know the id of a starting watch yet.
         if (!isQuiet || numbered === this.#beginning || !this.#responses.takesMore) continue;
         const revision = Math.min(watch.progress(), this.#client.node.lastChange);
         if (revision < this.#sentRevision || !isReached(numbered, revision)) continue;
@@ -355,10 +327,6 @@ class WatchStream implements RequestStream<WatchRequest> {
     }, watchProgressMs);
   }
 
-  /**
-   * Sends a response. Its header carries `revision`, which defaults to the revision of the store's
-   * last change.
-   */
   #send(response: Sendable<WatchResponse>, revision?: Index, events?: WatchEvents): void {
     const header = this.#client.header(revision);
     this.#sentRevision = Math.max(this.#sentRevision, revision ?? this.#client.node.lastChange);
@@ -366,15 +334,12 @@ class WatchStream implements RequestStream<WatchRequest> {
   }
 }
 
-/** True if the watch starts at or before `revision`. An empty store counts as revision 1. */
+/** An empty store counts as revision 1. */
 function isReached({ request }: NumberedWatch, revision: Index): boolean {
   return request.startRevision <= Math.max(1, revision);
 }
 
-/**
- * Converts the request's key range to the store's format. In etcd, the lowest possible key is a
- * single zero byte.
- */
+/** In etcd, the lowest possible key is a single zero byte. */
 function keysOf({ key, rangeEnd: end }: WatchCreateRequest): KvKeys {
   const isFirst = key.length === 0 || (key.length === 1 && key[0] === 0);
   if (!isFirst) return { key, end };
@@ -382,10 +347,7 @@ function keysOf({ key, rangeEnd: end }: WatchCreateRequest): KvKeys {
   return isWithoutEnd({ key, end }) ? prefixRange(NO_KEY) : { key: FIRST_KEY, end };
 }
 
-/**
- * Splits changes into non-empty fragments of about `WATCH_PART_BYTES`, which the client
- * reassembles.
- */
+/** Splits changes into non-empty fragments of about `WATCH_PART_BYTES`. */
 function partsOf(changes: readonly KvChange[]): KvChange[][] {
   const parts: KvChange[][] = [];
   let bytes = Infinity;

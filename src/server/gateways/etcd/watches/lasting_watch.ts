@@ -1,13 +1,10 @@
 /**
- * A watch that resumes automatically and delivers only complete revisions. It adapts the node's
- * watches to what etcd clients expect:
+ * A watch that resumes automatically and delivers only complete revisions, as etcd clients expect.
  *
- * - The node may split the changes of one revision into chunks. etcd clients resume after the last
- *   revision that they have seen, so this class buffers the chunks and delivers each revision
- *   completely or not at all.
- * - The node ends its watches if it may no longer be receiving changes. etcd clients do not expect
- *   that, so this class opens a new watch after the last delivered revision. No change is lost or
- *   duplicated.
+ * - The node may split a revision into chunks. This class buffers them, because etcd clients resume
+ *   after the last revision that they have seen.
+ * - The node ends its watches if it may no longer be receiving changes. This class then opens a new
+ *   watch after the last delivered revision, so no change is lost or duplicated.
  *
  * @module
  */
@@ -18,44 +15,25 @@ import type { KvChange, KvChanges, KvWatch } from "../../../../core/wire/message
 import type { Carried, EtcdClient, OpenWatch, WatchListener } from "../cluster/etcd_client.ts";
 import { EtcdError, GRPC_STATUS } from "../etcd_error.ts";
 
-/** Delay before reopening the underlying watch after a transient error, in milliseconds. */
 const RETRY_MS = 50;
 
-/** Approximate memory overhead of a change in bytes, excluding keys and values. */
+/** Approximate memory overhead of a change, excluding keys and values. */
 const CHANGE_BYTES = 160;
 
-/**
- * Receives the events of a `LastingWatch`. Its methods must not throw or make requests to the node.
- */
+/** The methods must not throw or make requests to the node. */
 export interface LastingWatchListener {
-  /** Backpressure: true if the listener can accept more changes now. */
   readonly takesMore: boolean;
-  /**
-   * Called once when the watch has started. All changes after `revision` will be delivered. Not
-   * called if the watch ends before it starts.
-   */
+  /** Called once when the watch has started. All changes after `revision` will be delivered. */
   begun?(revision: Index): void;
-  /**
-   * Maximum size in bytes of a batch of past changes, while the watch catches up. A single revision
-   * may exceed it. Default: 0.
-   */
+  /** Size limit for a batch of past changes. A single revision may exceed it. Default: 0. */
   readonly gatheredBytesMax?: number;
-  /**
-   * Returns true if `bytes` more may be buffered, so that past changes are delivered in one batch.
-   * Default: no batching.
-   */
+  /** Returns true if `bytes` more of past changes may be batched. Default: no batching. */
   mayGather?(bytes: number): boolean;
   /** Receives all changes of one or more revisions, in order. The array is never empty. */
   changed(changes: readonly KvChange[]): void;
-  /**
-   * Called if the watch has ended because the changes that it needs were compacted. A new watch can
-   * start at `keptFrom`.
-   */
+  /** Ends the watch because its changes were compacted. A new watch can start at `keptFrom`. */
   passed(keptFrom: Index): void;
-  /**
-   * Called if the watch has ended with a permanent error, for example because it is not permitted
-   * or is invalid.
-   */
+  /** Ends the watch with a permanent error. */
   refused(error: EtcdError): void;
 }
 
@@ -63,20 +41,11 @@ export class LastingWatch implements WatchListener {
   readonly #client: EtcdClient;
   readonly #wanted: KvWatch;
   readonly #listener: LastingWatchListener;
-  /**
-   * All changes up to this revision have been delivered to the listener. Null until the watch has
-   * started.
-   */
+  /** The last revision delivered to the listener. Null until the watch has started. */
   #toldTo: Index | null = null;
-  /**
-   * All changes up to this revision have been received from the node, and are either delivered or
-   * buffered.
-   */
+  /** The last revision received completely from the node. */
   #heardTo: Index = 0;
-  /**
-   * Buffered changes: a batch of past changes, followed by the first changes of an incomplete
-   * revision.
-   */
+  /** A batch of past changes, followed by the first changes of an incomplete revision. */
   #held: KvChange[] = [];
   #heldBytes = 0;
   #heldRevisions = 0;
@@ -84,23 +53,19 @@ export class LastingWatch implements WatchListener {
   #timer: TimerHandle | null = null;
   #isClosed = false;
 
-  /** The watch does not start until {@linkcode begin} is called. */
   constructor(client: EtcdClient, wanted: KvWatch, listener: LastingWatchListener) {
     this.#client = client;
     this.#wanted = wanted;
     this.#listener = listener;
   }
 
-  /** True if the buffer holds part of a revision whose remaining changes have not arrived yet. */
+  /** True if the buffer holds an incomplete revision. */
   get isHolding(): boolean {
     const last = this.#held.at(-1);
     return last !== undefined && last.revision > this.#heardTo;
   }
 
-  /**
-   * Requests a progress update from the node, and returns the revision up to which all changes have
-   * been delivered.
-   */
+  /** Requests a progress update from the node, and returns the last delivered revision. */
   progress(): Index {
     this.#open?.askProgress();
     return this.#toldTo ?? 0;
@@ -110,10 +75,7 @@ export class LastingWatch implements WatchListener {
     return this.#listener.takesMore;
   }
 
-  /**
-   * Opens the underlying watch on the node. After a failure, resumes after the last delivered
-   * revision.
-   */
+  /** Opens the underlying watch, or resumes it after a failure. */
   begin(): void {
     this.#timer = null;
     this.#letGo();
@@ -133,7 +95,6 @@ export class LastingWatch implements WatchListener {
     this.#letGo();
   }
 
-  /** Receives a result from the underlying watch. */
   told(result: Carried): void {
     if (this.#isClosed) return;
     if (result.type === "changes") this.#toldChanges(result);
@@ -141,11 +102,9 @@ export class LastingWatch implements WatchListener {
     else this.failed(new Error(`Unexpected watch response of type "${result.type}"`));
   }
 
-  /** Handles the failure of the underlying watch. Retries if the error is transient. */
   failed(error: Error): void {
     if (this.#isClosed) return;
     const status = error instanceof EtcdError ? error.status : GRPC_STATUS.unknown;
-    // RESOURCE_EXHAUSTED counts as transient only for a watch that has already started.
     const isPassing = status === GRPC_STATUS.unavailable ||
       (status === GRPC_STATUS.resourceExhausted && this.#toldTo !== null);
     if (isPassing) {
@@ -171,15 +130,14 @@ export class LastingWatch implements WatchListener {
     // A result without changes means that the watch has caught up.
     const isMissing = changes.length > 0 && revision < this.#client.node.lastChange;
     if (isMissing && this.#mayGather(bytes)) {
-      // Request a progress update to flush the batch. If there are no further matching changes, the
-      // node would otherwise send nothing.
+      // A progress update flushes the batch even if no further change matches.
       if (this.#held.length === 0) this.#client.node.clock.defer(() => this.#open?.askProgress());
       for (const change of changes) this.#hold(change);
       return;
     }
     this.#tell(revision, changes);
-    // The revision is too large for any client to receive. Report it as compacted, so that the
-    // client reads the current state instead.
+    // The revision is too large for any client. Report it as compacted, so that the client reads
+    // the current state instead.
     if (this.#heldBytes > WATCHED_REVISION_BYTES_MAX) this.#end(this.#held[0]!.revision + 1);
   }
 
@@ -189,16 +147,12 @@ export class LastingWatch implements WatchListener {
       this.#heldBytes + bytes <= gatheredBytesMax && (mayGather?.(bytes) ?? false);
   }
 
-  /**
-   * Delivers the buffered changes and `changes`, up to and including `revision`. Changes of the
-   * next, incomplete revision stay in the buffer.
-   */
+  /** Delivers all changes up to and including `revision`. Later changes stay in the buffer. */
   #tell(revision: Index, changes: readonly KvChange[]): void {
     this.#toldTo = revision;
     const isWhole = (change: KvChange): boolean => change.revision <= revision;
     const [first] = this.#held;
-    // If this condition is false, the buffer holds only one incomplete revision, and nothing can be
-    // delivered yet.
+    // Otherwise the buffer holds only an incomplete revision, and nothing can be delivered.
     if (first === undefined || isWhole(first)) {
       const held = this.#held;
       this.#letGo();
@@ -227,10 +181,7 @@ export class LastingWatch implements WatchListener {
   }
 }
 
-/**
- * Estimates the memory size of a change in bytes. This is also an upper bound for its size in a
- * message.
- */
+/** Estimates the memory size of a change. This is also an upper bound for its encoded size. */
 function bytesOf({ key, value, previous }: KvChange): number {
   const previousBytes = previous === null ? 0 : key.length + previous.value.length;
   return CHANGE_BYTES + key.length + value.length + previousBytes;

@@ -1,20 +1,18 @@
 /**
- * Memory budget for watches that are catching up. Such a watch batches past changes into one
- * message. The memory stays reserved until the client has read that message.
+ * Memory budget for watches that batch past changes while they catch up. The memory stays reserved
+ * until the client has read the batch.
  *
  * All clients of a node share the budget, because thousands of them may restart their watches at
- * the same time and read slowly. If the budget is exhausted, a watch sends past changes without
- * batching.
+ * once and read slowly. If the budget is exhausted, watches do not batch.
  *
  * @module
  */
 import { WATCHES_MISSED_BYTES_MAX } from "../../../../base/limits.ts";
 import type { EtcdNode } from "../cluster/etcd_node.ts";
 
-/** Total reserved bytes per node. */
 const takenBytes = new WeakMap<EtcdNode, number>();
 
-/** One holder's reservation from the node's budget for batching past watch events. */
+/** One reservation from the node's budget. */
 export class MissedRoom {
   readonly #node: EtcdNode;
   #bytes = 0;
@@ -23,7 +21,6 @@ export class MissedRoom {
     this.#node = node;
   }
 
-  /** Reserves `bytes` more. Returns false if that would exceed the node's budget. */
   take(bytes: number): boolean {
     const taken = (takenBytes.get(this.#node) ?? 0) + bytes;
     if (taken > (this.#node.missedBytesMax ?? WATCHES_MISSED_BYTES_MAX)) return false;
@@ -32,7 +29,7 @@ export class MissedRoom {
     return true;
   }
 
-  /** Releases the whole reservation, or transfers it to `heir` if given. */
+  /** Releases the reservation, or transfers it to `target`. */
   free(heir?: MissedRoom): void {
     if (this.#bytes === 0) return;
     if (heir !== undefined) heir.#bytes += this.#bytes;

@@ -2,8 +2,7 @@
  * Encodes key changes as etcd watch events.
  *
  * Thousands of watches may receive the same change. Each event is therefore encoded once, and all
- * messages share those bytes, also while they are queued for slow readers. A message consists of a
- * small prefix of its own, followed by the shared bytes.
+ * messages share those bytes after a small prefix of their own.
  *
  * @module
  */
@@ -16,20 +15,15 @@ import type { Sendable } from "../../../../core/wire/protobuf/message_type.ts";
 import type { SharedFields } from "../etcd_calls.ts";
 import { etcdKeyValue } from "../key_value/key_value_requests.ts";
 
-/**
- * Target size of a block of encoded events, in bytes. A new block starts after this size is
- * reached.
- */
+/** A new block of encoded events starts after this size is reached. */
 const BLOCK_BYTES = 64 * 1024;
 
-/** The position of one encoded event inside a shared block. */
 interface EventBytes {
   readonly block: Uint8Array;
   readonly start: number;
   readonly end: number;
 }
 
-/** Cache of encoded events. An entry lives as long as its change is referenced. */
 const made = new WeakMap<KvChange, EventBytes>();
 
 export class WatchEvents implements SharedFields<WatchResponse> {
@@ -42,14 +36,11 @@ export class WatchEvents implements SharedFields<WatchResponse> {
     this.#leaseIds = leaseIds;
   }
 
-  /** The events as unencoded message fields. */
   get value(): Sendable<WatchResponse> {
     return { events: this.#changes.map((change) => eventOf(change, this.#leaseIds)) };
   }
 
-  /**
-   * The encoded events, in order. Events that are adjacent in a block are returned as one chunk.
-   */
+  /** Events that are adjacent in a block are returned as one chunk. */
   get pieces(): readonly Uint8Array[] {
     const pieces: Uint8Array[] = [];
     let { block, start, end } = this.#bytesOf(0);
@@ -72,10 +63,7 @@ export class WatchEvents implements SharedFields<WatchResponse> {
     return made.get(this.#changes[index]!)!;
   }
 
-  /**
-   * Encodes consecutive uncached changes into one block, starting at index `first`, and caches
-   * them.
-   */
+  /** Encodes and caches consecutive uncached changes as one block. */
   #make(first: number): void {
     const events: Uint8Array[] = [];
     let bytes = 0;

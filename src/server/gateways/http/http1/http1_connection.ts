@@ -20,12 +20,12 @@ import { closeWhenSent } from "../close_when_sent.ts";
 import { type ExchangeOwner, Http1Exchange } from "./http1_exchange.ts";
 import { Http1Error, type RequestHead, type RequestPart, RequestReader } from "./request_reader.ts";
 
-/** Polling interval for a full write buffer, in milliseconds. A `ByteStream` has no drain event. */
+/** A `ByteStream` has no drain event, so a full write buffer is polled. */
 const DRAIN_CHECK_MS = 50;
 
 const CONTINUE = new TextEncoder().encode("HTTP/1.1 100 Continue\r\n\r\n");
 
-/** Placeholder request head, used to send an error response if no request could be parsed. */
+/** A placeholder for sending an error response if no request could be parsed. */
 const UNREADABLE: RequestHead = {
   method: "",
   path: "",
@@ -38,7 +38,7 @@ const UNREADABLE: RequestHead = {
 
 export interface Http1Options extends Pick<HttpOptions, "clock" | "closed"> {
   readonly handler: { http(exchange: Http1Exchange): void };
-  /** Maximum size of the request line and headers, in bytes. Default: `HTTP_HEADERS_BYTES_MAX`. */
+  /** Limits the request line and headers. Default: `HTTP_HEADERS_BYTES_MAX`. */
   readonly headBytesMax?: number;
 }
 
@@ -48,9 +48,7 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
   readonly #stream: ByteStream;
   readonly #options: Http1Options;
   readonly #reader: RequestReader;
-  /** The request that is currently being read or handled, or null. */
   #exchange: Http1Exchange | null = null;
-  /** True if the current request has been read completely. */
   #isRead = false;
   #isReading = false;
   #isFull = false;
@@ -60,7 +58,6 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
   #headTimer: TimerHandle | null = null;
   /** Limits how long a draining connection waits for the client's last request. */
   #leaveTimer: TimerHandle | null = null;
-  /** Describes the client's protocol error. Null if there was none. */
   #complaint: string | null = null;
 
   constructor(stream: ByteStream, options: Http1Options) {
@@ -83,10 +80,7 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
     return this.#reader.waitingBytes + (this.#exchange?.heldBytes ?? 0);
   }
 
-  /**
-   * Usually 0, because responses are written directly to the socket, whose buffer is counted
-   * separately.
-   */
+  /** Usually 0, because responses go directly to the socket, whose buffer is counted separately. */
   get unreadBytes(): number {
     return this.builder.length;
   }
@@ -115,17 +109,14 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
     else exchange.stop();
   }
 
-  /**
-   * Drains the connection (see {@linkcode HttpProtocol}). HTTP/1.1 can announce the close only in a
-   * response, so one more request may arrive.
-   */
+  /** HTTP/1.1 can announce the close only in a response, so one more request may arrive. */
   leave(reason: string): void {
     if (this.#isClosed) return;
     this.#isStopping = true;
     this.#leaveTimer ??= this.#options.clock.setTimer(() => {
       const exchange = this.#exchange;
-      // Send 408 before closing. A client whose request races with the close reads this response,
-      // and may safely retry (RFC 9110, 15.5.9).
+      // A client whose request races with the close reads this 408, and may safely retry (RFC 9110,
+      // 15.5.9).
       if (exchange === null) {
         new Http1Exchange(this, UNREADABLE).answer(408, "text/plain", `${reason}\n`);
       } else if (exchange.state === "is over") this.#close();
@@ -146,7 +137,7 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
     this.#isStopping = true;
   }
 
-  /** Writes the buffered output to the socket. Pauses reading if too much output is unsent. */
+  /** Pauses reading if too much output is unsent. */
   flush(): void {
     if (this.#isClosed) return;
     this.builder.sendTo(this.#stream);
@@ -156,9 +147,6 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
     this.#options.clock.setTimer(() => this.#checkDrained(), DRAIN_CHECK_MS);
   }
 
-  /**
-   * Called after a response is complete. Closes the connection or continues with the next request.
-   */
   answered(exchange: Http1Exchange): void {
     if (exchange.endsConnection || this.#isStopping) this.#close();
     else if (this.#isRead) {
@@ -168,8 +156,7 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
   }
 
   #read(): void {
-    // A synchronous response calls this method again from within the loop below. That loop
-    // continues with the next request.
+    // A synchronous response re-enters this method from the loop below.
     if (this.#isReading) return;
     this.#isReading = true;
     try {
@@ -201,10 +188,7 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
     }
   }
 
-  /**
-   * Starts or cancels the header timeout. A client that has started a request must send all its
-   * headers within `HELLO_TIMEOUT_MS`.
-   */
+  /** Starts or cancels the timeout for receiving the headers of a started request. */
   #limitHead(): void {
     const { clock } = this.#options;
     const isWithinHead = !this.#isClosed && !this.#isFull && this.#exchange === null &&

@@ -13,7 +13,6 @@ const encoder = new TextEncoder();
 const LINE_END = encoder.encode("\r\n");
 const LAST_PIECE = encoder.encode("0\r\n\r\n");
 
-/** Reason phrases for the status line. They are only for human readers. */
 const REASONS: Readonly<Record<number, string>> = {
   200: "OK",
   400: "Bad Request",
@@ -31,23 +30,16 @@ const REASONS: Readonly<Record<number, string>> = {
   503: "Service Unavailable",
 };
 
-/**
- * The state of the response: not started, streaming, or finished. A response also counts as
- * finished if the client has disconnected.
- */
+/** A response is also over if the client has disconnected. */
 type AnswerState = "waits" | "goes on" | "is over";
 
-/** The interface that an exchange needs from its connection. */
 export interface ExchangeOwner {
   readonly client: HttpClient;
   readonly takesMore: boolean;
   /** True if the connection closes after the current response. */
   readonly isStopping: boolean;
-  /** The connection's output buffer. */
   readonly builder: ByteBuilder;
-  /** Writes the contents of `builder` to the socket. */
   flush(): void;
-  /** Called when the response is complete. */
   answered(exchange: Http1Exchange): void;
 }
 
@@ -66,7 +58,6 @@ export class Http1Exchange implements HttpExchange {
   #endsConnection = false;
   #moreHeaders: Readonly<Record<string, string>> = {};
 
-  /** Created after the request line and headers have been parsed. */
   constructor(owner: ExchangeOwner, head: RequestHead) {
     this.#owner = owner;
     this.#head = head;
@@ -81,12 +72,10 @@ export class Http1Exchange implements HttpExchange {
     return this.#state;
   }
 
-  /** Approximate memory use of the request body, in bytes. */
   get heldBytes(): number {
     return this.#body.heldBytes;
   }
 
-  /** True if the client may send another request on this connection. */
   get isKeptAlive(): boolean {
     return this.#head.isKeptAlive;
   }
@@ -108,20 +97,16 @@ export class Http1Exchange implements HttpExchange {
     return this.#body.read();
   }
 
-  /** Discards the request body. For handlers that will never read it. */
   dropBody(): void {
     this.#body.fail("The request body was discarded");
   }
 
-  /**
-   * Sets additional response headers. The names must be in lower case. Call this before the
-   * response starts.
-   */
+  /** The names must be in lower case. Call this before the response starts. */
   addHeaders(headers: Readonly<Record<string, string>>): void {
     this.#moreHeaders = headers;
   }
 
-  /** Sends a complete response. Does nothing if a response has already started. */
+  /** Does nothing if a response has already started. */
   answer(status: number, contentType: string, body: AnswerBody): void {
     if (this.#state !== "waits") return;
     const pieces = bodyPieces(body);
@@ -136,7 +121,6 @@ export class Http1Exchange implements HttpExchange {
     this.#finish();
   }
 
-  /** Starts a streaming response, which continues until `end` is called. */
   begin(status: number, contentType: string): void {
     if (this.#state !== "waits") return;
     this.#state = "goes on";
@@ -146,7 +130,7 @@ export class Http1Exchange implements HttpExchange {
 
   write(piece: string | Uint8Array): void {
     const bytes = toBytes(piece);
-    // Skip empty data, because a zero-length chunk would end a chunked response.
+    // A zero-length chunk would end a chunked response.
     if (this.#state !== "goes on" || this.method === "HEAD" || bytes.length === 0) return;
     if (!this.#head.isOld) {
       this.#builder.append(encoder.encode(`${bytes.length.toString(16)}\r\n`));
@@ -166,13 +150,11 @@ export class Http1Exchange implements HttpExchange {
     this.#listener = listener;
   }
 
-  /** Called for each chunk of the request body. */
   received(bytes: Uint8Array): void {
     // After the response has finished, no handler will read the body.
     if (this.#state !== "is over") this.#body.push(bytes);
   }
 
-  /** Called when the whole request body has arrived. */
   ended(): void {
     this.#body.end();
   }
@@ -184,10 +166,7 @@ export class Http1Exchange implements HttpExchange {
     this.#listener.cancelled();
   }
 
-  /**
-   * Responds with 503 and `reason`, or ends the response if it is already streaming. Also cancels
-   * the handler.
-   */
+  /** Responds with 503, or ends a streaming response. Also cancels the handler. */
   refuse(reason: string): void {
     this.answer(503, "text/plain", `${reason}\n`);
     this.end();
@@ -195,10 +174,7 @@ export class Http1Exchange implements HttpExchange {
     this.#listener.cancelled();
   }
 
-  /**
-   * Abandons the exchange without sending anything more, because the client disconnected or sent an
-   * invalid request.
-   */
+  /** Abandons the exchange after a disconnect or an invalid request. Sends nothing. */
   cancelled(reason: string): void {
     this.#body.fail(reason);
     if (this.#state === "is over") return;
@@ -206,7 +182,6 @@ export class Http1Exchange implements HttpExchange {
     this.#listener.cancelled();
   }
 
-  /** Called when the client resumes reading after backpressure. */
   drained(): void {
     if (this.#state !== "is over") this.#listener.drained();
   }

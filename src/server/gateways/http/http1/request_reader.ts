@@ -1,14 +1,12 @@
 /**
  * Incremental parser for HTTP/1.1 requests (RFC 9112).
  *
- * The parser is strict, to prevent request smuggling, which is possible if a proxy and a server
- * parse the same request differently. Lines must end with CRLF, headers must not continue on the
- * next line, and a body must have one unambiguous length.
+ * The parser is strict, to prevent request smuggling. Lines must end with CRLF, headers must not
+ * continue on the next line, and a body must have one unambiguous length.
  *
- * Existing libraries were tried on every runtime. `http-parser-js` accepts non-numeric lengths, and
- * works only with Node buffers. `llhttp`, Node's own parser, is correct, but its WebAssembly build
- * is published only as a private file of a 2 MB HTTP client. It would also replace only this file.
- * The input that this parser accepts was compared with `llhttp`.
+ * No library fits. `http-parser-js` accepts non-numeric lengths and needs Node buffers. The
+ * WebAssembly build of `llhttp` is published only inside a 2 MB HTTP client. The input that this
+ * parser accepts was compared with `llhttp`.
  *
  * @module
  */
@@ -20,63 +18,51 @@ const NO_BYTES = new Uint8Array(0);
 const LINE_FEED = 10;
 const LINE_END = "\r";
 
-/** Maximum length of a chunk size line in bytes, including chunk extensions. */
+/** Includes chunk extensions. */
 const CHUNK_LINE_BYTES_MAX = 256;
 
 const REQUEST_LINE = /^([!#$%&'*+.^_`|~\w-]+) ([\x21-\x7e]+) HTTP\/1\.([01])$/;
 // deno-lint-ignore no-control-regex -- These are what a value must not hold.
 const HEADER = /^([!#$%&'*+.^_`|~\w-]+):([^\x00-\x08\x0a-\x1f\x7f]*)$/;
-/**
- * Matches the scheme and host of an absolute request target, the form that clients send to a proxy.
- */
+/** Matches the scheme and host of a request target in the form that clients send to a proxy. */
 const ABSOLUTE_TARGET = /^https?:\/\/[^/?#]+/i;
 const CHUNK_LINE = /^([\da-f]{1,8})(?:;.*)?$/i;
 
 const decoder = new TextDecoder();
 
-/** The parsed request line and headers. */
 export interface RequestHead {
   readonly method: string;
   readonly path: string;
-  /** The query string without the `?`, or an empty string. */
+  /** Excludes the `?`. */
   readonly query: string;
-  /** Header values by lower-case name. The values of a repeated header are joined with commas. */
+  /** Names are in lower case. The values of a repeated header are joined with commas. */
   readonly headers: ReadonlyMap<string, string>;
-  /** True if the client uses HTTP/1.0, which has no chunked encoding. */
   readonly isOld: boolean;
   /** True if another request may follow on this connection. */
   readonly isKeptAlive: boolean;
-  /** True if the client waits for `100 Continue` before it sends the body. */
   readonly asksToContinue: boolean;
 }
 
 /** The parser's output for one request: the head, then any body chunks, then "end". */
 export type RequestPart = RequestHead | Uint8Array | "end";
 
-/**
- * Thrown if a request cannot be parsed. The client receives an error response, and the connection
- * closes.
- */
+/** A request cannot be parsed. The client receives `status`, and the connection closes. */
 export class Http1Error extends Error {
-  /** The class name, stable under minification. */
   override readonly name = "Http1Error";
-  /** The HTTP status of the error response: 400 or a more specific code. */
   readonly status: number;
 
-  /** Creates the error with the HTTP status and the message to send to the client. */
   constructor(status: number, message: string) {
     super(message);
     this.status = status;
   }
 }
 
-/** The parser state: the part of the request that is expected next. */
+/** The part of the request that is expected next. */
 type Place = "line" | "headers" | "body" | "pieceLine" | "piece" | "pieceEnd" | "trailers" | "end";
 
 export class RequestReader {
   readonly #headBytesMax: number;
   #bytes: Uint8Array = NO_BYTES;
-  /** Offset of the first unparsed byte in `#bytes`. */
   #at = 0;
   #place: Place = "line";
   #method = "";
@@ -90,7 +76,6 @@ export class RequestReader {
   #leftBytes = 0;
   #bodyBytes = 0;
 
-  /** `headBytesMax` limits the total size of the request line and headers. */
   constructor(headBytesMax: number = HTTP_HEADERS_BYTES_MAX) {
     this.#headBytesMax = headBytesMax;
   }
@@ -100,12 +85,10 @@ export class RequestReader {
     return this.#place === "headers" || (this.#place === "line" && this.waitingBytes > 0);
   }
 
-  /** Number of received bytes that have not been parsed yet. */
   get waitingBytes(): number {
     return this.#bytes.length - this.#at;
   }
 
-  /** Appends received bytes to the input. */
   push(chunk: Uint8Array): void {
     this.#bytes = this.waitingBytes === 0
       ? chunk
@@ -133,7 +116,7 @@ export class RequestReader {
     }
   }
 
-  /** Processes one line. Returns the request head if this line completes it, and null otherwise. */
+  /** Returns the request head if this line completes it. */
   #take(line: string): RequestHead | null {
     switch (this.#place) {
       case "line":

@@ -35,7 +35,6 @@ export class ExchangeStream extends Http2Stream implements HttpExchange {
     this.end();
   }
 
-  /** Starts a streaming response, which continues until `end` is called. */
   begin(status: number, contentType: string): void {
     this.#writeStart(status, contentType, null);
   }

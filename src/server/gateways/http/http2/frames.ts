@@ -29,20 +29,17 @@ export const FrameType = {
   continuation: 9,
 } as const;
 
-/** Frame flags. The meaning of a bit depends on the frame type. */
+/** The meaning of a bit depends on the frame type. */
 export const Flag = { endStream: 1, ack: 1, endHeaders: 4, padded: 8, priority: 32 } as const;
 
 export const FRAME_HEADER_BYTES = 9;
 
-/**
- * Maximum payload size of a frame. This is the protocol's default, which every peer must accept.
- */
+/** The protocol's default, which every peer must accept. */
 export const PAYLOAD_BYTES_MAX = 16_384;
 
-/** The connection preface, which a client sends before its first frame. */
+/** A client sends this before its first frame. */
 export const PREFACE: Uint8Array = new TextEncoder().encode("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n");
 
-/** A parsed frame header and the location of its payload. */
 export interface Frame {
   type: number;
   flags: number;
@@ -56,29 +53,22 @@ export interface Frame {
 
 const NOTHING = new Uint8Array(0);
 
-/**
- * Splits incoming chunks into frames. A frame that lies within one chunk is not copied. A frame
- * that spans chunks is copied into a buffer of exactly its size.
- */
+/** Splits incoming chunks into frames. A frame is copied only if it spans chunks. */
 export class FrameReader {
   /** Reused for every frame, to avoid allocations. */
   readonly #frame: Frame = { type: 0, flags: 0, streamId: 0, bytes: NOTHING, start: 0, end: 0 };
   #chunk: Uint8Array = NOTHING;
   #at = 0;
-  /** Buffer for a frame that has only partly arrived. */
   #partial: Uint8Array = NOTHING;
   #partialBytes = 0;
 
-  /** Supplies the next chunk of input. Call it only after `next` has returned null. */
+  /** Call this only after `next` has returned null. */
   push(chunk: Uint8Array): void {
     this.#chunk = chunk;
     this.#at = 0;
   }
 
-  /**
-   * Returns the next frame, or null if more input is needed. The frame object is valid until the
-   * next call.
-   */
+  /** Returns null if more input is needed. The frame is valid until the next call. */
   next(): Frame | null {
     if (this.#partialBytes > 0) return this.#complete();
     const chunk = this.#chunk;
@@ -101,10 +91,6 @@ export class FrameReader {
     return this.#read(chunk, start, length);
   }
 
-  /**
-   * Continues the partial frame with the current chunk. Returns null if the frame is still
-   * incomplete.
-   */
   #complete(): Frame | null {
     if (this.#partialBytes < FRAME_HEADER_BYTES) {
       if (!this.#fill(FRAME_HEADER_BYTES)) return null;
@@ -119,10 +105,7 @@ export class FrameReader {
     return this.#read(frame, 0, frame.length);
   }
 
-  /**
-   * Copies input until the partial frame has `wantedBytes` bytes. Returns false if the chunk runs
-   * out first.
-   */
+  /** Returns true once the partial frame has `wantedBytes` bytes. */
   #fill(wantedBytes: number): boolean {
     const count = Math.min(wantedBytes - this.#partialBytes, this.#chunk.length - this.#at);
     this.#partial.set(this.#chunk.subarray(this.#at, this.#at + count), this.#partialBytes);
@@ -143,7 +126,7 @@ export class FrameReader {
   }
 }
 
-/** Returns the length of a frame including its header. Throws if the payload is too large. */
+/** Includes the frame header. */
 function lengthOf(bytes: Uint8Array, at: number): number {
   const payloadBytes = (bytes[at]! << 16) | (bytes[at + 1]! << 8) | bytes[at + 2]!;
   if (payloadBytes <= PAYLOAD_BYTES_MAX) return FRAME_HEADER_BYTES + payloadBytes;
@@ -153,12 +136,8 @@ function lengthOf(bytes: Uint8Array, at: number): number {
 
 /** The constraints on a frame type that do not depend on earlier frames (RFC 9113, section 6). */
 interface Rule {
-  /**
-   * True if the frame must belong to a stream, false if it must belong to the connection (stream
-   * 0), and null if both are allowed.
-   */
+  /** False if the frame must belong to the connection (stream 0). Null if both are allowed. */
   readonly isOfStream: boolean | null;
-  /** Returns true if the payload size is valid for this frame type. */
   readonly fits: (bytes: number) => boolean;
 }
 
@@ -178,10 +157,7 @@ const rules: Readonly<Record<number, Rule>> = {
   [FrameType.continuation]: ofStream(anyBytes),
 };
 
-/**
- * Throws an {@linkcode Http2Error} if the stream id or the size is invalid for the frame's type.
- * Frames of unknown types are accepted.
- */
+/** Validates the stream id and the size. Frames of unknown types are accepted. */
 export function checkFrame({ type, streamId, start, end }: Frame): void {
   if (type === FrameType.pushPromise) {
     throw protocolError("A client must not send PUSH_PROMISE");
@@ -200,7 +176,7 @@ export function checkFrame({ type, streamId, start, end }: Frame): void {
   }
 }
 
-/** Narrows the frame's payload range to exclude the padding and the deprecated priority fields. */
+/** Narrows the payload to exclude the padding and the deprecated priority fields. */
 export function unpad(frame: Frame): void {
   const { flags, bytes, start } = frame;
   if ((flags & Flag.padded) !== 0) {

@@ -11,20 +11,12 @@ import { Http2Stream } from "./http2_stream.ts";
 import { MESSAGE_HEADER_BYTES, MessageReader, UnreadableMessage } from "./message_reader.ts";
 import { NOBODY } from "../exchange.ts";
 
-/**
- * Status messages are truncated to this many characters, so that the trailers fit every client's
- * header size limit.
- */
+/** Status messages are truncated, so that the trailers fit every client's header size limit. */
 const STATUS_CHARACTERS_MAX = 1024;
 
-/**
- * A response up to this size is sent even above the buffer limits, if the stream's queue is empty.
- * It may be the acknowledgement of a write.
- */
+/** A response up to this size may exceed the buffer limits, because it may acknowledge a write. */
 const SMALL_BYTES = 1024;
-/**
- * Before a message above this size is queued, the total memory use of all connections is checked.
- */
+/** A larger message is queued only after checking the memory use of all connections. */
 const LARGE_BYTES = 64 * 1024;
 
 const NO_PIECES: readonly Uint8Array[] = [];
@@ -34,7 +26,7 @@ const encoder = new TextEncoder();
 export class GrpcStream extends Http2Stream implements GrpcCall {
   tally: GrpcCall["tally"] = null;
   #listener: GrpcListener = NOBODY;
-  /** Created lazily. Null as long as every DATA frame has contained exactly one message. */
+  /** Null as long as every DATA frame has contained exactly one message. */
   #reader: MessageReader | null = null;
   #hasBegun = false;
   #status = 0;
@@ -44,7 +36,7 @@ export class GrpcStream extends Http2Stream implements GrpcCall {
     this.#listener = listener;
   }
 
-  /** Sends a message. Fails the call instead if the client has too much unread data. */
+  /** Fails the call instead if the client has too much unread data. */
   send(message: Uint8Array, rest: readonly Uint8Array[] = NO_PIECES): void {
     if (this.isFinished) return;
     let messageBytes = message.length;
@@ -54,8 +46,7 @@ export class GrpcStream extends Http2Stream implements GrpcCall {
     const isTooMuch = unreadBytes > WRITE_BUFFER_BYTES_MAX ||
       (unreadBytes > 0 && messageBytes > LARGE_BYTES && this.owner.isCrowded);
     if (isTooMuch && !mayWait) {
-      // Use UNAVAILABLE, because clients do not take this status to mean that the request had no
-      // effect.
+      // Clients do not assume after UNAVAILABLE that the request had no effect.
       const reason = `The client has not read ${unreadBytes} bytes of responses`;
       return this.refuse(GRPC_STATUS.unavailable, reason);
     }
@@ -122,7 +113,6 @@ export class GrpcStream extends Http2Stream implements GrpcCall {
     this.#listener.message(message);
   }
 
-  /** Number of buffered bytes of an incomplete request message. */
   get #partialBytes(): number {
     return this.#reader?.partialBytes ?? 0;
   }
@@ -137,10 +127,7 @@ export class GrpcStream extends Http2Stream implements GrpcCall {
   }
 }
 
-/**
- * Truncates and percent-encodes a text for the `grpc-message` trailer. Printable ASCII other than
- * `%` stays unchanged.
- */
+/** Truncates and percent-encodes a text for the `grpc-message` trailer. */
 function onLine(text: string): string {
   const bytes = encoder.encode(text.slice(0, STATUS_CHARACTERS_MAX));
   return Array.from(

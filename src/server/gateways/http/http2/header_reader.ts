@@ -14,9 +14,8 @@ import { ErrorCode, Http2Error } from "./http2_error.ts";
 import { readHuffman } from "./huffman.ts";
 
 /**
- * A header field. `isValid` is true if the field is allowed in a request (RFC 9113, 8.2 and 8.3).
- * It is computed once during decoding, because most fields are stored in the table and reused by
- * every request.
+ * `isValid` is true if the field is allowed in a request (RFC 9113, 8.2 and 8.3). It is stored,
+ * because most fields are reused by every request.
  */
 interface HeaderField {
   readonly name: string;
@@ -24,7 +23,7 @@ interface HeaderField {
   readonly isValid: boolean;
 }
 
-/** Connection-specific headers, which HTTP/2 forbids. */
+/** HTTP/2 forbids these connection-specific headers. */
 const FOREIGN = new Set([
   ...["connection", "keep-alive", "proxy-connection", "transfer-encoding", "upgrade"],
 ]);
@@ -39,36 +38,27 @@ function headerField(name: string, value: string): HeaderField {
   return { name, value, isValid };
 }
 
-/** The decoded fields of a header block, in order. */
 export interface HeaderList {
   readonly fields: readonly HeaderField[];
-  /**
-   * The size as defined by RFC 7541: the length of each name and value, plus 32 bytes per field.
-   */
+  /** The size as defined by RFC 7541. */
   readonly bytes: number;
   /** True if fields were dropped because the list exceeds the size limit. */
   readonly isCut: boolean;
 }
 
-/** Maximum size of the dynamic table. This is the protocol's default. */
+/** The protocol's default size of the dynamic table. */
 const TABLE_BYTES_MAX = 4096;
 const FIELD_BYTES = 32;
-/** Maximum number of fields in the dynamic table. It is a power of two. */
+/** A power of two. */
 const TABLE_FIELDS_MAX = TABLE_BYTES_MAX / FIELD_BYTES;
 
 const staticFields: readonly HeaderField[] = STATIC_TABLE.map(([name, value]) =>
   headerField(name, value)
 );
 
-/**
- * Decodes the header blocks of one connection. The blocks must be passed in the order in which they
- * arrived.
- */
+/** Decodes the header blocks of one connection, which must be passed in order of arrival. */
 export class HeaderReader {
-  /**
-   * The dynamic table, as a ring buffer. The newest field is at `#added - 1`, modulo
-   * `TABLE_FIELDS_MAX`.
-   */
+  /** The dynamic table, as a ring buffer. The newest field is at `#added - 1`. */
   readonly #table: HeaderField[] = [];
   #added = 0;
   #tableCount = 0;
@@ -79,15 +69,11 @@ export class HeaderReader {
   #at = 0;
   #end = 0;
 
-  /** A counter that increases whenever the dynamic table changes. */
+  /** Increases whenever the dynamic table changes. */
   get tableVersion(): number {
     return this.#tableVersion;
   }
 
-  /**
-   * Decodes the header block in `bytes` from `start` to `end`. Throws an {@linkcode Http2Error} if
-   * it is malformed.
-   */
   read(bytes: Uint8Array, start: number, end: number): HeaderList {
     this.#bytes = bytes;
     this.#at = start;
@@ -104,7 +90,7 @@ export class HeaderReader {
     return { fields, bytes: listBytes, isCut: listBytes > HTTP_HEADERS_BYTES_MAX };
   }
 
-  /** Decodes the next field. Returns null if the next instruction is a table size update. */
+  /** Returns null for a table size update. */
   #next(isFirst: boolean): HeaderField | null {
     const first = this.#bytes[this.#at]!;
     if ((first & 0x80) !== 0) return this.#fieldAt(this.#integer(7));
@@ -141,10 +127,7 @@ export class HeaderReader {
     return field;
   }
 
-  /**
-   * Adds a field to the dynamic table. A field that is larger than the table empties the table and
-   * is not stored.
-   */
+  /** A field that is larger than the table empties the table and is not stored. */
   #add(field: HeaderField): void {
     const bytes = sizeOf(field);
     this.#tableVersion += 1;

@@ -4,7 +4,7 @@
  * @module
  */
 
-/** The predefined header fields. The first entry has HPACK index 1. */
+/** The first entry has HPACK index 1. */
 export const STATIC_TABLE: readonly (readonly [name: string, value: string])[] = [
   [":authority", ""],
   [":method", "GET"],
@@ -31,9 +31,8 @@ export const STATIC_TABLE: readonly (readonly [name: string, value: string])[] =
 ];
 
 /**
- * The Huffman code length in bits for each byte value, written as base-36 digits. The lengths are
- * enough to derive the codes, because the code is canonical: codes are assigned in order of length,
- * and then of byte value.
+ * The code length in bits for each byte value, as base-36 digits. The lengths determine the codes,
+ * which are assigned in order of length and then of byte value.
  */
 export const HUFFMAN_LENGTHS: readonly number[] = [
   "dnsssssssoussussssssssusssssssss",

@@ -24,32 +24,23 @@ function indexOf(name: string): number {
   return 1 + STATIC_TABLE.findIndex(([known]) => known === name);
 }
 
-/**
- * Encodes the header blocks of one connection. The blocks must be sent in the order in which they
- * are encoded.
- */
+/** Encodes the header blocks of one connection, which must be sent in the same order. */
 export class HeaderWriter {
   readonly #builder: ByteBuilder;
   /** Number of fields added to the client's dynamic table, at most two. */
   #keptCount = 0;
-  /**
-   * For each of the two indexed fields, its insertion order (0 or 1), or -1 if it is not in the
-   * table.
-   */
+  /** The insertion order (0 or 1) of each indexed field, or -1 if it is not in the table. */
   #grpcTypeAt = -1;
   #allWellAt = -1;
   #mayKeep = true;
-  /** False while a table size update to zero still has to be sent to the client. */
+  /** False while a table size update to zero is pending. */
   #isToldSize = true;
 
   constructor(builder: ByteBuilder) {
     this.#builder = builder;
   }
 
-  /**
-   * Applies the client's table size setting. If the size is below the default, the dynamic table is
-   * no longer used.
-   */
+  /** Stops using the dynamic table if the client sets a size below the default. */
   limitTable(bytesMax: number): void {
     if (bytesMax >= TABLE_BYTES || !this.#mayKeep) return;
     this.#mayKeep = false;
@@ -58,7 +49,6 @@ export class HeaderWriter {
     this.#allWellAt = -1;
   }
 
-  /** Writes the initial headers of a gRPC response. */
   writeGrpcStart(): void {
     this.#begin();
     this.#byte(STATUS_200);
@@ -67,7 +57,7 @@ export class HeaderWriter {
     if (this.#mayKeep) this.#grpcTypeAt = this.#keptCount++;
   }
 
-  /** Writes the trailers of a gRPC response. `message` must already be percent-encoded. */
+  /** `message` must already be percent-encoded. */
   writeGrpcEnd(status: number, message: string): void {
     this.#begin();
     if (status === 0 && this.#allWellAt >= 0) return this.#byte(this.#kept(this.#allWellAt));
@@ -77,7 +67,7 @@ export class HeaderWriter {
     if (message !== "") this.#writeField(0, "grpc-message", message, false);
   }
 
-  /** Writes the headers of a plain HTTP response. `length` is null if the body size is unknown. */
+  /** `length` is null if the body size is unknown. */
   writeHttpStart(status: number, contentType: string, length: number | null): void {
     this.#begin();
     this.#writeField(STATUS, "", String(status), false);
@@ -92,14 +82,14 @@ export class HeaderWriter {
   }
 
   /**
-   * Returns the byte that refers to the dynamic table field with insertion order `at`. HPACK gives
-   * the newest field the lowest index.
+   * Encodes a reference to the field with insertion order `at`. The newest field has the lowest
+   * index.
    */
   #kept(at: number): number {
     return 0x80 | (STATIC_TABLE.length + this.#keptCount - at);
   }
 
-  /** Writes a literal field. The name is also written as a literal if `nameIndex` is 0. */
+  /** The name is written as a literal if `nameIndex` is 0. */
   #writeField(nameIndex: number, name: string, value: string, isKept: boolean): void {
     if (isKept) this.#writeInteger(KEPT, 6, nameIndex);
     else this.#writeInteger(NOT_KEPT, 4, nameIndex);

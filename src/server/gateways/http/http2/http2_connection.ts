@@ -2,16 +2,14 @@
  * The server side of an HTTP/2 connection (RFC 9113). It implements what gRPC needs, without server
  * push or priorities.
  *
- * The runtimes' built-in HTTP/2 module is not used. It costs several times as much per call, and
- * libraries on top of it cost even more. It also aborts Deno if a client disconnects in the middle
- * of calls.
+ * The runtimes' built-in HTTP/2 module costs several times as much per call, and it aborts Deno if
+ * a client disconnects in the middle of calls.
  *
  * The resources per client are bounded:
  *
  * - {@linkcode RequestRoom} limits the buffered request data.
  * - HTTP_IDLE_FRAMES_MAX limits the frames that do not advance a request.
- * - WRITE_BUFFER_BYTES_MAX limits the unread response data, and UNREAD_MS_MAX limits how long a
- *   response may stay unread.
+ * - WRITE_BUFFER_BYTES_MAX and UNREAD_MS_MAX limit the size and age of unread responses.
  * - The server stops reading from a client that is not reading from its socket.
  *
  * @module
@@ -62,16 +60,14 @@ const SETTING_BYTES = 6;
 const STREAM_BYTES = 4096;
 
 /**
- * Each completed call allows this many additional idle frames (see `#countIdle`), because some
- * clients send a PING or a WINDOW_UPDATE with every call.
+ * Each completed call allows this many more idle frames, because some clients send a PING or a
+ * WINDOW_UPDATE with every call.
  */
 const IDLE_FRAMES_A_CALL = 4;
 
 const STREAM_ID_MAX = 2 ** 31 - 1;
 
-/**
- * Payload of the PING that is sent when the connection is drained. The server sends no other PING.
- */
+/** Sent when the connection is drained. The server sends no other PING. */
 const LAST_PING = new TextEncoder().encode("farewell");
 
 /** A header block that is waiting for CONTINUATION frames. */
@@ -93,29 +89,22 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
   readonly #streams = new OpenStreams<Http2Stream>();
   readonly #deadlines: StreamDeadlines;
   readonly #room: RequestRoom<Http2Stream>;
-  /** Number of bytes of the connection preface received so far. */
   #prefaceBytes = 0;
   #hasSettings = false;
   #lastStreamId = 0;
   #partialHeaders: PartialHeaders | null = null;
-  /**
-   * The number of idle frames counted against the limit (see `#countIdle`), and the time when that
-   * number last exceeded the limit.
-   */
+  /** The idle frames counted against the limit, and the time when they last exceeded it. */
   #idleCount = 0;
   #tooIdleAtMs: number;
   #isStopping = false;
   #isDismissed = false;
   /**
-   * Set while the connection is being drained: the reason, and the timeout for the client's PING
+   * Set while the connection is being drained. The timer limits the wait for the PING
    * acknowledgement.
    */
   #leaving: { readonly reason: string; readonly timer: TimerHandle } | null = null;
   #isClosed = false;
-  /**
-   * The handshake timeout at first, and later the timeout for pending calls after `stop`. It closes
-   * the connection.
-   */
+  /** The handshake timeout at first, and later the timeout for pending calls after `stop`. */
   #timer: TimerHandle;
 
   constructor(stream: ByteStream, options: HttpOptions) {
@@ -191,9 +180,8 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
   }
 
   /**
-   * Drains the connection without rejecting any request (see {@linkcode HttpProtocol} and RFC 9113,
-   * 6.8). First sends a GOAWAY with the maximum stream id, and a PING. The client opens no more
-   * streams after it acknowledges the PING, so the final GOAWAY can be sent then.
+   * Sends a GOAWAY with the maximum stream id, and a PING (RFC 9113, 6.8). The client opens no more
+   * streams after it acknowledges the PING, so the final GOAWAY rejects no request.
    */
   leave(reason: string): void {
     if (this.#isClosed || this.#isStopping || this.#leaving !== null) return;
@@ -229,7 +217,6 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
     this.#room.release(stream, keptBytes);
   }
 
-  /** Removes a stream after its last frame has been sent. */
   answered(stream: Http2Stream): void {
     // The response is complete, so the client can stop sending the rest of the request.
     if (!stream.hasEnded) this.sender.reset(stream.id, ErrorCode.noError);
@@ -238,15 +225,13 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
     if (this.#isStopping) this.#closeIfDone();
   }
 
-  /** Resets a stream whose response the client has not read for `UNREAD_MS_MAX`. */
   unread(stream: Http2Stream): void {
     this.#report(
       "http_unread_answers",
       `The client left ${stream.queuedBytes} bytes of a response unread for ` +
         `${UNREAD_MS_MAX / 1000} s`,
     );
-    // Use INTERNAL_ERROR, because watch clients restart the watch after this code if they resume
-    // reading.
+    // After INTERNAL_ERROR, a watch client that resumes reading restarts its watch.
     this.sender.reset(stream.id, ErrorCode.internal);
     this.#cancel(stream);
   }
@@ -271,9 +256,7 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
     }
   }
 
-  /**
-   * Validates the connection preface at the start of `chunk`, and returns the bytes that follow it.
-   */
+  /** Validates the preface, and returns the bytes that follow it. */
   #readPreface(chunk: Uint8Array): Uint8Array {
     const count = Math.min(chunk.length, PREFACE.length - this.#prefaceBytes);
     for (let i = 0; i < count; i += 1) {
@@ -325,8 +308,7 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
     const bodyBytes = frame.end - frame.start;
     const stream = this.#streams.get(frame.streamId);
     const isEnd = (frame.flags & Flag.endStream) !== 0;
-    // Data for a closed stream is not an error, because it may have been in flight when the stream
-    // closed.
+    // Data for a closed stream is not an error, because it may have been in flight.
     if (stream === null || (bodyBytes === 0 && !isEnd)) this.#countIdle();
     if (stream === null) return;
     if (stream.hasEnded) return this.#reset(frame.streamId, ErrorCode.streamClosed);
@@ -372,13 +354,11 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
     this.#headersEnded(streamId, partial.isEnd, block);
   }
 
-  /** Handles a complete header block: either the headers of a new request, or trailers. */
   #headersEnded(id: number, isEnd: boolean, block: ReadBlock): void {
     if (id > this.#lastStreamId) return this.#begin(id, isEnd, block);
     const stream = this.#streams.get(id);
     if (stream === null) {
-      // The stream is not open. Trailers may have been in flight when it closed, and are ignored. A
-      // new request with an old stream id is an error.
+      // Trailers may have been in flight when the stream closed, so they are ignored.
       this.#countIdle();
       if (areTrailers(block.headers)) return;
       throw protocolError(`Stream id ${id} is not higher than the earlier stream ids`);
@@ -416,7 +396,6 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
     else this.#reset(stream.id, ErrorCode.protocol);
   }
 
-  /** Responds with HTTP status 431 to a request whose headers are too large. */
   #refuseHeaders(id: number, isEnd: boolean, { bytes }: ReadBlock["headers"]): void {
     this.#countIdle();
     this.#report("http_headers", `The headers of a request have ${bytes} bytes`);
@@ -449,8 +428,8 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
       if (start === end) return;
       throw new Http2Error(ErrorCode.frameSize, "A SETTINGS acknowledgement must be empty");
     }
-    // Acknowledge before applying the settings, because a larger window may send queued data.
-    // Clients reset a stream if that data arrives before the acknowledgement.
+    // Acknowledge first, because a larger window may send queued data. Clients reset a stream if
+    // that data precedes the acknowledgement.
     this.sender.frame(FrameType.settings, Flag.ack, 0, 0);
     for (let at = start; at < end; at += SETTING_BYTES) {
       const name = (bytes[at]! << 8) | bytes[at + 1]!;
@@ -458,10 +437,7 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
     }
   }
 
-  /**
-   * Applies one setting. Settings that this server does not use are still validated, because an
-   * invalid value indicates a broken client.
-   */
+  /** Also validates unused settings, because an invalid value indicates a broken client. */
   #set(name: number, value: number): void {
     switch (name) {
       case Setting.headerTableSize:
@@ -477,10 +453,7 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
     }
   }
 
-  /**
-   * Applies a new initial window size. The send window of every open stream changes by the
-   * difference, and may become negative.
-   */
+  /** The send window of every open stream changes by the difference, and may become negative. */
   #setWindows(bytes: number): void {
     const change = bytes - this.sendWindowFirst;
     this.sendWindowFirst = bytes;
@@ -505,7 +478,6 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
     else if (!this.sender.widenStream(stream, more)) this.#reset(streamId, ErrorCode.flowControl);
   }
 
-  /** Sends RST_STREAM, and cancels the stream if it is open. */
   #reset(id: number, code: ErrorCode): void {
     this.#countIdle();
     this.sender.reset(id, code);
@@ -528,9 +500,8 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
   }
 
   /**
-   * Rate-limits idle frames, which are frames that do not advance any request: PING, SETTINGS,
-   * RST_STREAM, or frames for a closed stream. Each one is cheap, but a client could flood the
-   * server with them.
+   * Rate-limits frames that advance no request, such as PING, SETTINGS and RST_STREAM. A client
+   * could otherwise flood the server with them.
    */
   #countIdle(): void {
     this.#idleCount += 1;
@@ -559,10 +530,7 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
     this.#options.limitReports.refused(limit, { client, reason, fix });
   }
 
-  /**
-   * Second phase of draining: sends the final GOAWAY and ends endless calls such as watches. Runs
-   * when the client acknowledges the PING or the grace period expires.
-   */
+  /** The second phase of draining, after the PING acknowledgement or the grace period. */
   #takeNoMore(): void {
     if (this.#leaving === null || this.#isStopping) return;
     this.#isStopping = true;

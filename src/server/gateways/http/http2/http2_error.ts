@@ -19,22 +19,16 @@ export const ErrorCode = {
   enhanceYourCalm: 11,
 } as const;
 
-/** A numeric HTTP/2 error code. */
 export type ErrorCode = typeof ErrorCode[keyof typeof ErrorCode];
 
-/**
- * An error that closes the whole connection, because the client violated the protocol or exceeded a
- * limit.
- */
+/** Closes the whole connection, because the client violated the protocol or exceeded a limit. */
 export class Http2Error extends Error {
-  /** The class name, stable under minification. */
   override readonly name = "Http2Error";
-  /** The error code to send in the GOAWAY frame. */
   readonly code: ErrorCode;
   /** The limit that the client exceeded, or null for a protocol violation. */
   readonly limit: LimitName | null;
 
-  /** `message` is sent to the client in the GOAWAY frame. */
+  /** `code` and `message` are sent in the GOAWAY frame. */
   constructor(code: ErrorCode, message: string, limit: LimitName | null = null) {
     super(message);
     this.code = code;
@@ -42,7 +36,6 @@ export class Http2Error extends Error {
   }
 }
 
-/** Creates a connection error with the code PROTOCOL_ERROR. */
 export function protocolError(message: string): Http2Error {
   return new Http2Error(ErrorCode.protocol, message);
 }

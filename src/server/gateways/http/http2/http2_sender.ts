@@ -17,43 +17,30 @@ import { HeaderWriter } from "./header_writer.ts";
 import type { ErrorCode } from "./http2_error.ts";
 import { MESSAGE_HEADER_BYTES } from "./message_reader.ts";
 
-/**
- * The initial flow control window of the connection and of each stream, until the client changes
- * it.
- */
+/** The protocol's default flow control window, for the connection and for each stream. */
 export const WINDOW_BYTES_FIRST = 65_535;
-/** The largest flow control window that the protocol allows. */
 export const WINDOW_BYTES_MAX = 0x7fff_ffff;
 
-/** Sending of DATA frames pauses if the socket's write buffer exceeds this size. */
+/** DATA frames pause while the socket's write buffer exceeds this size. */
 const SOCKET_BYTES_MAX = 1024 * 1024;
-/** Polling interval for a full socket write buffer, in milliseconds. */
 const SOCKET_CHECK_MS = 5;
-/** Estimated memory overhead of each queued chunk, in bytes. */
+/** Estimated memory overhead of each queued chunk. */
 const PIECE_BYTES = 128;
-/** A message up to this size is copied together with its gRPC prefix, and queued as one chunk. */
+/** A message up to this size is copied into one chunk with its gRPC prefix. */
 const SMALL_BYTES = 1024;
 /** The output buffer is flushed at this size, so that it does not have to grow. */
 const WRITE_BYTES = 48 * 1024;
 
-/** The send state of one stream. */
 export interface Sending {
   readonly id: number;
-  /**
-   * The stream's flow control window, in bytes. It can be negative if the client has reduced the
-   * initial window size.
-   */
+  /** In bytes. It can be negative if the client has reduced the initial window size. */
   sendWindow: number;
-  /**
-   * The chunks waiting to be sent, in order. `queueAt` bytes of the first chunk have already been
-   * sent.
-   */
+  /** `queueAt` bytes of the first chunk have already been sent. */
   readonly queue: Uint8Array[];
   queueAt: number;
   queuedBytes: number;
   /** Called when data is added to the empty queue. */
   waits(): void;
-  /** Called after `bytes` bytes from the queue have been sent. */
   sent(bytes: number): void;
 }
 
@@ -62,12 +49,9 @@ export class Http2Sender {
   readonly #builder = new ByteBuilder();
   readonly #stream: ByteStream;
   readonly #clock: Clock;
-  /** Called when the socket's write buffer becomes full, and again when it has drained. */
+  /** Called when the socket's write buffer fills or drains. */
   readonly #fullChanged: (isFull: boolean) => void;
-  /**
-   * Streams that have queued data and an open window of their own. They wait for the connection's
-   * window or for the socket.
-   */
+  /** Streams with queued data that wait only for the connection's window or for the socket. */
   readonly #ready = new Fifo<Sending>();
   #window = WINDOW_BYTES_FIRST;
   #queuedBytes = 0;
@@ -91,20 +75,19 @@ export class Http2Sender {
     this.headers = new HeaderWriter(this.#builder);
   }
 
-  /** Memory used by the send queues of all streams, in bytes. */
+  /** Memory used by the send queues of all streams. */
   get heldBytes(): number {
     return this.#queuedBytes + PIECE_BYTES * this.#pieceCount;
   }
 
-  /** Number of bytes in the output buffer that have not been written to the socket yet. */
+  /** Bytes in the output buffer that have not been written to the socket yet. */
   get readyBytes(): number {
     return this.#builder.length;
   }
 
   /**
-   * Accounts for a received WINDOW_UPDATE. Each DATA frame sent earns two credits, one for its
-   * stream and one for the connection. Returns false if no credit is left, which means that the
-   * update was unnecessary.
+   * Accounts for a received WINDOW_UPDATE. Each DATA frame earns two credits, for its stream and
+   * for the connection. Returns false if none is left, so the update was unnecessary.
    */
   payForWindow(): boolean {
     this.#paidWindows -= 1;
@@ -113,17 +96,15 @@ export class Http2Sender {
     return false;
   }
 
-  /** True if the socket's write buffer is full because the client reads too slowly. */
   get isFull(): boolean {
     return this.#isFull;
   }
 
-  /** Suspends automatic flushing until `release` is called, to batch frames into one write. */
+  /** Suspends automatic flushing until `release`, to batch frames into one write. */
   hold(): void {
     this.#isHeld = true;
   }
 
-  /** Resumes automatic flushing, and flushes the buffered frames. */
   release(): void {
     this.#isHeld = false;
     this.flush();
@@ -137,47 +118,38 @@ export class Http2Sender {
     return at + FRAME_HEADER_BYTES;
   }
 
-  /**
-   * The buffer that the offsets from `frame` refer to. Read it again after each call of `frame`,
-   * because the buffer may be reallocated.
-   */
+  /** Read this again after each call of `frame`, which may reallocate the buffer. */
   get bytes(): Uint8Array {
     return this.#builder.bytes;
   }
 
-  /** Sends a frame whose payload is one 32-bit integer. */
   sendNumber(type: number, streamId: number, value: number): void {
     const at = this.frame(type, 0, streamId, 4);
     putUint32BigEndian(this.bytes, at, value);
   }
 
-  /** Sends RST_STREAM. */
   reset(streamId: number, code: ErrorCode): void {
     this.sendNumber(FrameType.resetStream, streamId, code);
   }
 
-  /**
-   * Starts a HEADERS frame. It contains everything that is written to `headers` until `endHeaders`
-   * is called.
-   */
+  /** The frame contains everything that is written to `headers` until `endHeaders`. */
   beginHeaders(): void {
     this.#headersAt = this.#builder.length;
     this.#builder.reserve(FRAME_HEADER_BYTES);
   }
 
-  /** Completes the HEADERS frame. If `isEnd` is true, the frame also ends the stream. */
   endHeaders(streamId: number, isEnd: boolean): void {
     const frameBytes = this.#builder.length - this.#headersAt;
     const flags = isEnd ? Flag.endHeaders | Flag.endStream : Flag.endHeaders;
-    // Compute the frame's offset from the end, because the buffer may have been reallocated.
+    // The buffer may have been reallocated, so compute the offset from the end.
     const at = this.#builder.reserve(0) - frameBytes;
     this.#putHeader(at, FrameType.headers, flags, streamId, frameBytes - FRAME_HEADER_BYTES);
     this.#scheduleFlush();
   }
 
   /**
-   * Sends a gRPC message that consists of `message` followed by `rest`. `messageBytes` is their
-   * total size. The parameters are positional to avoid allocating an options object per response.
+   * Sends `message` followed by `rest`, `messageBytes` in total, as one gRPC message. The
+   * parameters are positional to avoid an allocation per response.
    */
   sendMessage(
     stream: Sending,
@@ -209,14 +181,12 @@ export class Http2Sender {
     this.#pumpFrom(stream);
   }
 
-  /** Sends bytes in DATA frames, without a gRPC message prefix. */
   sendData(stream: Sending, bytes: Uint8Array): void {
     if (bytes.length === 0) return;
     this.#queue(stream, bytes);
     this.#pumpFrom(stream);
   }
 
-  /** Discards the queued data of a closed stream. */
   forget(stream: Sending): void {
     if (stream.queuedBytes === 0) return;
     this.#ready.delete(stream);
@@ -226,20 +196,14 @@ export class Http2Sender {
     stream.queue.length = 0;
   }
 
-  /**
-   * Increases the connection's window and sends queued data. Returns false if the window exceeds
-   * the protocol's maximum.
-   */
+  /** Returns false if the connection's window exceeds the protocol's maximum. */
   widen(bytes: number): boolean {
     this.#window += bytes;
     this.#pump();
     return this.#window <= WINDOW_BYTES_MAX;
   }
 
-  /**
-   * Adjusts a stream's window by `bytes`, which may be negative, and sends queued data. Returns
-   * false if the window exceeds the protocol's maximum.
-   */
+  /** `bytes` may be negative. Returns false if the window exceeds the protocol's maximum. */
   widenStream(stream: Sending, bytes: number): boolean {
     stream.sendWindow += bytes;
     if (stream.sendWindow <= 0) this.#ready.delete(stream);
@@ -250,7 +214,6 @@ export class Http2Sender {
     return stream.sendWindow <= WINDOW_BYTES_MAX;
   }
 
-  /** Writes the buffered frames to the socket. */
   flush(): void {
     if (this.#isClosed || this.#builder.length === 0) return;
     this.#builder.sendTo(this.#stream);
@@ -260,14 +223,11 @@ export class Http2Sender {
     this.#clock.setTimer(() => this.#checkSocket(), SOCKET_CHECK_MS);
   }
 
-  /** Disables all further writes. */
   close(): void {
     this.#isClosed = true;
   }
 
-  /**
-   * Polls a full socket until half of its buffer has drained. A `ByteStream` has no drain event.
-   */
+  /** Polls a full socket, because a `ByteStream` has no drain event. */
   #checkSocket(): void {
     if (this.#isClosed) return;
     if (this.#stream.writeBufferedBytes > SOCKET_BYTES_MAX / 2) {
@@ -298,14 +258,12 @@ export class Http2Sender {
     this.#pieceCount += 1;
   }
 
-  /** Schedules a stream that has newly queued data, and sends as much as flow control allows. */
   #pumpFrom(stream: Sending): void {
     if (stream.sendWindow <= 0) return;
     this.#ready.add(stream);
     this.#pump();
   }
 
-  /** Sends queued data from the ready streams, round-robin, as far as flow control allows. */
   #pump(): void {
     while (this.#window > 0 && !this.#isFull) {
       const stream = this.#ready.first;
@@ -320,7 +278,6 @@ export class Http2Sender {
     }
   }
 
-  /** Writes one DATA frame of `frameBytes` bytes from the front of the stream's queue. */
   #sendQueued(stream: Sending, frameBytes: number): void {
     let at = this.frame(FrameType.data, 0, stream.id, frameBytes);
     const end = at + frameBytes;

@@ -1,7 +1,6 @@
 /**
- * The base class for an HTTP/2 stream, which carries one request and its response. Subclasses
- * implement gRPC calls and plain HTTP requests. This file also contains a connection's table of
- * open streams and its deadline timer.
+ * The base class for an HTTP/2 stream, a connection's table of open streams, and its deadline
+ * timer.
  *
  * @module
  */
@@ -15,24 +14,16 @@ import type { Http2Sender, Sending } from "./http2_sender.ts";
 import type { RequestHead } from "./request_reader.ts";
 import { FIRST_WINDOW_BYTES, type Receiving } from "./request_room.ts";
 
-/** The interface that a stream needs from its connection. */
 export interface StreamOwner {
   readonly client: HttpClient;
   readonly sender: Http2Sender;
-  /** The initial send window of a new stream, in bytes. */
   readonly sendWindowFirst: number;
   readonly nowMs: number;
-  /**
-   * True if the server is at its memory limit, so that a large response must not be queued behind
-   * other responses.
-   */
+  /** True if the server is at its memory limit. */
   readonly isCrowded: boolean;
   /** Schedules a check of the stream deadlines at `atMs` or earlier. */
   wakeAt(atMs: number): void;
-  /**
-   * Releases the request data that was counted for this stream, except for `keptBytes`. Called
-   * after the server has responded to that data.
-   */
+  /** Stops counting the stream's request data, except for `keptBytes`. */
   release(stream: Http2Stream, keptBytes?: number): void;
   /** Called after the stream has sent its last frame. */
   answered(stream: Http2Stream): void;
@@ -40,7 +31,6 @@ export interface StreamOwner {
   unread(stream: Http2Stream): void;
 }
 
-/** The id and the headers of a new stream. */
 export interface StreamStart {
   readonly id: number;
   readonly head: RequestHead;
@@ -55,15 +45,14 @@ export abstract class Http2Stream implements Sending, Receiving {
   readonly queue: Uint8Array[] = [];
   queueAt = 0;
   queuedBytes = 0;
-  /** Number of body bytes still expected. Infinity if the request has no `content-length`. */
+  /** Body bytes still expected. Infinity if the request has no `content-length`. */
   missingBytes: number;
   windowBytes = FIRST_WINDOW_BYTES;
   receiveWindow = FIRST_WINDOW_BYTES;
   heldBytes = 0;
   hasEnded = false;
-  /** True if at least one complete gRPC message has been delivered to the handler. */
+  /** True if the handler has received a gRPC message. */
   hasMessage = false;
-  /** True if the response may never end, as with a watch. See {@linkcode Incoming}. */
   isEndless = false;
   /** True if the server has finished the response. Part of it may still be in the send queue. */
   isFinished = false;
@@ -71,10 +60,7 @@ export abstract class Http2Stream implements Sending, Receiving {
   protected readonly sender: Http2Sender;
   readonly #headers: HeaderList;
   readonly #waitsUntilMs: number;
-  /**
-   * The deadline by which the client must read some of the queued data. Infinity if nothing is
-   * queued.
-   */
+  /** The client must read some queued data by this time. Infinity if nothing is queued. */
   #readsUntilMs = Infinity;
 
   constructor(owner: StreamOwner, { id, head, headers }: StreamStart) {
@@ -90,12 +76,11 @@ export abstract class Http2Stream implements Sending, Receiving {
     if (this.#waitsUntilMs !== Infinity) owner.wakeAt(this.#waitsUntilMs);
   }
 
-  /** Backpressure: false if the stream's queue or the socket's write buffer is full. */
   get takesMore(): boolean {
     return this.queuedBytes < WATCH_UNREAD_BYTES_MAX && !this.sender.isFull;
   }
 
-  /** The stream's earliest deadline on the monotonic clock, or Infinity if it has none. */
+  /** The earliest deadline on the monotonic clock, or Infinity. */
   get dueMs(): number {
     return Math.min(this.isFinished ? Infinity : this.#waitsUntilMs, this.#readsUntilMs);
   }
@@ -105,16 +90,11 @@ export abstract class Http2Stream implements Sending, Receiving {
     return null;
   }
 
-  /** Starts the read timeout. Called when data is added to the empty send queue. */
   waits(): void {
     this.#readsUntilMs = this.owner.nowMs + UNREAD_MS_MAX;
     this.owner.wakeAt(this.#readsUntilMs);
   }
 
-  /**
-   * Called after queued data has been sent. Restarts the read timeout, and then ends the stream or
-   * signals `drained` if appropriate.
-   */
   sent(bytes: number): void {
     this.#readsUntilMs = this.queuedBytes === 0 ? Infinity : this.owner.nowMs + UNREAD_MS_MAX;
     if (this.isFinished) {
@@ -122,45 +102,34 @@ export abstract class Http2Stream implements Sending, Receiving {
     } else if (this.takesMore && this.queuedBytes + bytes >= WATCH_UNREAD_BYTES_MAX) this.drained();
   }
 
-  /** Ends the stream because its read timeout or its call deadline has expired. */
+  /** Called when the read timeout or the call deadline has expired. */
   expire(): void {
     if (this.owner.nowMs >= this.#readsUntilMs) this.owner.unread(this);
     else this.refuse(GRPC_STATUS.deadlineExceeded, "The deadline of the call has expired");
   }
 
-  /** Finishes the response. The last frame is sent after all queued data. */
+  /** The last frame is sent after all queued data. */
   protected finishQueued(): void {
     this.isFinished = true;
     if (this.queuedBytes === 0) this.writeEnd();
     else this.owner.release(this);
   }
 
-  /**
-   * Called with request data in `bytes` from `start` to `end`. The buffer is never modified
-   * afterwards.
-   */
+  /** The buffer is never modified afterwards. */
   abstract received(bytes: Uint8Array, start: number, end: number): void;
-  /** Called when the client has finished sending. */
   abstract ended(): void;
   /**
-   * Called if the client disconnects or cancels the request. Called at most once, and never after
-   * the response has finished.
+   * Called at most once if the client cancels or disconnects, and never after the response has
+   * finished.
    */
   abstract cancelled(): void;
-  /** Called when `takesMore` becomes true again. */
   abstract drained(): void;
-  /**
-   * Fails the request with a gRPC status, or with the closest equivalent for a plain HTTP request.
-   */
+  /** A plain HTTP request gets the closest equivalent of the gRPC status. */
   abstract refuse(status: GrpcStatus, message: string): void;
-  /** Writes the frame that ends the stream. */
   protected abstract writeEnd(): void;
 }
 
-/**
- * The open streams of a connection, by id. Clients use ascending odd ids with few gaps, so the
- * streams are stored in a `RequestWindow`, a sliding window indexed by consecutive numbers.
- */
+/** Clients use ascending odd ids with few gaps, so the streams are stored in a sliding window. */
 export class OpenStreams<Stream extends { readonly id: number }> {
   readonly #window = new RequestWindow<Stream>();
 
@@ -172,7 +141,7 @@ export class OpenStreams<Stream extends { readonly id: number }> {
     return id % 2 === 0 ? null : this.#window.get((id + 1) / 2);
   }
 
-  /** Adds a stream. Its id must be odd and greater than all previous ids. */
+  /** The id must be odd and greater than all previous ids. */
   add(stream: Stream): void {
     this.#window.skipTo((stream.id + 1) / 2);
     this.#window.add(stream);
@@ -182,21 +151,17 @@ export class OpenStreams<Stream extends { readonly id: number }> {
     this.#window.take((id + 1) / 2);
   }
 
-  /** Returns a copy of the list of open streams, oldest first. */
+  /** Returns a copy, oldest first. */
   values(): Stream[] {
     return this.#window.requestIds().map((number) => this.#window.get(number)!);
   }
 }
 
-/**
- * Maximum timer delay. Runtimes support delays of only a few weeks, but a client can set a deadline
- * that is years away.
- */
+/** Runtimes support timer delays of only a few weeks, but a deadline can be years away. */
 const LOOK_MS_MAX = 24 * 60 * 60 * 1000;
 
 /**
- * One shared timer for the deadlines of all streams of a connection. Nearly every call completes
- * long before its deadline, and a timer per call would cost more than the call itself.
+ * One timer for all streams of a connection. A timer per call would cost more than the call itself.
  */
 export class StreamDeadlines {
   readonly #clock: Clock;
@@ -209,7 +174,6 @@ export class StreamDeadlines {
     this.#streams = streams;
   }
 
-  /** Makes sure that the timer fires at `atMs` or earlier. */
   wakeAt(atMs: number): void {
     if (atMs >= this.#wakeAtMs) return;
     this.close();
@@ -218,7 +182,6 @@ export class StreamDeadlines {
     this.#timer = this.#clock.setTimer(() => this.#look(), Math.min(delayMs, LOOK_MS_MAX));
   }
 
-  /** Cancels the timer. */
   close(): void {
     if (this.#timer !== null) this.#clock.clearTimer(this.#timer);
     this.#timer = null;

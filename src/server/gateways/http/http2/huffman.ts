@@ -20,16 +20,12 @@ interface CodeGroup {
 const BITS_MIN = 5;
 const groups: readonly CodeGroup[] = groupCodes();
 
-/** A decoded byte value and the length of its code in bits. */
 interface Code {
   readonly symbol: number;
   readonly bits: number;
 }
 
-/**
- * Lookup table from the next 8 input bits to the code that they start with. Null if that code is
- * longer than 8 bits, which is rare in normal text.
- */
+/** Maps the next 8 input bits to their code. Null if the code is longer, which is rare. */
 const shortCodes: readonly (Code | null)[] = Array.from({ length: 256 }, (_, first) => {
   const code = longCode(((first << 24) | 0xff_ffff) >>> 0);
   return code !== null && code.bits <= 8 ? code : null;
@@ -50,8 +46,7 @@ function groupCodes(): CodeGroup[] {
 }
 
 /**
- * Decodes the code at the start of the 32 bits in `ahead`. Returns null for the end-of-string (EOS)
- * code, which is invalid in a string.
+ * Decodes the first code in the 32 bits of `ahead`. Returns null for the end-of-string (EOS) code.
  */
 function longCode(ahead: number): Code | null {
   for (const { bits, firstCode, symbols } of groups) {
@@ -61,10 +56,6 @@ function longCode(ahead: number): Code | null {
   return null;
 }
 
-/**
- * Decodes the Huffman-coded string in `bytes` from `start` to `end`. Throws an
- * {@linkcode Http2Error} if it is malformed.
- */
 export function readHuffman(bytes: Uint8Array, start: number, end: number): string {
   const lengthMax = Math.floor(8 * (end - start) / BITS_MIN);
   const text = lengthMax <= scratch.length ? scratch : new Uint8Array(lengthMax);

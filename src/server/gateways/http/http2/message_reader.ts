@@ -15,11 +15,9 @@ const ASSEMBLY_BYTES_MIN = 1024;
 
 /** Thrown if a message is compressed or too large. The call then ends with `status`. */
 export class UnreadableMessage extends Error {
-  /** The class name, stable under minification. */
   override readonly name = "UnreadableMessage";
   readonly status: GrpcStatus;
 
-  /** `message` is sent to the client with the status. */
   constructor(status: GrpcStatus, message: string) {
     super(message);
     this.status = status;
@@ -28,10 +26,7 @@ export class UnreadableMessage extends Error {
 
 const NOTHING = new Uint8Array(0);
 
-/**
- * Reassembles gRPC messages that span frames. Time and memory are linear in the number of bytes
- * received.
- */
+/** Time and memory are linear in the number of bytes received. */
 export class MessageReader {
   #bytes: Uint8Array = NOTHING;
   #at = 0;
@@ -40,22 +35,18 @@ export class MessageReader {
   #partial: Uint8Array = NOTHING;
   #partialBytes = 0;
 
-  /** Number of bytes received of the incomplete message, or 0 if there is none. */
   get partialBytes(): number {
     return this.#partialBytes;
   }
 
-  /** Supplies more input. Call it only after `next` has returned null. */
+  /** Call this only after `next` has returned null. */
   push(bytes: Uint8Array, start: number, end: number): void {
     this.#bytes = bytes;
     this.#at = start;
     this.#end = end;
   }
 
-  /**
-   * Returns the next message, or null if more input is needed. Throws an
-   * {@linkcode UnreadableMessage} if the message is compressed or too large.
-   */
+  /** Returns null if more input is needed. May throw {@linkcode UnreadableMessage}. */
   next(): Uint8Array | null {
     const left = this.#end - this.#at;
     if (this.#partialBytes === 0 && left >= MESSAGE_HEADER_BYTES) {
@@ -75,10 +66,7 @@ export class MessageReader {
     return message;
   }
 
-  /**
-   * Copies input until the incomplete message has `wantedBytes` bytes. Returns false if the input
-   * runs out first.
-   */
+  /** Returns true once the incomplete message has `wantedBytes` bytes. */
   #fill(wantedBytes: number): boolean {
     const count = Math.min(wantedBytes - this.#partialBytes, this.#end - this.#at);
     if (count <= 0) return this.#partialBytes >= wantedBytes;

@@ -9,14 +9,12 @@
 import { splitTarget } from "../exchange.ts";
 import { type HeaderList, HeaderReader } from "./header_reader.ts";
 
-/** The request metadata extracted from the headers. */
 export interface RequestHead {
   readonly method: string;
-  /** The request path, without the query string. */
+  /** Excludes the query string. */
   readonly path: string;
-  /** The query string without the `?`, or an empty string. */
+  /** Excludes the `?`. */
   readonly query: string;
-  /** True if the content type is `application/grpc`. */
   readonly isGrpc: boolean;
   /** The client's `grpc-timeout`, or Infinity if it sent none. */
   readonly timeoutMs: number;
@@ -24,7 +22,6 @@ export interface RequestHead {
   readonly bodyBytes: number;
 }
 
-/** A decoded header block. */
 export interface ReadBlock {
   readonly headers: HeaderList;
   /** Null if the headers are not a valid request, for example if they are trailers. */
@@ -36,26 +33,18 @@ interface KnownBlock {
   readonly block: ReadBlock;
 }
 
-/** Cache limits: the number of blocks, and the encoded size of one block. */
 const KNOWN_BLOCKS_MAX = 4;
 const KNOWN_BYTES_MAX = 256;
 
 const GRPC = /^application\/grpc(?:$|[+; ])/;
 const UNIT_MS = { H: 3_600_000, M: 60_000, S: 1_000, m: 1, u: 1e-3, n: 1e-6 } as const;
 
-/**
- * Parses the header blocks of one connection. The blocks must be passed in the order in which they
- * arrived.
- */
+/** Parses the header blocks of one connection, which must be passed in order of arrival. */
 export class RequestReader {
   readonly #reader = new HeaderReader();
-  /** Cache of recent blocks, oldest first. */
+  /** Oldest first. */
   #known: KnownBlock[] = [];
 
-  /**
-   * Parses the header block in `bytes` from `start` to `end`. Throws an {@linkcode Http2Error} if
-   * it cannot be decoded.
-   */
   read(bytes: Uint8Array, start: number, end: number): ReadBlock {
     for (const known of this.#known) if (isAt(known.bytes, bytes, start, end)) return known.block;
     const { tableVersion } = this.#reader;
@@ -79,7 +68,6 @@ function isAt(known: Uint8Array, bytes: Uint8Array, start: number, end: number):
   return true;
 }
 
-/** True if the headers are valid as trailers: all fields are valid, and none is a pseudo-header. */
 export function areTrailers({ fields }: HeaderList): boolean {
   return fields.every(({ name, isValid }) => isValid && !name.startsWith(":"));
 }
@@ -87,10 +75,7 @@ export function areTrailers({ fields }: HeaderList): boolean {
 function readHead({ fields }: HeaderList): RequestHead | null {
   let [method, scheme, target, authority] = ["", "", "", ""];
   let [isGrpc, timeoutMs, bodyBytes] = [false, Infinity, Infinity];
-  /**
-   * The previous value of the current pseudo-header, used to detect duplicates. Each pseudo-header
-   * may appear only once, and only before the regular headers.
-   */
+  /** The previous value of the current pseudo-header, to detect duplicates. */
   let before = "";
   let isRegular = false;
   for (const { name, value, isValid } of fields) {
@@ -121,10 +106,7 @@ function readHead({ fields }: HeaderList): RequestHead | null {
   return { method, path, query, isGrpc, timeoutMs, bodyBytes };
 }
 
-/**
- * Parses a `grpc-timeout` value, which is a number followed by a unit. Returns Infinity if the
- * value is invalid.
- */
+/** Parses a `grpc-timeout` value. Returns Infinity if it is invalid. */
 function timeoutMsOf(text: string): number {
   const unitMs = UNIT_MS[text.slice(-1) as keyof typeof UNIT_MS] ?? Infinity;
   const count = text.length > 1 ? Number(text.slice(0, -1)) : NaN;

@@ -1,13 +1,12 @@
 /**
  * Flow control for incoming request data, per stream and per connection.
  *
- * A stream starts with a small window, which is enough for most requests. It gets a large window
- * after it has used half of the small one. Only a limited number of streams have a large window at
- * a time. Otherwise many concurrent large requests could fill the buffer before any of them
- * completes.
+ * A stream starts with a small window, and gets a large one after it has used half of that. Only a
+ * limited number of streams have a large window at a time. Otherwise concurrent large requests
+ * could fill the buffer before any of them completes.
  *
  * If more than CLIENT_REQUEST_BYTES_MAX is buffered, the connection's window is not replenished. If
- * only incomplete requests fill the buffer, the newest of them are rejected.
+ * only incomplete requests fill the buffer, the newest are rejected.
  *
  * @module
  */
@@ -15,20 +14,14 @@ import { CLIENT_REQUEST_BYTES_MAX } from "../../../../base/limits.ts";
 import { FrameType } from "./frames.ts";
 import { type Http2Sender, WINDOW_BYTES_FIRST } from "./http2_sender.ts";
 
-/** The initial receive window of a stream. */
 export const FIRST_WINDOW_BYTES: number = 32 * 1024;
-/** The large receive window, for a stream that sends more data. */
+/** The large window. */
 const STREAM_WINDOW_BYTES: number = 1024 * 1024;
-/** The receive window of the connection. */
 const CONNECTION_WINDOW_BYTES: number = 16 * STREAM_WINDOW_BYTES;
 
-/**
- * Maximum number of streams with a large window. Together they can fill half of the connection's
- * buffer limit.
- */
+/** The streams with a large window can together fill half of the connection's buffer limit. */
 const WIDE_STREAMS_MAX = CLIENT_REQUEST_BYTES_MAX / 2 / STREAM_WINDOW_BYTES;
 
-/** The receive state of one stream. */
 export interface Receiving {
   readonly id: number;
   /** The full size of the stream's window at its last update. */
@@ -37,18 +30,15 @@ export interface Receiving {
   receiveWindow: number;
   /** Bytes received on this stream that have not been responded to yet. */
   heldBytes: number;
-  /** True if the client has finished sending. */
   readonly hasEnded: boolean;
-  /** True if the server has finished the response. */
   readonly isFinished: boolean;
 }
 
 export class RequestRoom<Stream extends Receiving> {
   readonly #sender: Http2Sender;
   readonly #streams: { values(): readonly Stream[] };
-  /** Callback that rejects a request. It must end the stream. */
+  /** The callback must end the stream. */
   readonly #refuse: (stream: Stream, reason: string) => void;
-  /** The streams that have a large window, and the streams that wait for a large window. */
   readonly #wide = new Set<Stream>();
   readonly #waiting = new Set<Stream>();
   /** Bytes received since the last WINDOW_UPDATE for the connection. */
@@ -56,7 +46,7 @@ export class RequestRoom<Stream extends Receiving> {
   #heldBytes = 0;
   #isRefusing = false;
 
-  /** Sends the WINDOW_UPDATE that enlarges the connection's window from the protocol's default. */
+  /** Sends a WINDOW_UPDATE that enlarges the connection's window. */
   constructor(
     sender: Http2Sender,
     streams: { values(): readonly Stream[] },
@@ -69,15 +59,11 @@ export class RequestRoom<Stream extends Receiving> {
     sender.sendNumber(FrameType.windowUpdate, 0, more);
   }
 
-  /** Total request bytes buffered for all streams. */
   get heldBytes(): number {
     return this.#heldBytes;
   }
 
-  /**
-   * Counts a DATA frame against the connection's window. Must also be called for frames of closed
-   * streams.
-   */
+  /** Must be called for every DATA frame, including those of closed streams. */
   receive(frameBytes: number): void {
     this.#receivedBytes += frameBytes;
     if (this.#receivedBytes >= CONNECTION_WINDOW_BYTES / 2) this.#widen();
@@ -90,8 +76,7 @@ export class RequestRoom<Stream extends Receiving> {
   }
 
   /**
-   * Replenishes the window of a stream that has more to send, after half of it is used. The stream
-   * waits if no large window is available.
+   * Called for a stream that has more to send. The stream waits if no large window is available.
    */
   goOn(stream: Stream): void {
     if (stream.receiveWindow >= stream.windowBytes / 2) return;
@@ -106,10 +91,7 @@ export class RequestRoom<Stream extends Receiving> {
     stream.windowBytes = STREAM_WINDOW_BYTES;
   }
 
-  /**
-   * Passes the stream's large window to the next waiting stream. Called if the stream will not need
-   * it soon.
-   */
+  /** Passes the stream's large window to the next waiting stream. */
   pass(stream: Stream): void {
     if (!this.#wide.delete(stream)) return;
     for (const next of this.#waiting) {
@@ -118,10 +100,7 @@ export class RequestRoom<Stream extends Receiving> {
     }
   }
 
-  /**
-   * Stops counting the stream's buffered data, except for `keptBytes`. Called after a response or a
-   * cancellation.
-   */
+  /** Stops counting the stream's buffered data, except for `keptBytes`. */
   release(stream: Stream, keptBytes = 0): void {
     this.#heldBytes += keptBytes - stream.heldBytes;
     stream.heldBytes = keptBytes;
@@ -129,7 +108,6 @@ export class RequestRoom<Stream extends Receiving> {
     if (this.#receivedBytes >= CONNECTION_WINDOW_BYTES / 2) this.#widen();
   }
 
-  /** Removes a closed stream. */
   forget(stream: Stream): void {
     this.#waiting.delete(stream);
     this.release(stream);
@@ -142,8 +120,8 @@ export class RequestRoom<Stream extends Receiving> {
   }
 
   /**
-   * Resolves a deadlock by rejecting the newest incomplete requests. Each rejected stream calls
-   * `release`, which reopens the connection's window when enough memory is free.
+   * Resolves a deadlock by rejecting the newest incomplete requests. Each rejection calls
+   * `release`, which reopens the connection's window.
    */
   #makeRoom(): void {
     const isStuck = this.#receivedBytes >= CONNECTION_WINDOW_BYTES * 0.75;
