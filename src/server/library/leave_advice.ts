@@ -5,7 +5,7 @@
  */
 import type { NodeId } from "../../base/types.ts";
 
-/** Returns the suggested fix for a node that stopped without leaving its cluster. */
+/** The fix for a node that stopped without leaving its cluster. */
 export function stayedMemberFix(id: NodeId): string {
   return `if the node will not be restarted and is still a member: raft leave ${id}`;
 }

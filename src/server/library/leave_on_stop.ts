@@ -16,35 +16,27 @@ import { SPARE_FORMAT } from "../../base/types.ts";
 import { stayedMemberFix } from "./leave_advice.ts";
 import type { Raft } from "./raft.ts";
 
-/**
- * Minimum time reserved for stopping the node, in milliseconds. The reserve never exceeds half of
- * the total timeout.
- */
 const STOP_RESERVE_MS_MIN = 1_000;
 
 interface LeaveOnStopOptions {
   readonly clock: Clock;
   readonly logger: Logger;
-  /** Total timeout for leaving and stopping, in milliseconds. */
+  /** Covers both leaving and stopping. */
   readonly timeoutMs: number;
 }
 
-/** Leaves the cluster and stops the node. Resolves after the node has stopped. */
 export async function leaveOnStop(
   node: Raft,
   { clock, logger, timeoutMs }: LeaveOnStopOptions,
 ): Promise<void> {
-  // Announce the stop first, so that other members that stop at the same time do not rely on this
-  // node.
+  // Other members that stop at the same time must not rely on this node.
   node.announceStop();
-  // Abort the leave request if the node stops. The node stops as soon as it learns of its removal,
-  // which closes its client.
+  // The node stops as soon as it learns of its removal, which closes its client.
   const stopped = new AbortController();
   void node.stopped.then(() => stopped.abort());
   const reserveMs = stopReserveMs(timeoutMs);
   const { holdsUpgrade } = node;
-  // Older formats do not support spares, so a node that postpones an upgrade keeps its vote in
-  // those formats.
+  // Older formats do not support spares.
   const staysVoter = holdsUpgrade && node.status().format < SPARE_FORMAT;
   const failure = staysVoter ? null : await leaveBeforeStop(node.client, {
     id: node.nodeId,

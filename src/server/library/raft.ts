@@ -1,6 +1,5 @@
 /**
- * The public `Raft` class: a node that is embedded in an application. It takes part in the cluster,
- * serves clients, proposes commands, runs linearizable reads and reports its status.
+ * The public `Raft` class: a node that is embedded in an application.
  *
  * @module
  */
@@ -142,7 +141,7 @@ export class Raft extends EventTarget implements Proposer {
     if ("port" in asked && asked.port !== undefined) return await Raft.#startGroup(asked);
     const options = withListen(asked as StartOptions);
     const given = second === undefined ? options.runtime : first as Runtime;
-    // Also await a runtime from the caller, who may have passed `detectRuntime()` without `await`.
+    // The caller may have passed `detectRuntime()` without `await`.
     const runtime = await (given ?? detectRuntime());
     return await Raft.#startOn(new Port(runtime, options), options);
   }
@@ -282,7 +281,6 @@ export class Raft extends EventTarget implements Proposer {
    * ```
    */
   ready(readiness: Readiness = "leader", options: WaitOptions = {}): Promise<void> {
-    // If `options` is not an object, the call below returns a rejected promise.
     if (typeof options === "object") tellOfOptions(options, OPTIONS.request);
     return this.#node.ready(readiness, options);
   }
@@ -616,10 +614,7 @@ export class Raft extends EventTarget implements Proposer {
   }
 }
 
-/**
- * Prints a fatal error even if the application has configured no logger, so that the node never
- * fails silently.
- */
+/** Prints a fatal error if the application has configured no logger. */
 function reportFailure({ error }: StopReason): void {
   if (error !== null) console.error("The node has failed and stopped:", error);
 }

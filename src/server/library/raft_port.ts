@@ -51,12 +51,10 @@ const SHARED = [
   ...["connectionsMax", "connectionsPerAddress"],
 ];
 
-/** Returns the name of the first option that is set and matches the predicate. */
 function givenOption(options: object, isOne: (name: string) => boolean): string | undefined {
   return Object.entries(options).find(([name, value]) => value !== undefined && isOne(name))?.[0];
 }
 
-/** Returns the internal `SharedPort` of a `RaftPort`. */
 export let sharedPortOf: (port: RaftPort) => SharedPort;
 
 /**
@@ -105,8 +103,7 @@ export class RaftPort {
       throw new InvalidRequestError(`Cannot use ${other} in RaftPort.open: pass it to Raft.start`);
     }
     const { runtime, ...given } = options;
-    // Placeholders for the required per-node options, so that the node's option validation can be
-    // reused.
+    // Placeholders that allow reusing the validation of node options.
     const rest = { dataPath: "data", formation: { kind: "existing" } } as const;
     const { listen } = withListen({ ...given, ...rest });
     checkNodeOptions({ ...given, ...rest, listen });
@@ -131,12 +128,7 @@ export class RaftPort {
   }
 }
 
-/**
- * Merges a node's options with the options of its shared port.
- *
- * @throws {InvalidRequestError} If `port` is not a `RaftPort`, or the node sets an option that
- *   belongs to the port.
- */
+/** Merges a node's options with those of its shared port. */
 export function withPort({ port, ...own }: GroupOptions): NodeOptions {
   if (!(port instanceof RaftPort)) {
     throw invalid("port", port, "the result of await RaftPort.open()");
