@@ -10,7 +10,7 @@ import { ofCommand } from "../../base/errors.ts";
 import type { Bytes } from "../../base/types.ts";
 import type { QueryFreshness, QueryOutcome } from "../../core/wire/messages/client_messages.ts";
 
-/** Proposes a command on the node. Resolves after that node has applied it. */
+/** Resolves after this node has applied the command. */
 export function awaitProposal(
   node: Requests,
   command: Uint8Array,
@@ -27,7 +27,6 @@ export function awaitProposal(
   });
 }
 
-/** Runs a query on the node and resolves with the result. */
 export function awaitAnswer(
   node: Requests,
   query: Uint8Array,

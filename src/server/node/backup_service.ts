@@ -1,5 +1,5 @@
 /**
- * Runs scheduled backups on a node, if its options configure them.
+ * Runs scheduled backups on a node, if its options configure them. A witness takes no backups.
  *
  * @module
  */
@@ -11,7 +11,6 @@ import type { NodeService } from "./node_service.ts";
 import type { NodeBackups } from "./options/node_wiring.ts";
 import type { Running, ThisNode } from "./this_node.ts";
 
-/** Starts the scheduled backups on a member that has data. A witness takes no backups. */
 export class BackupService implements NodeService {
   /** Null before the driver starts, and on a node that takes no backups. */
   schedule: NodeBackups | null = null;

@@ -19,12 +19,11 @@ interface RunningParts {
   readonly birth: Birth;
   readonly gate: CommandGate;
   readonly blackBox: BlackBox | null;
-  /** The log position up to which the state machine was restored. */
   readonly appliedPosition: AppliedPosition;
   readonly callbacks: DriverNode;
 }
 
-/** Creates the core and its driver, but does not start the driver. */
+/** The caller starts the driver. */
 export function createRunning(
   node: ThisNode,
   { birth, gate, blackBox, appliedPosition, callbacks }: RunningParts,

@@ -10,9 +10,8 @@ import type { NodeParts } from "./node_parts.ts";
 import type { Running } from "./this_node.ts";
 
 /**
- * Transfers leadership, and resolves after the accepted requests have finished. Resolves early if
- * no other voter is connected, because nothing can be committed then. That is common, because an
- * application often stops all its nodes together.
+ * Resolves early if no other voter is connected, because nothing can be committed then. That is
+ * common, because an application often stops all its nodes together.
  *
  * @param client The node's embedded client, or null if the application has not used it.
  */
@@ -40,9 +39,9 @@ export function handOverAndDrain(
 }
 
 /**
- * Disconnects the clients and drains the driver. The driver keeps serving until the etcd clients
- * have disconnected, because they do not retry a rejected request. Other clients are disconnected
- * after the leadership transfer, so that they can find the new leader.
+ * The driver keeps serving until the etcd clients have disconnected, because they do not retry a
+ * rejected request. Other clients are disconnected after the leadership transfer, so that they can
+ * find the new leader.
  */
 async function drain(
   { node, clients, etcd }: NodeParts,

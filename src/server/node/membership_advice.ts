@@ -17,10 +17,6 @@ import {
 } from "../../base/advice.ts";
 import type { Address, ClusterId, NodeId } from "../../base/types.ts";
 
-/**
- * Returns the step for joining a cluster with an empty data directory. `before` is the introductory
- * text.
- */
 function startJoining(
   before: string,
   { id, data, join, listen = "HOST:PORT" }: {
@@ -38,7 +34,7 @@ function startJoining(
   };
 }
 
-/** Adds the witness option to the start commands in `fix` if the node is a witness. */
+/** Adds the witness option to the start commands in `fix` on a witness. */
 export function keepingKind(
   { isWitness }: { readonly isWitness?: boolean },
   fix: readonly Words[],
@@ -53,18 +49,11 @@ export function keepingKind(
   }));
 }
 
-/**
- * Returns the fix for a failed voter that cannot be replaced because other voters are also
- * unreachable.
- */
+/** For a failed voter that cannot be replaced because other voters are also unreachable. */
 export function silentVotersFix(id: NodeId): string {
   return `start one of the unreachable nodes, or run raft member remove ${id}`;
 }
 
-/**
- * Returns the error message for a node with an empty data directory and no option to bootstrap or
- * join.
- */
 export function noFormation(id: NodeId, path: string): Words {
   const what = `Cannot start node ${id}, because the data directory "${path}" does not belong to ` +
     "a cluster yet";
@@ -75,10 +64,6 @@ export function noFormation(id: NodeId, path: string): Words {
   };
 }
 
-/**
- * The fix for the `noFormation` error. The node may also have been started with the wrong data
- * directory.
- */
 export const FORMATION_FIX: readonly Words[] = [
   {
     program: "if this node was a member before, its data is in another directory: check dataPath",
@@ -91,27 +76,21 @@ export const FORMATION_FIX: readonly Words[] = [
   },
 ];
 
-/** The fix for a node that the cluster does not know as a member. */
 export const UNKNOWN_MEMBER_FIX =
   "check its id, and that every node was started with the same --peers; a new node joins " +
   "with raft start --join";
 
-/** The fix for nodes that reject each other because their cluster ids differ. */
 export const WRONG_CLUSTER_FIX: Words = {
   program: "check the addresses, and that clusterName and formation are the same on every node",
   command: "check the addresses, and that the cluster name and --peers are the same on every node",
 };
 
-/** The fix for a node whose join endpoints belong to a different cluster than the expected one. */
 export const WRONG_JOIN_FIX: Words = {
   program: "check formation.endpoints and clusterName",
   command: "check --join and --cluster",
 };
 
-/**
- * Returns the fix for a joining node that reached only members of other clusters. `whose` describes
- * the cluster that the node should join.
- */
+/** For a joining node that reached only other clusters. `whose` describes the right cluster. */
 export function findMembersFix(id: NodeId, whose: string): Words {
   const what = `use the current addresses of members of ${whose}`;
   return {
@@ -120,7 +99,6 @@ export function findMembersFix(id: NodeId, whose: string): Words {
   };
 }
 
-/** Returns the steps with which a node that is no longer a member can join again. */
 export function joinAnewFix(id: NodeId, member: Address): Words[] {
   return [
     "keep the old data directory: it may contain data that no other node has",
@@ -133,8 +111,7 @@ export function joinAnewFix(id: NodeId, member: Address): Words[] {
 }
 
 /**
- * Returns the fix for a node that was started as a witness but is registered as a server, or the
- * reverse. `isWitness` is the registered role.
+ * For a witness that is registered as a server, or the reverse. `isWitness` is the registered role.
  */
 export function otherKindFix(id: NodeId, member: Address, isWitness: boolean): readonly Words[] {
   const before = `to join as ${isWitness ? "the witness" : "a server"}, with an empty directory`;
@@ -144,10 +121,7 @@ export function otherKindFix(id: NodeId, member: Address, isWitness: boolean): r
   ];
 }
 
-/**
- * Returns the fix for a node whose cluster was replaced by a new cluster. `why` is the reason to
- * keep the old data directory.
- */
+/** For a node whose cluster was replaced. `why` is the reason to keep the old data directory. */
 export function joinSuccessorFix(id: NodeId, member: Address, why: string): Words[] {
   return [
     `keep the old data directory: ${why}`,
@@ -159,14 +133,11 @@ export function joinSuccessorFix(id: NodeId, member: Address, why: string): Word
   ];
 }
 
-/** Returns the step for adding a removed node again. `own` is its previous address. */
+/** `own` is the previous address of the removed node. */
 export function removedFix(id: NodeId, member: Address, own: Address): Words {
   return startJoining("to add it again", { id, data: "NEW", join: member, listen: own });
 }
 
-/**
- * Returns the step that checks a member's address and health before the operator changes anything.
- */
 function lookFirst(id: NodeId, member: Address): Words {
   const look = `first check where node ${id} runs and whether it is reachable`;
   return {
@@ -175,10 +146,7 @@ function lookFirst(id: NodeId, member: Address): Words {
   };
 }
 
-/**
- * Returns the steps for replacing a member. They are conditional, because this node cannot
- * determine whether that member is still running.
- */
+/** The steps are conditional, because this node cannot know whether the member is still running. */
 function replaceIfLost(id: NodeId, member: Address): Words[] {
   const lost = `only if node ${id} is permanently down and its data directory is lost`;
   return [{
@@ -187,10 +155,7 @@ function replaceIfLost(id: NodeId, member: Address): Words[] {
   }, startJoining("then, with an empty directory", { id: "NEW", data: "DIR", join: member })];
 }
 
-/**
- * Returns the fix for a node whose id is registered with another data directory, if no details
- * about that member are available.
- */
+/** For a node whose id is registered with another data directory, if no details are available. */
 export function lostDirectoryFix(id: NodeId, member: Address): Words[] {
   return [
     lookFirst(id, member),
@@ -205,10 +170,7 @@ export function lostDirectoryFix(id: NodeId, member: Address): Words[] {
   ];
 }
 
-/**
- * Returns the fix for a node that bootstrapped cluster `clusterId` in `path` by mistake, while it
- * was a member of another cluster.
- */
+/** For a member of another cluster that bootstrapped cluster `clusterId` in `path` by mistake. */
 export function mistakenFounderFix(
   id: NodeId,
   { member, path, clusterId }: {
@@ -229,16 +191,11 @@ export function mistakenFounderFix(
   ];
 }
 
-/** The id and name that identify a cluster in messages. */
 interface NamedCluster {
   readonly clusterId: ClusterId;
   readonly clusterName: string;
 }
 
-/**
- * Returns the message for a node in cluster `own` whose start options point to nodes of cluster
- * `other`.
- */
 export function twoClusters(
   own: NamedCluster & { readonly nodeId: NodeId; readonly path: string },
   other: NamedCluster & { readonly addresses: readonly Address[] },
@@ -251,17 +208,14 @@ export function twoClusters(
   return { program: say("the formation option"), command: say("--join or --peers") };
 }
 
-/** The fix for the `twoClusters` message if the node should stay in its current cluster. */
+/** The fix for `twoClusters` if the node should stay in its current cluster. */
 export const OWN_CLUSTER_FIX: Words = {
   program: 'to keep this node in its current cluster, start it with formation { kind: "existing" }',
   command: "to keep this node in its current cluster, start it without --join and --peers " +
     "(RAFT_JOIN, RAFT_PEERS)",
 };
 
-/**
- * Returns the warning for a node in cluster `own` that cannot check the cluster of a configured
- * peer. `reason` is the TLS error.
- */
+/** The warning that the TLS error `reason` hides the cluster of a configured peer. */
 export function untrustedNamed(own: NamedCluster, reason: string): Words {
   const say = (by: string, without: string): string =>
     `This node stays in cluster "${own.clusterName}" (${own.clusterId}); ${by} points to a ` +
@@ -273,44 +227,29 @@ export function untrustedNamed(own: NamedCluster, reason: string): Words {
   };
 }
 
-/**
- * Returns the fix for the `twoClusters` message if the other cluster responds at the address of
- * member `id`.
- */
+/** The fix for `twoClusters` if the other cluster responds at the address of member `id`. */
 export function strayMemberFix(id: NodeId, address: Address): string {
   return `node ${id} of this cluster is registered at ${address}: if it was started there with ` +
     "the wrong data directory, restart it with its own, and keep both directories";
 }
 
-/**
- * The fix for the `twoClusters` message if this cluster was restored or recovered from the other
- * cluster.
- */
+/** The fix for `twoClusters` if this cluster was restored or recovered from the other one. */
 export const FORMER_CLUSTER_FIX = "this cluster was restored or recovered to replace the other " +
   "cluster: let clients write to only one of them; to use this cluster, stop the nodes of the " +
   "other cluster and keep their data directories";
 
-/**
- * The settings with which a node could leave its cluster and join the other cluster that its
- * options point to.
- */
+/** The settings with which a node could join the other cluster that its options point to. */
 export interface WayOver {
   readonly start: NewStart;
-  /**
-   * The option and its value: `join` with the address of a member, or `peers` with the full list if
-   * the other cluster is still bootstrapping.
-   */
+  /** `join` with a member's address, or `peers` with the list if that cluster is bootstrapping. */
   readonly how: readonly ["join" | "peers", string];
-  /**
-   * The member that the other cluster has registered at this node's address. Null if there is none.
-   */
+  /** The member that the other cluster has registered at this node's address. */
   readonly holder: Holder | null;
 }
 
 /**
- * Returns the fix for the `twoClusters` message if the node should move to the other cluster.
- * `served` is the node's current cluster if that keeps running and may contain data, and otherwise
- * null. No step deletes or overwrites that data.
+ * The fix for `twoClusters` if the node should move to the other cluster. `served` is the current
+ * cluster if it may contain data. No step deletes or overwrites that data.
  */
 export function otherClusterMeantFix(
   { start, how, holder }: WayOver,
@@ -341,16 +280,12 @@ export function otherClusterMeantFix(
   ];
 }
 
-/** Returns the fix for a node that has moved while its peers still connect to its old address. */
 export function movedFix(id: NodeId, address: Address): string {
   return `the leader normally updates the address; otherwise run ${setAddress(id, address)}; if ` +
     "there is no leader, restart all nodes with their current addresses in --peers";
 }
 
-/**
- * Returns the fix for a node that other hosts cannot reach because its host name resolves only to a
- * loopback address.
- */
+/** For a node whose host name resolves only to a loopback address. */
 export function ownNameFix(name: string): string {
   return `map ${name} to this machine's network address in /etc/hosts, and restart the node`;
 }

@@ -36,7 +36,6 @@ import { WitnessWatch } from "./status/witness_watch.ts";
 import { storageService } from "./storage/storage_service.ts";
 import type { ThisNode } from "./this_node.ts";
 
-/** The interface of the node that owns the parts. */
 interface PartsOwner extends ServedNode {
   readonly news: NodeNews | null;
 }
@@ -61,7 +60,7 @@ export class NodeParts {
   readonly backups: BackupService;
   /** The node calls the hooks and lists the status notes in this order. */
   readonly services: readonly NodeService[];
-  /** The log position up to which the state machine was restored at startup. */
+  /** The position up to which the state machine was restored at startup. */
   startPosition: AppliedPosition = NOTHING_APPLIED;
   /** Null if the flight recorder is disabled. */
   blackBox: BlackBox | null = null;
@@ -141,10 +140,6 @@ export class NodeParts {
     ];
   }
 
-  /**
-   * Returns the service for client connections. The `serveClient` option overrides the default
-   * service.
-   */
   clientService(): Service {
     const { serveClient } = this.node.options;
     if (serveClient !== undefined) return clientService(serveClient);
@@ -153,9 +148,7 @@ export class NodeParts {
     return { ...clientService(serve), stop: () => this.clients.close() };
   }
 
-  /**
-   * Returns the addresses of the cluster's nodes, from the membership and from the start options.
-   */
+  /** Returns the node addresses from the membership and from the start options. */
   nodeAddresses(): Address[] {
     const { formation, otherAddresses = [] } = this.node.options;
     const members = this.members.all;
@@ -167,20 +160,14 @@ export class NodeParts {
     return [...known.map(({ address }) => address), ...asked].filter((address) => address !== "");
   }
 
-  /**
-   * True if the key-value store has never contained a key, or if the state machine has never
-   * applied a command.
-   */
+  /** True if the store has never had a key, or the state machine has never applied a command. */
   get #isBlank(): boolean {
     if (this.store?.hasNeverHadKey) return true;
     return this.startPosition.index === 0 &&
       this.node.running?.driver.applyLoop.hasFedMachine === false;
   }
 
-  /**
-   * Creates and starts the Raft core and its driver. Called after the node has bootstrapped, joined
-   * or resumed its cluster.
-   */
+  /** Called after the node has bootstrapped, joined or resumed its cluster. */
   #startDriver(): void {
     const { node, members } = this;
     const running = createRunning(node, {
@@ -197,8 +184,7 @@ export class NodeParts {
           this.#followConfiguration();
           this.#membershipEvents.configurationChanged();
           this.#owner.news?.changed("members");
-          // Check the connected peers again, because the format or the state machine version may
-          // have been upgraded since their handshakes.
+          // The format or the state machine version may have been upgraded since the handshakes.
           node.transport.recheck((id, reply) => members.checkProgram(id, reply));
         },
         applied: () => {

@@ -8,7 +8,6 @@ import type { NodeReadings } from "../../core/observability/node_readings.ts";
 import type { NodeParts } from "./node_parts.ts";
 import { formingStatus, readRaft, runningStatus } from "./status/raft_status.ts";
 
-/** Returns the status of the node, and of its cluster from this node's point of view. */
 export function nodeStatus({ node, birth, peers, services, witnessWatch }: NodeParts): RaftStatus {
   if (node.running === null) return formingStatus(node, birth);
   const status = runningStatus(node, node.running, {
@@ -20,7 +19,6 @@ export function nodeStatus({ node, birth, peers, services, witnessWatch }: NodeP
   return status;
 }
 
-/** Returns the counters and gauges for the metrics. */
 export function nodeReadings(parts: NodeParts): NodeReadings {
   const { node: { port, running, storage }, store, etcd, backups: { schedule } } = parts;
   return {

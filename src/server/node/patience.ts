@@ -19,29 +19,20 @@ export interface WaitOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
-/** An operation to wait for. */
 interface Awaited<Result> {
-  /** The option names that the call accepts. Omitted if the caller has already checked them. */
+  /** The accepted option names. Omitted if the caller has already checked them. */
   readonly known?: KnownOptions;
-  /** Starts the operation. Not called if the signal is already aborted. */
+  /** Not called if the signal is already aborted. */
   readonly begin: () => Promise<Result>;
-  /**
-   * The `applied` value of the error if the wait is aborted: "no" if the operation cannot have
-   * taken effect.
-   */
+  /** For the error of an aborted wait: "no" if the operation cannot have taken effect. */
   readonly applied: "no" | "unknown";
-  /** Creates the error for a timeout. */
   readonly expired: (timeoutMs: number) => RaftError;
-  /** The command id to attach to the error, if the operation is a command. */
+  /** Attached to the error. */
   readonly commandId?: Uint8Array;
   /** Called when a wait with a timeout or a signal ends. */
   readonly end?: () => void;
 }
 
-/**
- * Ends waits on a timeout or an abort signal. Removes the timer and the abort listener after each
- * wait.
- */
 export class Patience {
   readonly #clock: Clock;
   readonly #aborts = new AbortWatch();
@@ -50,10 +41,6 @@ export class Patience {
     this.#clock = clock;
   }
 
-  /**
-   * Runs an operation, and rejects if the timeout expires or the signal is aborted before it
-   * finishes.
-   */
   within<Result>(
     options: WaitOptions,
     { known, begin, applied, expired, commandId, end = () => {} }: Awaited<Result>,

@@ -102,24 +102,19 @@ export interface StopOptions {
 }
 
 export class RaftNode implements ServedNode {
-  /** Resolves after the node has stopped, with the error that stopped it, if any. */
   readonly stopped: Promise<StopReason>;
-  /** Applies timeouts and abort signals to the application's calls. */
   readonly patience: Patience;
-  /** Notifies the application's listeners of changes. Null if notifications are not set up. */
+  /** Null if the application's event listeners are not set up. */
   news: NodeNews | null = null;
   readonly #node: ThisNode;
   readonly #parts: NodeParts;
-  /**
-   * Resolves after leadership is transferred and the accepted requests have finished. Null until a
-   * graceful stop begins.
-   */
+  /** The graceful phase of a stop. Null until it begins. */
   #leaving: Promise<void> | null = null;
   #ending: Promise<void> | null = null;
   #isStopAnnounced = false;
-  /** Aborted when the shutdown begins, to cancel pending waits and probes. */
+  /** Aborted when the shutdown begins. */
   readonly #stopping = new AbortController();
-  /** The reason for the shutdown, which the embedded client includes in its errors. */
+  /** The reason for the shutdown, for the errors of the embedded client. */
   #endNote = "";
   #client: RaftClient | null = null;
   #resolveStopped: (reason: StopReason) => void = () => {};
@@ -137,8 +132,7 @@ export class RaftNode implements ServedNode {
       owner: {
         membersChanged: () => {
           this.#parts.waiters.check();
-          // Defer the check, because the transport marks a connection as established only after
-          // this callback returns.
+          // The transport marks a connection as established only after this callback returns.
           this.#node.clock.defer(() => this.#parts.ownAddress.check());
         },
         fail: (error) => void this.#end(error),
@@ -149,10 +143,6 @@ export class RaftNode implements ServedNode {
     port.offer(this.#parts.peers);
   }
 
-  /**
-   * Starts a node on a port, on which the caller may also register other services. See
-   * `Raft.start`.
-   */
   static async start(
     port: Port,
     options: NodeOptions,
@@ -212,17 +202,14 @@ export class RaftNode implements ServedNode {
     for (const service of services) service.onListening?.();
   }
 
-  /** The id of this node. */
   get nodeId(): NodeId {
     return this.#node.options.nodeId;
   }
 
-  /** The address at which peers and clients reach this node. */
   get address(): Address {
     return this.#node.address;
   }
 
-  /** The address of the etcd API. Null if it is disabled. */
   get etcdAddress(): Address | null {
     return this.#node.etcdAddress;
   }
@@ -235,31 +222,24 @@ export class RaftNode implements ServedNode {
     return this.#node.logTimeMs;
   }
 
-  /** Generates an id for a command that was submitted without one. */
   newCommandId(): Uint8Array {
     const random = this.#node.runtime.random.fill(new Uint8Array(REQUEST_ID_RANDOM_BYTES));
     return makeRequestId(this.logTimeMs, random);
   }
 
-  /**
-   * The leader that this node knows of. Null after the shutdown has begun, because the node
-   * receives no more updates.
-   */
+  /** Null after the shutdown has begun, because the node receives no more updates. */
   get leader(): LeaderHint | null {
     return this.#ending === null ? this.#node.leader : null;
   }
 
-  /** The index of the last entry that the state machine has applied. */
   get appliedIndex(): Index {
     return this.#running?.driver.appliedIndex ?? 0;
   }
 
-  /** Registers a callback that runs after each batch of entries is applied. */
   afterApplied(tell: () => void): void {
     this.#node.afterApplied.add(tell);
   }
 
-  /** Resolves after the node has reached the given stage of readiness. See `Raft`. */
   ready(readiness: Readiness, options: WaitOptions = {}): Promise<void> {
     const waiter = {};
     return this.patience.within(options, {
@@ -275,10 +255,7 @@ export class RaftNode implements ServedNode {
     });
   }
 
-  /**
-   * Submits a command, and delivers the result to `sink`. See {@linkcode Requests}. It takes four
-   * parameters to avoid allocating an object per request.
-   */
+  /** Takes four parameters to avoid allocating an object per request. */
   proposeTo(
     commandId: Uint8Array,
     command: Uint8Array,
@@ -289,7 +266,6 @@ export class RaftNode implements ServedNode {
     else this.#running.driver.propose({ commandId, command, sink, requestId });
   }
 
-  /** Submits a query, and delivers the result to `sink`. */
   queryTo(
     query: Uint8Array,
     freshness: QueryFreshness,
@@ -304,7 +280,6 @@ export class RaftNode implements ServedNode {
     this.#running.driver.query({ query, sink, requestId, askedAtMs }, freshness);
   }
 
-  /** Starts a watch, and delivers its events to `sink`. */
   watchTo(
     watch: Uint8Array,
     freshness: QueryFreshness,
@@ -315,23 +290,16 @@ export class RaftNode implements ServedNode {
     else this.#running.driver.watch(watch, freshness, sink, requestId);
   }
 
-  /** Cancels one watch of `sink`, or all of its watches if `requestId` is null. */
+  /** Cancels all watches of `sink` if `requestId` is null. */
   cancelWatch(sink: WatchSink, requestId: number | null): void {
     this.#running?.driver.watches.cancel(sink, requestId);
   }
 
-  /** Requests a progress notification for the watches of `sink`. */
   askProgress(sink: WatchSink): void {
     this.#running?.driver.watches.askProgress(sink);
   }
 
-  /**
-   * Applies all membership changes atomically, and resolves after they are committed. Only the
-   * leader accepts this request.
-   *
-   * @throws {RaftError} If the request fails. The error's `applied` field shows whether the change
-   *   may have taken effect.
-   */
+  /** On the leader, applies all changes atomically, and resolves after they are committed. */
   async changeMembership(
     request: Omit<MembershipRequest, "changes"> & {
       readonly changes: readonly MemberChangeRequest[];
@@ -355,24 +323,14 @@ export class RaftNode implements ServedNode {
     return { configurationIndex, ...(given !== undefined && { givenId: given.id }) };
   }
 
-  /**
-   * Takes a snapshot of this node's applied state, which allows the log to be compacted.
-   *
-   * @throws {RaftError} If the node has not bootstrapped or joined its cluster, or has not applied
-   *   any entry yet.
-   * @throws {StorageError} If the snapshot cannot be written. The node keeps running.
-   */
+  /** If the snapshot cannot be written, this throws a StorageError and the node keeps running. */
   async triggerSnapshot(): Promise<StoredSnapshot> {
     return await this.#withState().driver.taker.trigger();
   }
 
   /**
-   * Opens a snapshot of this node's applied state, so that it can be saved elsewhere. Unless
-   * `consistency` is "stale", it contains every write that was acknowledged before the call. The
-   * caller must close the reader.
-   *
-   * @throws {RaftError} If no quorum confirms the read, or no entry has been applied yet.
-   * @throws {StorageError} If the snapshot cannot be written or read. The node keeps running.
+   * Unless `consistency` is "stale", the snapshot contains every write that was acknowledged before
+   * the call. The caller must close the reader.
    */
   async openSnapshot(consistency: Consistency = "linearizable"): Promise<SnapshotReader> {
     checkFreshness({ consistency });
@@ -381,114 +339,78 @@ export class RaftNode implements ServedNode {
     return await driver.trouble.openNewest();
   }
 
-  /**
-   * Opens the snapshot and log entries that this node retains for `raft rehearse`. See
-   * {@linkcode Requests}.
-   */
+  /** Opens the snapshot and log entries that this node retains for `raft rehearse`. */
   async openRecording(version: number): Promise<RecordingReader> {
     const { commitIndex } = this.#withState().driver;
     return await openKeptRecording(this.#node.storage, { version, commitIndex });
   }
 
-  /**
-   * Returns pages of the flight recorder, starting at position `fromStretch`. See
-   * {@linkcode Requests}.
-   */
+  /** Returns pages of the flight recorder. */
   readBlackBox(fromStretch: number): PagesRead {
     return this.#parts.blackBox?.read(fromStretch) ?? { bytes: new Uint8Array(0), nextStretch: 0 };
   }
 
-  /**
-   * Returns the node's events that follow the cursor `after`, waiting up to `waitMs` for new ones.
-   * See {@linkcode Requests}.
-   */
+  /** Returns the events after the cursor `after`, waiting up to `waitMs` for new ones. */
   eventsSince(after: number, waitMs: number): Promise<readonly ToldEvent[]> {
     return this.#node.logger.since(after, waitMs);
   }
 
-  /** Returns true if a client with this certificate is allowed to read all data. */
   mayReadEverything(certificate: PeerCertificate): boolean {
     return this.#parts.access.mayReadEverything(certificate);
   }
 
-  /** Returns the status of this node and its view of the cluster. */
   status(): RaftStatus {
     return nodeStatus(this.#parts);
   }
 
-  /**
-   * Returns the node's current activity, as reported by the driver. See {@linkcode Requests}. It
-   * does not include process memory or CPU time, which `options.usage` provides under `raft start`.
-   */
+  /** Excludes process memory and CPU time, which `options.usage` provides. */
   activity(): NodeActivity {
     return this.#running?.driver.activity() ?? NO_ACTIVITY;
   }
 
-  /** Returns the node's metrics. Counters are cumulative since the node started. */
   readings(): NodeReadings {
     return nodeReadings(this.#parts);
   }
 
-  /** Reloads the TLS certificate. Returns true if it has changed. See `Raft`. */
   async renewCertificate(): Promise<boolean> {
     return await this.#node.port.certificate?.renew() ?? false;
   }
 
-  /** The embedded client, which is created lazily and closed with the node. See `Raft`. */
+  /** The embedded client, which is created lazily and closed with the node. */
   get client(): RaftClient {
     if (this.#client?.isClosed === false) return this.#client;
     const { gate } = this.#parts;
     const { patience } = this;
     const versioned = gate.inForce.isTold ? { gate, node: this.#node, patience } : undefined;
     this.#client = createEmbeddedClient(this.#node.runtime, this, { versioned });
-    // Close a client that is created after the shutdown. Otherwise it would connect to the other
-    // nodes and never be closed.
+    // A client that is created after the shutdown would otherwise never be closed.
     if (this.#ending !== null) this.#client.close(this.#endNote);
     return this.#client;
   }
 
-  /**
-   * Returns the reply to a hello, and passes the hello to the fork detection. Used by the client
-   * service and the port.
-   */
   helloReply(hello: Hello): HelloReply {
     this.#parts.forks.met(hello);
     return this.#parts.peers.reply(hello);
   }
 
-  /**
-   * Transfers leadership to another voter. Only the leader can do this, and it accepts no commands
-   * during the transfer.
-   *
-   * @param target The id of a voter, or null for the voter with the most up-to-date log.
-   * @returns The new leader. If this node is the target and already the leader, nothing changes.
-   * @throws {NotLeaderError} If this node is not the leader.
-   * @throws {RefusedError} If `target` is not a voter, or did not take over within an election
-   *   timeout.
-   * @throws {LeadershipLostError} If this node stepped down and learned of no new leader within
-   *   that time.
-   */
+  /** With null, the target is the voter with the most up-to-date log. See `Raft`. */
   async transferLeadership(target: NodeId | null = null): Promise<TransferResult> {
     checkTarget(target);
     if (this.#running === null) throw this.#parts.birth.notFormed();
     return await this.#running.driver.transferLeadership(target);
   }
 
-  /** True if this node holds back an upgrade of the format or of the state machine version. */
   get holdsUpgrade(): boolean {
     return isHoldingUpgrade(this.#node);
   }
 
-  /** Records the `stopping` event, at most once. */
   announceStop(): void {
     if (this.#isStopAnnounced || this.#ending !== null) return;
     this.#isStopAnnounced = true;
     this.#node.logger.note("stopping", "Stopping");
   }
 
-  /**
-   * Stops the node. See `Raft`. A second call can shorten the graceful phase with its own options.
-   */
+  /** A second call can shorten the graceful phase with its own options. */
   async stop({ handOver = true, timeoutMs = STOP_PATIENCE_MS }: StopOptions = {}): Promise<void> {
     checkNumber("timeoutMs", timeoutMs, { min: 0 });
     // Record the event first, while subscribers are still connected.
@@ -497,10 +419,6 @@ export class RaftNode implements ServedNode {
     await this.#end(null);
   }
 
-  /**
-   * Runs the graceful phase of a stop. Returns early if the timeout expires or the node stops for
-   * another reason.
-   */
   async #leaveOfficeWithin(timeoutMs: number): Promise<void> {
     if (this.#running === null) return;
     const { clock } = this.#node;
@@ -516,10 +434,7 @@ export class RaftNode implements ServedNode {
     return this.#node.running;
   }
 
-  /**
-   * Returns the running core for a request that needs the state machine. Throws on a witness or an
-   * uninitialized node.
-   */
+  /** Throws on a witness or an uninitialized node. */
   #withState(): Running {
     if (this.#node.identity.isWitness === true) throw witnessHasNoState(this.nodeId);
     if (this.#running === null) throw this.#parts.birth.notFormed();
@@ -560,10 +475,7 @@ export class RaftNode implements ServedNode {
   }
 }
 
-/**
- * Returns the log fields for the error that stops a node. A failed assertion gets an explanation,
- * because its own text is meaningful only to developers.
- */
+/** A failed assertion gets an explanation, because its own text helps only developers. */
 function failureFields(error: Error): Readonly<Record<string, string>> {
   if (!(error instanceof AssertionError)) return { reason: error.message };
   return {

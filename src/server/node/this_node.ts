@@ -20,7 +20,6 @@ import type { Port } from "./port/port.ts";
 import { type RaftTiming, timingOf } from "./options/derived_options.ts";
 import type { NodeOptions } from "./options/node_options.ts";
 
-/** Callbacks through which the components notify the node that owns them. */
 export interface NodeOwner {
   /** Called after the known members or the connections to them have changed. */
   membersChanged(): void;
@@ -28,10 +27,7 @@ export interface NodeOwner {
   fail(error: Error): void;
 }
 
-/**
- * The components that exist only while a node is running in a cluster: the consensus core, its
- * driver, and the gate through which commands reach the state machine.
- */
+/** The components that exist only while a node is running in a cluster. */
 export interface Running {
   readonly consensus: Consensus;
   readonly driver: DriverLoop;
@@ -49,19 +45,13 @@ export class ThisNode {
   readonly stopped: Promise<unknown>;
   readonly logger: Journal;
   readonly timing: RaftTiming;
-  /**
-   * Callbacks that run after entries are applied. Components add and remove their own callbacks.
-   */
+  /** Callbacks that run after entries are applied. */
   readonly afterApplied = new Set<() => void>();
   readonly #startedAtMs: number;
-  /** The transport to the peers. Unset until the node starts listening for peers. */
+  /** Set by `PeerService`. */
   transport!: TcpTransport;
-  /**
-   * The address at which the cluster knows this node, if it differs from the configured address and
-   * still reaches the node. Otherwise null.
-   */
+  /** The registered address, if it differs from the configured one and still reaches this node. */
   keptAddress: Address | null = null;
-  /** The listen address for etcd clients, or null if there is no such listener. */
   etcdAddress: Address | null = null;
   /** Null until the node has bootstrapped, joined or resumed a cluster. */
   running: Running | null = null;
@@ -106,10 +96,7 @@ export class ThisNode {
     return this.keptAddress ?? this.options.advertise ?? this.port.address;
   }
 
-  /**
-   * The URL for etcd clients, or null if there is no etcd listener. A wildcard listen host is
-   * replaced with the node's advertised host.
-   */
+  /** A wildcard listen host is replaced with the node's advertised host. */
   get etcdUrl(): string | null {
     const { etcdAddress } = this;
     const listens = etcdAddress === null ? null : splitAtPort(etcdAddress);
@@ -123,11 +110,9 @@ export class ThisNode {
     return this.running?.driver.logTimeMs ?? 1;
   }
 
-  /** The current leader as far as this node knows, or null. */
   get leader(): LeaderHint | null {
     const leader = this.running?.driver.contact.leader ?? null;
-    // A node that was just restored from a backup has not registered its address yet, so fill it in
-    // here.
+    // A node that was just restored from a backup has not registered its address yet.
     const isUnknown = leader?.id === this.options.nodeId && leader.address === "";
     return isUnknown ? { ...leader, address: this.address } : leader;
   }

@@ -1,13 +1,11 @@
 /**
  * Authorizes the client requests of a node.
  *
- * A request is checked on the node that executes it. A query is checked just before it runs,
- * against the rules in effect at that moment. A command is checked by the leader before it is
- * appended to the log. A forwarded request is checked against the original caller that the
- * forwarding node names. That name is trusted only if the connection has a node certificate.
+ * A query is checked just before it runs, against the rules in effect at that moment. A command is
+ * checked by the leader before it is appended to the log. A forwarded request is checked against
+ * the original caller, whose name is trusted only if the connection has a node certificate.
  *
- * Operators may do everything, and have no `ClientJudge`. Every other client has one. It skips the
- * checks if there are no access rules and the certificate has no role.
+ * Operators may do everything, and have no `ClientJudge`.
  *
  * @module
  */
@@ -36,33 +34,25 @@ import { callerOf, isOfJoiner, isOfNode } from "./caller.ts";
 
 const NO_SESSION = "This client has no such session: it has expired, or another client opened it";
 
-/**
- * Minimum interval between warnings for the same kind of denial, in milliseconds. Each warning
- * includes a count.
- */
+/** Minimum interval between warnings for the same kind of denial. */
 const LOG_AGAIN_MS = 60_000;
-/**
- * Maximum number of denial kinds (client, role and missing permission) that are tracked for
- * logging.
- */
+/** A kind of denial is a combination of client, role and missing permission. */
 const KINDS_MAX = 1000;
 
 interface AccessControlOptions {
   readonly clock: Clock;
   readonly logger: Logger;
-  /** The state machine's access rules. Null if the state machine does not support rules. */
+  /** Null if the state machine does not support access rules. */
   readonly machine: MachineAccess | null;
-  /** True if this node uses TLS, so that clients can present certificates. */
+  /** True if clients can present certificates. */
   readonly hasTls: boolean;
-  /** Returns the hash of the name of the session's owner, or null if the session does not exist. */
   readonly sessionOwner: (session: Index) => number | null;
-  /** Returns the cluster members that this node currently knows. */
   readonly members: () => readonly { readonly id: NodeId; readonly address: Address }[];
 }
 
 export class AccessControl {
   readonly #options: AccessControlOptions;
-  /** Per kind of denial: the time of the last warning, and the number of denials since then. */
+  /** Per kind of denial: the time of the last warning, and the count since then. */
   readonly #untold = new Map<string, { atMs: number; count: number }>();
   #deniedCount = 0;
 
@@ -70,14 +60,13 @@ export class AccessControl {
     this.#options = options;
   }
 
-  /** Total number of denied requests. */
   get deniedCount(): number {
     return this.#deniedCount;
   }
 
   /**
-   * Returns the identity for the requests on a connection, or null if the client is anonymous. A
-   * node counts as an operator, unless it forwards requests for a caller that its handshake names.
+   * Returns null for an anonymous client. A node counts as an operator, unless it forwards requests
+   * for the caller in its handshake.
    */
   callerOf(
     certificate: PeerCertificate | null | undefined,
@@ -88,15 +77,11 @@ export class AccessControl {
     return { name: certificate.commonName, role: "operator" };
   }
 
-  /** True if the certificate belongs to a node rather than a client. */
   isOfNode(certificate: PeerCertificate): boolean {
     return isOfNode(certificate, this.#options.members());
   }
 
-  /**
-   * Creates the authorizer for a caller's requests. Returns null for an operator, who may do
-   * everything.
-   */
+  /** Returns null for an operator, who may do everything. */
   judgeOf(caller: Caller | null, certificate?: PeerCertificate | null): ClientJudge | null {
     if (caller?.role === "operator") return null;
     const { machine, members, sessionOwner } = this.#options;
@@ -107,10 +92,7 @@ export class AccessControl {
     });
   }
 
-  /**
-   * True if a client with this certificate may read all data. A false result is not counted or
-   * logged as a denial.
-   */
+  /** A false result is not counted or logged as a denial. */
   mayReadEverything(certificate: PeerCertificate): boolean {
     const caller = this.callerOf(certificate, { forwarding: "none" });
     if (caller?.role === "operator") return true;
@@ -136,9 +118,8 @@ export class AccessControl {
   }
 }
 
-/** Callbacks that a `ClientJudge` needs from the node. */
 interface ClientJudgeHelp {
-  /** Returns the hash of the name of the session's owner, or null if the session does not exist. */
+  /** Returns the hash of the owner's name, or null if the session does not exist. */
   readonly sessionOwner: (session: Index) => number | null;
   /** Counts and logs a denial, and returns the error for the client. */
   readonly deny: (missing: Missing) => DeniedError;
@@ -146,14 +127,12 @@ interface ClientJudgeHelp {
   readonly isJoining: (change: MemberChange) => boolean;
 }
 
-/** Authorizes the requests of one client. */
 export class ClientJudge implements RequestJudge {
   readonly #caller: Caller | null;
   readonly #machine: MachineAccess | null;
   readonly #judge: MachineJudge;
   readonly #help: ClientJudgeHelp;
 
-  /** Only for callers that are not operators. */
   constructor(caller: Caller | null, machine: MachineAccess | null, help: ClientJudgeHelp) {
     this.#caller = caller;
     this.#machine = machine;
@@ -161,13 +140,9 @@ export class ClientJudge implements RequestJudge {
     this.#help = help;
   }
 
-  /**
-   * True if access rules may apply to this client, including rules in entries that are not applied
-   * yet.
-   */
+  /** True if access rules may apply to this client. */
   get isByRules(): boolean {
-    // With a certificate, assume that rules may exist: the first rule could be in an entry that is
-    // not applied yet.
+    // With a certificate, assume so, because the first rule may not be applied yet.
     return this.#machine !== null && (this.#caller !== null || this.#machine.hasRules);
   }
 
@@ -191,38 +166,25 @@ export class ClientJudge implements RequestJudge {
     return this.#isFree ? null : this.#errorOf(this.#judge.watch(watch));
   }
 
-  /** Returns an error if the client may not download a snapshot, and null otherwise. */
   snapshotError(): DeniedError | null {
     return this.#isFree ? null : this.#errorOf(this.#judge.readEverything());
   }
 
-  /**
-   * Returns an error if the client may not make these membership changes, and null otherwise. A
-   * node may always request to add itself.
-   */
+  /** A node may always request to add itself. */
   membershipError(changes: readonly MemberChange[]): DeniedError | null {
     const isJoining = changes.length > 0 && changes.every(this.#help.isJoining);
     return isJoining ? null : this.operatorError("the membership");
   }
 
-  /**
-   * Returns an error if the client may not perform operator actions on `what`, and null otherwise.
-   */
   operatorError(what: string): DeniedError | null {
     return this.#isFree ? null : this.#errorOf({ may: "operate", what });
   }
 
-  /**
-   * True if the client has no role and there are no access rules, so that nothing is restricted.
-   */
   get #isFree(): boolean {
     return (this.#caller?.role ?? null) === null && !(this.#machine?.hasRules ?? false);
   }
 
-  /**
-   * False if the command id refers to a session that this client does not own. Without this check,
-   * a client could read another client's cached results, or make that client receive wrong results.
-   */
+  /** Without this check, a client could read or corrupt another client's cached results. */
   #ownsSession(id: Uint8Array): boolean {
     const session = isSessionCommand(id) ? readSessionCommandId(id)?.session ?? 0 : 0;
     if (session === 0 || this.#caller === null) return true;
@@ -234,7 +196,7 @@ export class ClientJudge implements RequestJudge {
   }
 }
 
-/** Authorizes by role only, for state machines that do not support access rules. */
+/** For state machines that do not support access rules. */
 class RoleJudge implements MachineJudge {
   readonly #isReader: boolean;
 
@@ -263,17 +225,13 @@ class RoleJudge implements MachineJudge {
   }
 }
 
-/**
- * True if the command opens, renews or closes a session. Such commands never reach the state
- * machine.
- */
+/** True if the command opens, renews or closes a session. */
 function isOfSession(id: Uint8Array): boolean {
   if (!isSessionCommand(id)) return false;
   const numbers = readSessionCommandId(id);
   return numbers !== null && (numbers.session === 0 || numbers.sequence === 0);
 }
 
-/** Builds an error that names the missing permission and how to obtain it. */
 function deniedError(
   caller: Caller | null,
   { may, what }: Missing,

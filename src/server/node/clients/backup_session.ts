@@ -1,8 +1,7 @@
 /**
  * Serves a snapshot download to one client. The snapshot stays open for the lifetime of the
- * connection, and the client requests it chunk by chunk. Neither side buffers more than the chunks
- * in flight, and a slow client does not delay others. For `raft rehearse`, the client can also read
- * the log entries after the snapshot.
+ * connection, and the client requests it chunk by chunk, so only the chunks in flight are buffered.
+ * For `raft rehearse`, the client can also read the log entries after the snapshot.
  *
  * @module
  */
@@ -32,13 +31,11 @@ import { snapshotError } from "./error_code.ts";
 
 type BackupNode = Pick<Requests, "nodeId" | "logTimeMs" | "openSnapshot" | "openRecording">;
 
-/** The snapshot download state of one connection. */
 export class BackupSession {
   readonly #node: BackupNode;
   #reader: SnapshotReader | null = null;
   #recording: RecordingReader | null = null;
   #isReadingEntries = false;
-  /** Number of chunk reads in flight, across all readers. */
   #readsCount = 0;
   /** Reads in flight per reader. A replaced reader is closed after its last read completes. */
   #reads = new Map<SnapshotReader, number>();
@@ -51,16 +48,11 @@ export class BackupSession {
     this.#node = node;
   }
 
-  /** True if a snapshot is open and the client has not requested its last chunk yet. */
   get isUnderWay(): boolean {
     return this.#reader !== null && !this.#isAtEnd;
   }
 
-  /**
-   * Opens a snapshot, and closes the previously opened one.
-   *
-   * @throws {RaftError} If the node cannot provide a snapshot.
-   */
+  /** Opens a snapshot, and closes the previous one. */
   async open({ requestId, consistency }: OpenSnapshotRequest): Promise<SnapshotOpenedAnswer> {
     if (this.#isOpening) throw new OverloadedError("A snapshot is being opened on this connection");
     this.#isOpening = true;
@@ -85,12 +77,7 @@ export class BackupSession {
     }
   }
 
-  /**
-   * Opens a stored snapshot together with the log entries after it, and closes the previously
-   * opened snapshot.
-   *
-   * @throws {RaftError} If the node cannot provide them.
-   */
+  /** Opens a stored snapshot with the log entries after it, and closes the previous snapshot. */
   async openRecording(
     { requestId, version }: OpenRecordingRequest,
   ): Promise<RecordingOpenedAnswer> {
@@ -110,12 +97,7 @@ export class BackupSession {
     }
   }
 
-  /**
-   * Reads a batch of log entries, starting at `index`.
-   *
-   * @throws {NotFoundError} If `openRecording` was not called, or the entries were compacted.
-   * @throws {OverloadedError} If another read of entries is in progress.
-   */
+  /** @throws {NotFoundError} If `openRecording` was not called, or the entries were compacted. */
   async readEntries({ requestId, index }: ReadEntriesRequest): Promise<EntriesDataAnswer> {
     if (this.#recording === null) {
       throw new NotFoundError("No log export is open on this connection");
@@ -132,12 +114,6 @@ export class BackupSession {
     }
   }
 
-  /**
-   * Reads one chunk of the open snapshot.
-   *
-   * @throws {NotFoundError} If no snapshot is open.
-   * @throws {OverloadedError} If too many reads are in flight.
-   */
   async read({ requestId, offset }: ReadSnapshotRequest): Promise<SnapshotDataAnswer> {
     const reader = this.#reader;
     if (reader === null) throw new NotFoundError("No snapshot is open on this connection");
@@ -162,7 +138,6 @@ export class BackupSession {
     }
   }
 
-  /** Releases the snapshot. Called when the connection ends. */
   close(): void {
     this.#isClosed = true;
     this.#replace(null);
@@ -187,14 +162,13 @@ export class BackupSession {
     if ((this.#reads.get(reader) ?? 0) > 0) return;
     this.#reads.delete(reader);
     reader.close().catch(() => {
-      // Ignore the error. The file was only read, so no data can be lost.
+      // The file was only read, so no data can be lost.
     });
   }
 }
 
 /**
- * Converts file read errors to an `InternalError` for the client. They are not bugs in the node,
- * and the client protocol has no error code for them. Other `RaftError`s are rethrown unchanged.
+ * Converts file read errors to `InternalError`, because the client protocol has no code for them.
  */
 function rethrow(cause: unknown): never {
   if (

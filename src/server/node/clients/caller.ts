@@ -1,7 +1,7 @@
 /**
  * Derives a client's identity from its certificate. The common name is the client's name. The role
- * is given as an organizational unit, or as the common name itself. These are standard fields, so
- * any certificate authority can issue such a certificate.
+ * is an organizational unit, or the common name itself. Any certificate authority can issue these
+ * standard fields.
  *
  * @module
  */
@@ -10,29 +10,23 @@ import { dialerObjection, nodeNamedBy } from "../../../core/transport/node_ident
 import type { Address, MemberChange, NodeId } from "../../../base/types.ts";
 import type { Caller, Role } from "../../../core/wire/messages/hello.ts";
 
-/** The roles in order of precedence, for certificates that name more than one. */
+/** In order of precedence. */
 const ROLES: readonly Role[] = ["operator", "writer", "reader"];
 
-/** Returns the role in a certificate, or null if it has none. */
 export function roleOf(
   { commonName, units }: Pick<PeerCertificate, "commonName" | "units">,
 ): Role | null {
   return ROLES.find((word) => units.includes(word) || commonName === word) ?? null;
 }
 
-/** Returns the name and role in a certificate, or null if there is no certificate. */
 export function callerOf(certificate: PeerCertificate | null | undefined): Caller | null {
   if (certificate === null || certificate === undefined) return null;
   return { name: certificate.commonName, role: roleOf(certificate) };
 }
 
 /**
- * True if the certificate belongs to a node. A node may do everything, and may forward requests on
- * behalf of clients.
- *
- * The certificate must be a server certificate, and its common name must identify a node
- * (`node-ID`). A certificate with another name also qualifies if it is valid for a member's address
- * and has no role.
+ * A node's certificate is a server certificate with the common name `node-ID`. Another name also
+ * qualifies if the certificate is valid for a member's address and has no role.
  */
 export function isOfNode(
   certificate: PeerCertificate | null | undefined,
@@ -45,8 +39,8 @@ export function isOfNode(
 }
 
 /**
- * True if the membership change adds, rejoins or suspends the node that owns the certificate. That
- * node does not have to be a member yet.
+ * True if the change adds, rejoins or suspends the certificate's own node, which need not be a
+ * member yet.
  */
 export function isOfJoiner(
   certificate: PeerCertificate | null | undefined,

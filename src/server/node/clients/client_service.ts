@@ -1,13 +1,8 @@
 /**
  * Manages the client connections of a node after the handshake, and enforces their limits.
  *
- * The listener reads the first message of each connection. If it is a `Hello` with the role
- * `client`, the listener passes it to {@linkcode ClientService.accept}, together with any bytes
- * that followed it.
- *
- * A connection is closed when the client's certificate expires. Connections from other nodes, which
- * carry forwarded requests or the requests of an embedded client, stay open. Node certificates are
- * often issued together, so their expiry would otherwise stop the whole cluster at once.
+ * A connection is closed when the client's certificate expires. Connections from other nodes stay
+ * open, because node certificates often expire together, which would stop the whole cluster.
  *
  * @module
  */
@@ -40,49 +35,36 @@ import {
 } from "./client_service_connection.ts";
 import { Forwarders } from "./forwarder.ts";
 
-/**
- * Polling interval for connections that are paused because the client reads too slowly, in
- * milliseconds.
- */
 const SLOW_READER_CHECK_MS = 5;
 
-/** The reason that clients receive during shutdown. */
 const STOPPING = "the node is stopping";
 
-/** A connection whose `Hello` has the role `client`. */
 export interface AcceptedClient {
-  /**
-   * The stream is already started. Its current handler must forward all events to the handler that
-   * `accept` returns.
-   */
+  /** Already started. Its handler must forward all events to the handler that `accept` returns. */
   readonly stream: ByteStream;
   readonly hello: Hello;
-  /** Bytes that arrived after the `Hello`. May be empty. */
   readonly bufferedBytes: Uint8Array;
 }
 
-/** A node that serves requests and validates client handshakes. */
 export interface ServedNode extends Requests {
   /**
-   * Builds the handshake response. Rejects the client if the cluster is wrong, there is no common
-   * protocol version, or the node is not ready.
+   * Rejects the client if the cluster is wrong, there is no common protocol version, or the node is
+   * not ready.
    */
   helloReply(hello: Hello): HelloReply;
 }
 
 export interface ClientServiceOptions {
   readonly node: ServedNode;
-  /**
-   * Receives a report whenever a client is rejected for exceeding a limit. Default: no reporting.
-   */
+  /** Default: clients that exceed a limit are not reported. */
   readonly limitReports?: LimitReports;
   /** Limits the total memory held for all clients. Default: no limit. */
   readonly memory?: MemoryLimit;
-  /** Logs a warning if a client is rejected, violates the protocol or is disconnected. */
+  /** Called if a client is rejected, violates the protocol or is disconnected. */
   readonly warn: (message: string) => void;
-  /** Authorizes requests. Default: every client may do everything. */
+  /** Default: every client may do everything. */
   readonly access?: AccessControl;
-  /** Handles a request to retire the node. Default: such requests are rejected. */
+  /** Default: requests to retire the node are rejected. */
   readonly retire?: ClientServiceConnectionOptions["retire"];
 }
 
@@ -90,14 +72,12 @@ export class ClientService {
   readonly #clock: Clock;
   readonly #options: ClientServiceOptions;
   readonly #limitReports: LimitReports;
-  /** Forward requests for clients that cannot reach the leader directly. */
   readonly #forwarders: Forwarders;
   readonly #connections = new Map<ClientServiceConnection, ByteStream>();
   /** Connections that are paused until their client has read its responses. */
   readonly #paused = new Set<ClientServiceConnection>();
   #isTimerSet = false;
   #isClosed = false;
-  /** Called when the last connection closes. */
   #emptied: () => void = () => {};
 
   constructor(runtime: Runtime, options: ClientServiceOptions) {
@@ -111,18 +91,14 @@ export class ClientService {
     return this.#connections.size;
   }
 
-  /**
-   * Takes over a connection: responds to its handshake, and then serves its requests.
-   *
-   * @returns The handler for all further events of the stream.
-   */
+  /** Responds to the handshake, and returns the handler for all further events of the stream. */
   accept(client: AcceptedClient): ByteStreamHandler {
     const reply = this.#reply(client.hello);
     const builder = new ByteBuilder();
     writeClientMessage(builder, { type: "helloReply", reply });
     client.stream.write(builder.take());
     if (reply.refusal !== "none") {
-      // Do not log "notReady". The client retries automatically, so no operator action is needed.
+      // The client retries "notReady" automatically, so no operator action is needed.
       if (reply.refusal !== "notReady") {
         this.#options.warn(`Refused client ${client.stream.remoteAddress}: ${reply.reason}`);
       }
@@ -163,8 +139,7 @@ export class ClientService {
 
   /**
    * Stops accepting clients and requests, and closes each connection after its last response.
-   *
-   * @returns The streams, after this side has closed all of them.
+   * Resolves with the closed streams.
    */
   async leave(): Promise<readonly ByteStream[]> {
     this.#isClosed = true;
@@ -174,9 +149,7 @@ export class ClientService {
     return streams;
   }
 
-  /**
-   * Flushes the completed responses and closes every connection. Pending requests get no response.
-   */
+  /** Closes every connection. Pending requests get no response. */
   close(): void {
     this.#isClosed = true;
     this.#forwarders.close();
@@ -184,10 +157,6 @@ export class ClientService {
     assert(this.#connections.size === 0, () => `${this.#connections.size} connections are left`);
   }
 
-  /**
-   * Schedules the connection to close when the client's certificate expires. Returns a function
-   * that cancels the timer.
-   */
   #endAtExpiry(connection: ClientServiceConnection, { certificate }: ByteStream): () => void {
     if (!certificate) return () => {};
     const expired = (): void => {
@@ -232,5 +201,4 @@ export class ClientService {
   }
 }
 
-/** The handler for a rejected connection. It ignores all input. */
 const REFUSED: ByteStreamHandler = { data: () => {}, closed: () => {} };

@@ -3,8 +3,7 @@
  * order.
  *
  * Responses are encoded from reused objects into one buffer, to avoid allocations. The buffer is
- * flushed with the last response that the client is waiting for, or otherwise in a microtask after
- * the current event.
+ * flushed with the last pending response, or otherwise in a microtask.
  *
  * The resources per client are bounded:
  *
@@ -13,17 +12,14 @@
  * - Above WATCH_UNREAD_BYTES_MAX of unsent data, watches pause. Their events stay in the state
  *   machine's history.
  * - Above {@linkcode PAUSE_BYTES} of unsent data, no more requests are read.
- * - A query that was already accepted fails as overloaded if its result would raise the unsent data
- *   above {@linkcode REFUSE_READS_BYTES}.
+ * - An accepted query fails as overloaded if its result would raise the unsent data above
+ *   {@linkcode REFUSE_READS_BYTES}.
  * - Above WRITE_BUFFER_BYTES_MAX of unsent data, the client is disconnected.
  *
- * A query of a custom state machine can block the process, which then looks dead to the client. A
- * query notice is therefore sent first: see wire/messages/query_notice.ts.
- *
- * A graceful close (`dismiss`) completes the requests in flight and rejects new ones. The client is
- * notified by two errors with request id 0, which older clients ignore. The first has `applied` set
- * to "unknown", and makes the client move its new requests and watches to another connection. The
- * last has `applied` set to "no", and means that every request without a response was not accepted.
+ * A graceful close (`dismiss`) notifies the client by two errors with request id 0, which older
+ * clients ignore. The first has `applied` set to "unknown", and makes the client move its new
+ * requests and watches to another connection. The last has `applied` set to "no", and means that
+ * every request without a response was not accepted.
  *
  * @module
  */
@@ -102,35 +98,20 @@ import { BackupSession } from "./backup_session.ts";
 import { errorCodeOf, snapshotError } from "./error_code.ts";
 import { ForwardedError, type LeaderRequests } from "./forwarder.ts";
 
-/** Reading of requests pauses above this many unsent response bytes. */
 export const PAUSE_BYTES: number = WRITE_BUFFER_BYTES_MAX / 4;
 
-/** Reading of requests resumes below this many unsent response bytes. */
 const RESUME_BYTES: number = WRITE_BUFFER_BYTES_MAX / 8;
 
-/**
- * Queries that were already accepted fail if their result would raise the unsent response bytes
- * above this limit.
- */
 export const REFUSE_READS_BYTES: number = WRITE_BUFFER_BYTES_MAX / 2;
 
-/**
- * The largest state machine result that fits into a frame together with the other response fields.
- */
+/** Leaves space in the frame for the other response fields. */
 const RESULT_BYTES_MAX: number = FRAME_BYTES_MAX - 1024;
 
-/**
- * Smaller commands do not count towards the limit on bytes in flight. Even the maximum number of
- * them takes only a few MiB.
- */
+/** Smaller commands do not count as bytes in flight, because they total at most a few MiB. */
 const HEAVY_COMMAND_BYTES = 1024;
 
-/** The output buffer is flushed immediately when it reaches this size. */
 const FLUSH_BYTES = 1024 * 1024;
-/**
- * A lower flush threshold for watch events. Writing them early keeps the output buffer from
- * growing.
- */
+/** Watch events are flushed earlier, to keep the output buffer from growing. */
 const FLUSH_NEWS_BYTES = 32 * 1024;
 
 type Mutable<Type> = { -readonly [Key in keyof Type]: Type[Key] };
@@ -140,18 +121,13 @@ const NOTHING = new Uint8Array(0);
 /** The node sends keepalives while an incomplete request of at least this size is arriving. */
 const LARGE_REQUEST_BYTES = 64 * 1024;
 /**
- * Minimum interval between keepalives, in milliseconds. A client suspects a node that sends nothing
- * for one second.
+ * Minimum interval between keepalives. A client suspects a node that sends nothing for one second.
  */
 const SHOW_LIFE_MS = 250;
 
-/**
- * Polling interval during a graceful close, to check whether all responses have been sent, in
- * milliseconds.
- */
 const DISMISSED_CHECK_MS = 10;
 
-/** The subject of each operator-only request, as named in the "permission denied" error. */
+/** The subject of each operator-only request in the "permission denied" error. */
 const MANAGED = { transferLeadership: "leadership", triggerSnapshot: "snapshots" } as const;
 
 export interface ClientServiceConnectionOptions {
@@ -160,45 +136,29 @@ export interface ClientServiceConnectionOptions {
   readonly node: Requests;
   /** The node itself, or its forwarder if the client asked for forwarding. */
   readonly leaderRequests: LeaderRequests;
-  /** Receives a report whenever the client is rejected for exceeding a limit. */
   readonly limitReports: LimitReports;
-  /** The common name in the client's certificate, or null if it has no certificate. */
+  /** The common name in the client's certificate. */
   readonly callerName: string | null;
-  /** Authorizes the client's requests. Null if the client may do everything. */
+  /** Null if the client may do everything. */
   readonly judge: ClientJudge | null;
-  /** Handles a request to retire the node. Default: such requests are rejected. */
+  /** Default: requests to retire the node are rejected. */
   readonly retire?: ((request: RetireRequest) => Promise<RetireAnswer>) | undefined;
-  /**
-   * The data format and the state machine versions that the client supports, from its handshake.
-   */
+  /** The formats and state machine versions that the client supports. */
   readonly program: Pick<Hello, "formatMax" | "machineVersions">;
-  /**
-   * True if the client's protocol version supports keepalives and notices, which are responses with
-   * request id 0.
-   */
+  /** True if the client supports keepalives and notices, which have request id 0. */
   readonly isShownLife: boolean;
-  /**
-   * True if the client's protocol version supports one response that addresses all its watches.
-   * Default: false.
-   */
+  /** True if the client supports one response for all its watches. Default: false. */
   readonly isToldForAll?: boolean;
-  /**
-   * Called if the connection buffers a large incomplete request or much unread output, so that the
-   * owner can check the memory limit.
-   */
+  /** Called if the connection buffers much data, so that the owner can check the memory limit. */
   readonly holdsMuch: () => void;
   /** Called when reading is paused. The owner must then call `resumeIfDrained` periodically. */
   readonly paused: (connection: ClientServiceConnection) => void;
-  /**
-   * Called once when the connection has ended. `complaint` describes the client's error, or is null
-   * if there was none.
-   */
+  /** Called once when the connection has ended. `fault` describes the client's error, if any. */
   readonly closed: (connection: ClientServiceConnection, complaint: string | null) => void;
 }
 
 export class ClientServiceConnection
   implements ByteStreamHandler, ProposalSink, QuerySink, WatchSink, Holder {
-  /** The node uses this to authorize the requests of this connection. */
   readonly judge: ClientJudge | null;
   readonly #options: ClientServiceConnectionOptions;
   readonly #stream: ByteStream;
@@ -227,19 +187,13 @@ export class ClientServiceConnection
     this.#isFlushScheduled = false;
     this.#flush();
   };
-  /**
-   * The client's certificate name or host. Per-client limits are accounted under this name. See
-   * {@linkcode WatchSink}.
-   */
+  /** The certificate name or host, under which per-client limits are accounted. */
   readonly clientName: string | undefined;
   #unansweredCount = 0;
-  /** The sizes of the pending large commands in bytes, by request id. */
+  /** The sizes of the pending large commands, by request id. */
   readonly #heavy = new Map<number, number>();
   #heavyBytes = 0;
-  /**
-   * True while incoming requests are being processed. Synchronous responses are then batched into
-   * one write.
-   */
+  /** True while requests are being processed, so that synchronous responses share one write. */
   #isTaking = false;
   #isFlushScheduled = false;
   #isPaused = false;
@@ -247,16 +201,12 @@ export class ClientServiceConnection
   #shownLifeAtMs = -Infinity;
   /** True if the last message written to the stream is a query notice. */
   #isNoticeLast = false;
-  /** The error for new requests after `dismiss` has been called. Null before that. */
+  /** The error for new requests after `dismiss`. */
   #dismissal: ShutdownError | null = null;
   #dismissedTimer: TimerHandle | null = null;
-  /**
-   * Number of pending requests that are long polls for events. A graceful close does not wait for
-   * them.
-   */
+  /** Pending long polls for events. A graceful close does not wait for them. */
   #eventWaitsCount = 0;
 
-  /** Created after the client's handshake has been accepted. */
   constructor(options: ClientServiceConnectionOptions) {
     this.judge = options.judge;
     this.#options = options;
@@ -268,7 +218,6 @@ export class ClientServiceConnection
     this.#backup = new BackupSession(options.node);
   }
 
-  /** `HOST:PORT` of the client. */
   get remoteAddress(): string {
     return this.#stream.remoteAddress;
   }
@@ -282,7 +231,6 @@ export class ClientServiceConnection
     this.#showLife();
   }
 
-  /** Approximate memory use of this connection in bytes. See {@linkcode Holder}. */
   get heldBytes(): number {
     // An incomplete frame counts twice, because its buffer grows by doubling.
     const { partialBytes } = this.#decoder;
@@ -294,12 +242,11 @@ export class ClientServiceConnection
     this.#stream.destroy();
   }
 
-  /** Called when the client has disconnected. Responses to pending requests are dropped. */
+  /** Responses to pending requests are dropped. */
   closed(_error: Error | null): void {
     this.#end(null);
   }
 
-  /** Flushes the completed responses and closes the connection. */
   close(): void {
     if (this.#isClosed) return;
     this.#flush();
@@ -308,8 +255,8 @@ export class ClientServiceConnection
   }
 
   /**
-   * Closes the connection gracefully: rejects new requests, ends the watches, and closes after all
-   * responses have been sent. Pass null as `complaint` if the client is not at fault.
+   * Rejects new requests, ends the watches, and closes after all responses have been sent. `fault`
+   * is null if the client has made no error.
    */
   dismiss(reason: string, complaint: string | null = reason): void {
     if (this.#isClosed || this.#dismissal !== null) return;
@@ -339,9 +286,7 @@ export class ClientServiceConnection
     this.#flushSoon();
   }
 
-  /**
-   * Resumes reading if the client has read enough of its responses. Otherwise calls `paused` again.
-   */
+  /** Calls `paused` again if the client has not read enough. */
   resumeIfDrained(): void {
     if (this.#isClosed || !this.#isPaused) return;
     if (this.#stream.writeBufferedBytes > RESUME_BYTES) {
@@ -354,7 +299,6 @@ export class ClientServiceConnection
     if (!this.#isPaused && !this.#isClosed) this.#stream.resume();
   }
 
-  /** Buffers the response to an applied command for the next write. */
   proposalApplied(requestId: number, outcome: ProposalOutcome): void {
     this.#unansweredCount--;
     if (this.#heavyBytes > 0) this.#forgetHeavy(requestId);
@@ -374,10 +318,6 @@ export class ClientServiceConnection
     this.#scheduleFlush();
   }
 
-  /**
-   * Sends the error for a failed command. The error includes whether the command may have been
-   * applied.
-   */
   proposalFailed(requestId: number, error: RaftError): void {
     this.#unansweredCount--;
     if (this.#heavyBytes > 0) this.#forgetHeavy(requestId);
@@ -385,8 +325,9 @@ export class ClientServiceConnection
   }
 
   /**
-   * Sends a query notice, which announces a query that may block the process. Consecutive queries
-   * share one notice. Returns false if the connection is closed.
+   * Announces a query that may block the process, which would otherwise look dead to the client
+   * (see wire/messages/query_notice.ts). Consecutive queries share one notice. Returns false if the
+   * connection is closed.
    */
   beforeBlockingQuery(): boolean {
     if (this.#options.isShownLife && !this.#isNoticeLast && !this.#isClosed) {
@@ -397,9 +338,6 @@ export class ClientServiceConnection
     return !this.#isClosed;
   }
 
-  /**
-   * Sends a query result. Sends an overload error instead if the client has too much unread data.
-   */
   queryAnswered(requestId: number, outcome: QueryOutcome<Uint8Array>): void {
     this.#unansweredCount--;
     if (this.#isClosed) return;
@@ -435,7 +373,6 @@ export class ClientServiceConnection
     this.#writeError(requestId, error);
   }
 
-  /** Backpressure for watches: false if the client has too much unread data. */
   get takesMore(): boolean {
     return this.unreadBytes < WATCH_UNREAD_BYTES_MAX;
   }
@@ -448,7 +385,6 @@ export class ClientServiceConnection
     return this.#isClosed ? 0 : this.#stream.writeBufferedBytes + this.#builder.length;
   }
 
-  /** Sends one watch result, addressed to all the given watches. */
   watchTold(watches: readonly NamedWatch[], result: Uint8Array): void {
     const [first, ...others] = watches;
     if (this.#isClosed || first === undefined) return;
@@ -463,10 +399,7 @@ export class ClientServiceConnection
     else this.#flushSoon();
   }
 
-  /**
-   * Sends a progress update to all watches in one message. Returns false if the client does not
-   * support that.
-   */
+  /** Returns false if the client does not support one progress update for all watches. */
   watchesTold(result: Uint8Array): boolean {
     if (this.#options.isToldForAll !== true) return false;
     this.watchTold([{ requestId: EVERY_WATCH }], result);
@@ -478,9 +411,8 @@ export class ClientServiceConnection
   }
 
   /**
-   * Sends a keepalive, which is an empty response with request id 0. A large request takes a long
-   * time on a slow link, and the client's liveness probes are queued behind it. Without keepalives
-   * the client would consider this node unreachable.
+   * On a slow link, the client's liveness probes are queued behind its large request. Without
+   * keepalives the client would consider this node unreachable.
    */
   #showLife(): void {
     const { clock, isShownLife } = this.#options;
@@ -512,8 +444,7 @@ export class ClientServiceConnection
   #handle(message: ClientMessage): void {
     if (this.#dismissal !== null && "requestId" in message) {
       if (message.type === "cancelWatch") return;
-      // Let a snapshot download that has started finish. All its chunks count as one request in
-      // flight.
+      // Let a started snapshot download finish.
       const isUnderWay = message.type === "readSnapshot" && this.#backup.isUnderWay;
       if (!isUnderWay) return this.#writeError(message.requestId, this.#dismissal);
     }
@@ -604,10 +535,7 @@ export class ClientServiceConnection
     this.#node.queryTo(request.query, request, this, request.requestId);
   }
 
-  /**
-   * Runs an administrative request and sends its response, or sends `denied` if it is set. These
-   * requests are rare, so a promise per request is acceptable.
-   */
+  /** Administrative requests are rare, so a promise per request is acceptable. */
   #administer(
     requestId: number,
     perform: () => Promise<AdminAnswer | BackupAnswer | EventsAnswer | RetireAnswer>,
@@ -623,8 +551,7 @@ export class ClientServiceConnection
     }, (error) => {
       this.#unansweredCount--;
       if (error instanceof RaftError) return this.#writeError(requestId, error);
-      // Any other error is a bug. Report it to the client, and rethrow it so that it is also
-      // visible on the node.
+      // Any other error is a bug. Rethrow it so that it is also visible on the node.
       this.#writeError(requestId, new InternalError(String(error), "unknown"));
       throw error;
     });
@@ -657,8 +584,8 @@ export class ClientServiceConnection
   }
 
   /**
-   * Sends flight recorder data. It responds synchronously, so that backpressure takes effect in
-   * time for a client that sends many requests without reading.
+   * Responds synchronously, so that backpressure stops a client that sends requests without
+   * reading.
    */
   #tellBlackBox({ requestId, fromStretch }: ReadBlackBoxRequest): void {
     const { bytes, nextStretch } = this.#node.readBlackBox(fromStretch);
@@ -674,8 +601,7 @@ export class ClientServiceConnection
     const { requestId } = request;
     switch (request.type) {
       case "changeMembership": {
-        // Only a joining node sets `instanceId`. The leader needs to know which formats and
-        // versions that node supports.
+        // Only a joining node sets `instanceId`. The leader needs that node's formats and versions.
         const isJoining = request.changes.some(({ instanceId }) => instanceId !== "");
         const { formatMax, machineVersions } = this.#options.program;
         const outcome = await this.#leader.changeMembership(
@@ -740,17 +666,12 @@ export class ClientServiceConnection
 
   #scheduleFlush(): void {
     assert(this.#unansweredCount >= 0, "{} requests are unanswered", this.#unansweredCount);
-    // If no other response is pending, nothing more can be batched. Flush now, so that the client
-    // can continue while other clients are served.
+    // If no other response is pending, nothing more can be batched.
     const isLast = this.#unansweredCount === 0 && !this.#isTaking;
     if (isLast || this.#builder.length >= FLUSH_BYTES) this.#flush();
     else this.#flushSoon();
   }
 
-  /**
-   * Schedules a flush in a microtask, so that the responses of the current event are written
-   * together.
-   */
   #flushSoon(): void {
     if (this.#isFlushScheduled) return;
     this.#isFlushScheduled = true;

@@ -1,7 +1,7 @@
 /**
  * A cluster client that runs in a node's process. It connects to its own node through an in-memory
- * pipe, and to the leader over the network if a request needs the leader. It uses the normal client
- * protocol, so results and errors are the same as for a remote client.
+ * pipe, and to the leader over the network. It uses the normal client protocol, so it behaves like
+ * a remote client.
  *
  * @module
  */
@@ -19,13 +19,12 @@ import { decodeHelloFrame } from "../../../core/wire/messages/hello_codec.ts";
 import { ClientService, type ServedNode } from "./client_service.ts";
 import { VersionedClient, type VersionedNode } from "./versioned_client.ts";
 
-/** The interface that an embedded client needs from its node. */
 export interface EmbeddingNode extends ServedNode {
   readonly address: Address;
   readonly clusterId: ClusterId | "";
 }
 
-/** Creates a client for this node's cluster. The caller must close it. */
+/** The caller must close the client. */
 export function createEmbeddedClient(
   runtime: Runtime,
   node: EmbeddingNode,
@@ -54,7 +53,6 @@ export function createEmbeddedClient(
     : new VersionedClient(options, versioned);
 }
 
-/** Opens an in-memory connection to the client service. */
 function connectInside(clock: Clock, service: ClientService): ByteStream {
   const [here, there] = PipeEnd.pair(clock);
   const decoder = new FrameDecoder();
@@ -73,20 +71,17 @@ function connectInside(clock: Clock, service: ClientService): ByteStream {
   return here;
 }
 
-/** One end of an in-memory connection. Bytes written to one end arrive at the other end. */
 class PipeEnd implements ByteStream {
   readonly remoteAddress = "this process";
   readonly #clock: Clock;
   #other: PipeEnd = this;
   #handler: ByteStreamHandler | null = null;
-  /** Received chunks that have not been delivered to the handler yet. */
+  /** Chunks that have not been delivered to the handler yet. */
   #arrived: Uint8Array[] = [];
   #arrivedBytes = 0;
   #isPaused = false;
   #isScheduled = false;
-  /**
-   * True if the other end has closed. This end closes after it has delivered the remaining chunks.
-   */
+  /** True if the other end has closed. The remaining chunks are still delivered. */
   #isEnding = false;
   #isClosed = false;
 
@@ -128,7 +123,7 @@ class PipeEnd implements ByteStream {
   close(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
-    // Drop the undelivered data, so that the other end does not wait for its write buffer to drain.
+    // Otherwise the other end would wait for its write buffer to drain.
     this.#arrived = [];
     this.#arrivedBytes = 0;
     this.#schedule();
@@ -151,7 +146,7 @@ class PipeEnd implements ByteStream {
     this.#schedule();
   }
 
-  /** Schedules delivery after the events that are already pending, as a real socket would. */
+  /** Delivers after the pending events, as a real socket would. */
   #schedule(): void {
     if (this.#isScheduled || this.#handler === null) return;
     this.#isScheduled = true;

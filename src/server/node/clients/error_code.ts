@@ -1,6 +1,6 @@
 /**
- * Maps the library's error codes to the error codes of the client protocol. Errors without a
- * mapping are sent as `internal`. The reverse mapping is in client/connections/answer_error.ts.
+ * Maps the library's error codes to those of the client protocol. The reverse mapping is in
+ * client/connections/.
  *
  * @module
  */
@@ -24,8 +24,7 @@ const ERROR_CODES: ReadonlyMap<string, ErrorCode> = new Map([
   ["shutdown", "shutdown"],
   ["too_stale", "tooStale"],
   ["refused", "refused"],
-  // Sent as "refused" with the `isDenied` flag, because released clients close the connection if
-  // they receive an unknown code.
+  // Released clients close the connection on an unknown code, so `isDenied` marks this case.
   ["denied", "refused"],
   ["change_in_progress", "changeInProgress"],
   ["answer_forgotten", "answerForgotten"],
@@ -33,15 +32,11 @@ const ERROR_CODES: ReadonlyMap<string, ErrorCode> = new Map([
   ["session_expired", "sessionExpired"],
 ]);
 
-/** Returns the protocol's error code for an error, or `internal` if it has none. */
 export function errorCodeOf(error: RaftError): ErrorCode {
   return ERROR_CODES.get(error.code) ?? "internal";
 }
 
-/**
- * Converts a snapshot failure to the error for the client. The node keeps running after such a
- * failure.
- */
+/** Converts a snapshot failure to the error for the client. */
 export function snapshotError(error: unknown, nodeId: NodeId): RaftError {
   if (error instanceof StorageError && isDiskFull(error.cause)) {
     return new RefusedError(

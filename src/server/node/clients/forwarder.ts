@@ -1,18 +1,14 @@
 /**
  * Forwards leader-only requests for clients that can reach this node but not the leader, for
- * example through a load balancer or a forwarded port. A client opts in during its handshake, so
- * other clients have no overhead.
+ * example through a load balancer. A client opts in during its handshake.
  *
- * Each request is forwarded once over a persistent connection to the leader, and the response is
- * returned unchanged. The forwarder never retries, because it does not know the client's deadline.
- * If a response is lost, the client receives an error and retries with the same command id. A
- * response also counts as lost if it is overdue and this node now knows a different leader, which
- * may be itself.
+ * The forwarder never retries, because it does not know the client's deadline. If a response is
+ * lost, the client receives an error and retries with the same command id. A response also counts
+ * as lost if it is overdue and this node now knows a different leader.
  *
- * The handshake with the leader marks the requests as forwarded, so that they are not forwarded
- * again. It also names the original caller for access control, so there is one connection per
- * caller identity. A leader that does not support this handshake rejects the connection. The client
- * is then redirected to the leader, as if it had not requested forwarding.
+ * The handshake with the leader prevents further forwarding. It also names the original caller for
+ * access control, so there is one connection per caller identity. If the leader rejects this
+ * handshake as unsupported, the client is redirected to the leader.
  *
  * @module
  */
@@ -44,27 +40,17 @@ import type { Address, NodeId } from "../../../base/types.ts";
 import type { ClientAnswer, ErrorAnswer } from "../../../core/wire/messages/client_messages.ts";
 import type { Caller } from "../../../core/wire/messages/hello.ts";
 
-/**
- * How long to wait before reconnecting to a leader that rejected a forwarding connection, in
- * milliseconds.
- */
+/** Delay before reconnecting to a leader that rejected a forwarding connection. */
 const REFUSED_MS = 10_000;
 
-/**
- * Interval for checking whether the leader has changed while a response is overdue, in
- * milliseconds.
- */
+/** How often to check for a new leader while a response is overdue. */
 const LOOK_MS = 20;
 
-/** Wraps an error response from the leader, so that it can be passed to the client unchanged. */
+/** Carries the leader's error response to the client unchanged. */
 export class ForwardedError extends RaftError {
-  /** The class name, stable under minification. */
   override readonly name = "ForwardedError";
-  /** The machine-readable error code from the leader. */
   override readonly code: string;
-  /** Whether the request was applied, as reported by the leader. */
   override readonly applied: Applied;
-  /** The leader's original error response. */
   readonly answer: ErrorAnswer;
 
   constructor(answer: ErrorAnswer) {
@@ -75,13 +61,10 @@ export class ForwardedError extends RaftError {
   }
 }
 
-/** A forwarding connection to one leader. */
 interface Line {
   readonly leader: { readonly id: NodeId; readonly address: Address };
   readonly connection: ClientConnection;
-  /** The time at which the leader rejected the connection, or null if it did not. */
   refusedAtMs: number | null;
-  /** Number of forwarded requests that are waiting for a response. */
   waitingCount: number;
 }
 
@@ -91,25 +74,18 @@ export type LeaderRequests = Pick<
   "proposeTo" | "changeMembership" | "transferLeadership"
 >;
 
-/**
- * Forwards requests to the leader. Handles them on this node if it is the leader or knows no
- * leader.
- */
+/** Handles requests locally if this node is the leader or knows no leader. */
 class Forwarder implements LeaderRequests {
   readonly #runtime: Runtime;
   readonly #node: Requests;
   readonly #caller: Caller | null;
   #line: Line | null = null;
-  /** All open connections: to the current leader, and to former leaders with pending responses. */
+  /** Includes connections to former leaders with pending responses. */
   readonly #connections = new Set<ClientConnection>();
-  /** Total size of the forwarded commands in flight, in bytes. */
   #bytes = 0;
   #isClosed = false;
 
-  /**
-   * `caller` is the identity for all forwarded requests, or null for anonymous clients. The
-   * connection is opened lazily.
-   */
+  /** `caller` is null for anonymous clients. */
   constructor(runtime: Runtime, node: Requests, caller: Caller | null) {
     this.#runtime = runtime;
     this.#node = node;
@@ -135,8 +111,7 @@ class Forwarder implements LeaderRequests {
   async changeMembership(
     request: MembershipRequest,
   ): Promise<MembershipOutcome> {
-    // Do not forward the request of a joining node. The leader must learn the node's supported
-    // formats from that node's own handshake.
+    // The leader must learn a joining node's formats from that node's own handshake.
     const line = request.formatMax === undefined ? this.#lineToLeader() : null;
     if (line === null) return await this.#node.changeMembership(request);
     const answer = await this.#ask(line, { ...request, type: "changeMembership", requestId: 0 });
@@ -154,9 +129,8 @@ class Forwarder implements LeaderRequests {
   }
 
   /**
-   * Closes all connections. Pending requests fail with an unknown outcome. Later requests, which
-   * clean up after a disconnected client, still work: they open a connection that closes after the
-   * response.
+   * Pending requests fail with an unknown outcome. Later requests, which clean up after a
+   * disconnected client, open a connection that closes after the response.
    */
   close(): void {
     this.#isClosed = true;
@@ -164,11 +138,7 @@ class Forwarder implements LeaderRequests {
     for (const connection of [...this.#connections]) connection.close();
   }
 
-  /**
-   * Returns the connection to the current leader, and opens it if necessary. Returns null if this
-   * node is the leader, the leader's address is unknown, or the leader recently rejected
-   * forwarding.
-   */
+  /** Returns null if the request cannot or need not be forwarded. */
   #lineToLeader(): Line | null {
     const { leader, nodeId } = this.#node;
     if (leader === null || leader.id === nodeId || leader.address === "") return null;
@@ -225,7 +195,6 @@ class Forwarder implements LeaderRequests {
     });
   }
 
-  /** Sends a request without retries. `settle` receives the response or the error. */
   #send(
     line: Line,
     message: OutgoingRequest,
@@ -236,8 +205,6 @@ class Forwarder implements LeaderRequests {
       this.#bytes -= bytes;
       line.waitingCount -= 1;
       settle(answer);
-      // If the leader has changed or the forwarder is closed, close the connection after its last
-      // response.
       if (line !== this.#line || this.#isClosed) endIdle(line);
     };
     const request: ConnectionRequest = {
@@ -260,7 +227,7 @@ class Forwarder implements LeaderRequests {
   }
 }
 
-/** The forwarders of a node. Clients with the same name and role share one forwarder. */
+/** Clients with the same name and role share one forwarder. */
 export class Forwarders {
   readonly #runtime: Runtime;
   readonly #node: Requests;
@@ -271,7 +238,7 @@ export class Forwarders {
     this.#node = node;
   }
 
-  /** Returns the forwarder for a caller. Call `release` when the client disconnects. */
+  /** Call `release` when the client disconnects. */
   take(caller: Caller | null): { readonly node: LeaderRequests; readonly release: () => void } {
     const key = JSON.stringify(caller);
     const used = this.#inUse.get(key) ??
@@ -287,7 +254,7 @@ export class Forwarders {
     return { node: used.forwarder, release };
   }
 
-  /** Closes all forwarders. Pending requests fail with an unknown outcome. */
+  /** Pending requests fail with an unknown outcome. */
   close(): void {
     for (const { forwarder } of this.#inUse.values()) forwarder.close();
   }
@@ -297,7 +264,6 @@ function endIdle({ connection, waitingCount }: Line): void {
   if (waitingCount === 0) connection.close();
 }
 
-/** Converts a failure to reach the leader into the error for the client. */
 function failureError({ id, address }: Line["leader"], failure: SendFailure): RaftError {
   const { kind, sent, reason } = failure;
   if (sent) {

@@ -29,10 +29,8 @@ import type { ThisNode } from "../this_node.ts";
 /** Placeholder for a command id that the client has not generated yet. */
 const NEW_ID = new Uint8Array(COMMAND_ID_BYTES);
 
-/** Polling interval while a command waits for a version upgrade, in milliseconds. */
 const LOOK_EVERY_MS = 10;
 
-/** The interface that a `VersionedClient` needs from its node. */
 export interface VersionedNode {
   readonly gate: CommandGate;
   readonly node: Pick<ThisNode, "running" | "leader" | "clock">;
@@ -47,26 +45,20 @@ export class VersionedClient extends RaftClient {
     this.#own = own;
   }
 
-  /**
-   * Like {@linkcode RaftClient.propose}, but first waits for the state machine version that the
-   * command needs.
-   */
   override propose(command: Uint8Array, options: ProposeOptions = {}): Promise<ProposeOutcome> {
     const { gate, patience } = this.#own;
     // Let the base class report the error for an invalid command or a closed client.
     if (!isBytes(command) || this.isClosed) return super.propose(command, options);
     const commandId = options?.commandId;
     const needed = gate.versionOf(isBytes(commandId) ? commandId : NEW_ID, command);
-    // There is no need to wait for the oldest version here. In a new cluster, the leader delays
-    // commands until the initial version is in effect.
+    // The leader of a new cluster delays commands until the oldest version is in effect.
     const { version, versions } = gate.inForce;
     if (needed <= Math.max(version, versions.oldest)) return super.propose(command, options);
     const copy = new Uint8Array(command);
     const { timeoutMs = CLIENT_TIMEOUT_MS, signal } = options;
     const wait = { isOver: false };
     return patience.within({ timeoutMs, signal }, {
-      // Wait at most for the newest version that this state machine supports. The leader rejects a
-      // command that needs a later one.
+      // The leader rejects a command that needs a version beyond the newest.
       begin: () => this.#reach(Math.min(needed, versions.newest), wait),
       applied: "no",
       expired: () =>
@@ -83,17 +75,15 @@ export class VersionedClient extends RaftClient {
   }
 
   /**
-   * Resolves after this node has applied the upgrade to version `needed`. It is not enough that all
-   * members support the version. A member could be rolled back and become the leader, or an older
-   * member could have joined that this node does not know yet.
+   * Resolves after this node has applied the upgrade. It is not enough that all members support the
+   * version, because a member could be rolled back, or an older one could have joined.
    *
-   * @throws {RefusedError} If a member prevents the upgrade to that version.
+   * @throws {RefusedError} If a member prevents the upgrade.
    */
   async #reach(needed: MachineVersion, wait: { readonly isOver: boolean }): Promise<void> {
     const { gate, node } = this.#own;
     while (gate.inForce.version < needed && !this.isClosed && !wait.isOver) {
-      // Skip the check while there is no leader. Just after startup, this node does not know the
-      // versions of its peers yet.
+      // Just after startup, without a leader, this node does not know its peers' versions.
       const error = node.leader === null ? null : versionError(node.running!.consensus, needed);
       if (error !== null) throw error;
       await sleep(node.clock, LOOK_EVERY_MS);

@@ -1,7 +1,6 @@
 /**
- * The initialization of a node, which ends when the node can run Raft. A node that is already a
- * member starts immediately. Any other node either bootstraps a cluster with the other initial
- * members, or joins a running cluster.
+ * The initialization of a node, which ends when the node can run Raft. A node that is not a member
+ * yet either bootstraps a cluster with the other initial members, or joins a running cluster.
  *
  * @module
  */
@@ -19,7 +18,6 @@ import type { Members } from "./members.ts";
 import { namedNodes } from "./named_nodes.ts";
 import { startupAction } from "./startup_action.ts";
 
-/** Makes one node a member of its cluster, by bootstrapping or joining if necessary. */
 export class Birth {
   readonly #node: ThisNode;
   readonly #members: Members;
@@ -29,17 +27,15 @@ export class Birth {
   #patience: TimerHandle | null = null;
   #isClosed = false;
 
-  /** The `done` callback is called when the node is ready to start its Raft core. */
+  /**
+   * `done` is called when the node can start its Raft core, immediately if it is already a member.
+   */
   constructor(node: ThisNode, members: Members, done: () => void) {
     this.#node = node;
     this.#members = members;
     this.#done = done;
   }
 
-  /**
-   * Calls `done` immediately if the node is already a member. Otherwise starts to bootstrap or
-   * join, and calls `done` after that succeeds.
-   */
   begin(): void {
     const { formation } = this.#node.options;
     const { born, members, nodeId } = this.#node.identity;
@@ -63,33 +59,28 @@ export class Birth {
   }
 
   /**
-   * True if this process bootstraps the cluster. In that case no earlier process of this node has
-   * made a promise to a leader.
+   * True if this process bootstraps the cluster, so no earlier process has made a promise to a
+   * leader.
    */
   get hasFormed(): boolean {
     return this.#formation !== null;
   }
 
-  /** True if this process has sent a join request. The cluster may make the node a voter later. */
+  /** True if this process has sent a join request. */
   get isJoining(): boolean {
     return this.#joiner !== null;
   }
 
-  /** The status note that explains what an uninitialized node is waiting for. */
   get notes(): Note[] {
     return [{ code: "not_formed", message: this.notFormed().message }];
   }
 
-  /**
-   * The initial members of the cluster: the configured peer list, or only this node if there is no
-   * list.
-   */
   get members(): readonly PeerAddress[] {
     const { options: { formation, nodeId }, address } = this.#node;
     return formation.kind === "peers" ? formation.peers : [{ id: nodeId, address }];
   }
 
-  /** Returns the summary of the log from which the Raft core starts. */
+  /** The summary of the log from which the Raft core starts. */
   contents(): LogContents {
     if (this.#formation !== null) return this.#formation.contents();
     const { storage: { log, snapshots }, identity, options } = this.#node;
@@ -105,10 +96,6 @@ export class Birth {
     this.#formation?.accepted(peer, instanceId);
   }
 
-  /**
-   * Returns the error for requests that arrive before the node has bootstrapped or joined its
-   * cluster.
-   */
   notFormed(): NoQuorumError {
     if (this.#joiner !== null) {
       return new NoQuorumError(`This node has not joined its cluster yet: ${this.#joiner.reason}`);
@@ -139,25 +126,21 @@ export class Birth {
   }
 
   #join(formation: JoinFormation): void {
-    // If the log already lists this node as a member, the node crashed before it stored the `born`
-    // flag. Start without a join request, because the other members may need this node for a
-    // quorum.
+    // The log lists this node if it crashed before storing the `born` flag. Start without a join
+    // request, because the other members may need this node for a quorum.
     if (knowsMember(this.contents(), this.#node.identity)) this.#done();
     else this.#ask(formation);
   }
 
-  /**
-   * Sends the join request. Also called on a running node that has had no contact with a leader
-   * since it joined.
-   */
+  /** Also called on a running node that no leader has contacted since it joined. */
   #ask(formation: JoinFormation): void {
     const members = this.#members;
     const joiner = new Joiner(this.#node, formation);
     this.#joiner = joiner;
     members.joining();
     joiner.joined.then(async (outcome) => {
-      // Ignore the response if the node has stopped, or if its log has meanwhile received a
-      // configuration that includes the node. From that point on, the log is authoritative.
+      // After the log has received a configuration that includes this node, the log is
+      // authoritative.
       if (this.#isClosed || !members.isUnborn) return;
       if (outcome === null) {
         return members.leave("reported by the leader in response to the join request");
@@ -174,9 +157,8 @@ export class Birth {
   }
 
   /**
-   * Repeats the join request if no leader contacts this node for three election timeouts. The
-   * leader may have removed the node without ever reaching it. The node would not find out
-   * otherwise, because it knows no peers to connect to.
+   * Repeats the join request if no leader contacts this node. The leader may have removed the node
+   * without ever reaching it, and the node knows no peers that could report that.
    */
   #watch(formation: JoinFormation): void {
     const { clock, timing } = this.#node;

@@ -1,10 +1,8 @@
 /**
  * Warns if a state machine that declares no versions runs different code than a peer, or than the
- * code that wrote this node's log. Without versions, the node cannot check that the logic is the
- * same. If the logic differs, the node's state diverges.
+ * code that wrote this node's log. If the logic differs, the node's state diverges.
  *
- * These are only warnings, because most releases of an application do not change the logic and must
- * still be able to start.
+ * These are only warnings, because most releases of an application do not change the logic.
  *
  * @module
  */
@@ -25,10 +23,7 @@ import {
 import type { NodeOptions } from "../options/node_options.ts";
 import type { ThisNode } from "../this_node.ts";
 
-/**
- * Returns the fingerprint of the state machine code. Returns undefined for a witness, for the
- * key-value store, or if the options give no fingerprint.
- */
+/** Returns the fingerprint of custom state machine code, if the options give one. */
 export function codeOf({ stateMachine, code, version, witness }: NodeOptions): Code | undefined {
   if (witness === true) return undefined;
   if (stateMachine === undefined || stateMachine.constructor === KeyValueStore) return undefined;
@@ -41,30 +36,24 @@ function codeOfVersion(version = ""): Code | undefined {
   return `version ${sum} ${version.slice(0, CODE_NAME_LENGTH_MAX)}`;
 }
 
-/**
- * Returns true if two fingerprints were computed by the same method and have different checksums.
- */
+/** Fingerprints are comparable only if the same method computed them. */
 export function isOther(one: Code, other: Code): boolean {
   const [way, sum] = one.split(" ");
   const [otherWay, otherSum] = other.split(" ");
   return way === otherWay && sum !== otherSum;
 }
 
-/** Returns the display name in a code fingerprint, in quotes. */
 export function nameOf(code: Code): string {
   return `"${code.split(" ").slice(2).join(" ")}"`;
 }
 
 export class CodeWarnings {
   readonly #node: ThisNode;
-  /**
-   * The fingerprint of this node's code. Undefined if the state machine declares versions or has no
-   * fingerprint, which disables the warnings.
-   */
+  /** This node's fingerprint. Undefined disables the warnings. */
   readonly #own: Code | undefined;
   /** The log ranges whose commands were first applied by different state machine code. */
   readonly #earlier: { readonly code: Code; readonly lastIndex: Index }[] = [];
-  /** The code fingerprints of the peers that run different code than this node. */
+  /** The peers that run different code. */
   readonly #peers = new Map<NodeId, Code>();
 
   constructor(node: ThisNode) {
@@ -72,7 +61,6 @@ export class CodeWarnings {
     this.#own = versionsOf(node.options.stateMachine) === null ? codeOf(node.options) : undefined;
   }
 
-  /** The current warnings, joined into one status note. Empty if there is no warning. */
   get notes(): string[] {
     const peers = [...this.#peers].filter(([id]) => this.#node.transport.isConnected(id));
     const codes = [...new Set(peers.map(([, code]) => code))];
@@ -85,8 +73,8 @@ export class CodeWarnings {
   }
 
   /**
-   * Warns if different code wrote part of the log, and records in the identity file that the
-   * current code writes the next entries. Call this before any entry is applied.
+   * Warns if different code wrote part of the log, and records the current code in the identity
+   * file. Call this before any entry is applied.
    */
   async begin(): Promise<void> {
     const own = this.#own;
@@ -98,8 +86,7 @@ export class CodeWarnings {
     for (const [at, run] of runs.entries()) {
       const firstIndex = Math.max(run.firstIndex, this.#snapshotIndex + 1, log.firstIndex);
       const lastIndex = Math.min(log.lastIndex, (runs[at + 1]?.firstIndex ?? Infinity) - 1);
-      // Skip code that has no commands in the log, such as a release that was rolled back
-      // immediately.
+      // Skip code that wrote no commands, such as a release that was rolled back immediately.
       if (await firstForMachine(log, { firstIndex, lastIndex }) === null) continue;
       kept.push(run);
       if (isOther(run.code, own)) this.#earlier.push({ code: run.code, lastIndex });
@@ -113,22 +100,16 @@ export class CodeWarnings {
     });
   }
 
-  /**
-   * Compares a peer's code with this node's code. Called with the peer's hello or hello reply after
-   * the handshake is accepted.
-   */
+  /** Called with the peer's hello or hello reply after the handshake is accepted. */
   heard(peer: NodeId, word: MachineWord & Partial<Pick<HelloReply, "protocol" | "version">>): void {
     if (this.#own === undefined) return;
-    // A peer with an older protocol sends no fingerprint. An older library sends only its
-    // `version`, and an older binary derives that `version` from the text of the state machine
-    // file.
+    // An older peer sends no fingerprint, only its `version`. An older binary derives that from the
+    // text of the state machine file.
     const isOlder = (word.protocol ?? Infinity) < STUCK_PROTOCOL;
     const code = isOlder ? codeOfVersion(word.version) : word.code;
-    // A peer that declares versions needs no warning, because it is admitted only if it supports
-    // this node's version.
+    // A peer that declares versions is admitted only if it supports this node's version.
     if (code === undefined || word.machineVersions !== undefined || !isOther(code, this.#own)) {
-      // The hello of an older peer has no code information. It must not erase the code from that
-      // peer's hello reply, which may have arrived first.
+      // An older peer's hello has no code, and must not erase the code from its hello reply.
       if (word.protocol !== undefined) this.#peers.delete(peer);
       return;
     }

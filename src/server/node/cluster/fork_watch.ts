@@ -1,15 +1,13 @@
 /**
  * Detects a fork (split brain): another running cluster with the same name and a different id.
  *
- * A handshake or a record at the backup destination only suggests an address. The watch probes that
- * address, and the status of the node there decides whether a fork exists. A probe also sends an
- * "introduction", which is a handshake with this node's cluster id and address. The other cluster
- * then probes this node, so both sides raise the alarm.
+ * A handshake or a record at the backup destination only suggests an address. A probe of the status
+ * at that address decides whether a fork exists. A probe also sends an "introduction", a handshake
+ * with this node's cluster id and address, so that both sides raise the alarm.
  *
- * The alarm lasts while something links the clusters: discovery, a member's address or the backup
- * destination. A node does not respond to an introduction with its own introduction. Otherwise two
- * installations that connected once through a stale address would keep each other's alarm raised
- * forever.
+ * The alarm lasts while discovery, a member's address or the backup destination links the clusters.
+ * An introduction never triggers another introduction. Otherwise two clusters that connected once
+ * would keep each other's alarm raised forever.
  *
  * @module
  */
@@ -30,20 +28,16 @@ import type { RaftStatus } from "../../../core/driver/requests/requests.ts";
 import type { NodeService } from "../node_service.ts";
 
 /**
- * A link to another cluster expires after this many milliseconds. An active link is renewed every
- * few seconds.
+ * A link to another cluster expires after this time. An active link is renewed every few seconds.
  */
 const LINK_MEMORY_MS = 10_000;
 
 interface ForkWatchParts {
   readonly atDestination: () => readonly ClusterAtDestination[];
-  /**
-   * Called with the id of a cluster that an operator has recovered or restored from this cluster.
-   */
+  /** Called with the id of a cluster that an operator has recovered or restored from this one. */
   readonly succeededBy: (clusterId: ClusterId) => void;
 }
 
-/** Tracks the forks that one node has detected. */
 export class ForkWatch implements NodeService {
   readonly #node: ThisNode;
   readonly #parts: ForkWatchParts;
@@ -52,27 +46,22 @@ export class ForkWatch implements NodeService {
   #forks = new Map<ClusterId, ForkSide>();
   /** The clusters in `#forks` that the last round of probes did not reach. */
   #missed = new Set<ClusterId>();
-  /**
-   * For each other cluster, the time of the last contact (`metMs`), and of the last contact that
-   * was not an introduction from that cluster (`directMs`).
-   */
+  /** The time of the last contact with each cluster. `directMs` excludes its introductions. */
   readonly #links = new Map<ClusterId, { readonly metMs: number; readonly directMs: number }>();
   #isWatching = false;
 
-  /** Starts no timer before `met` or `watch` is called. */
   constructor(node: ThisNode, parts: ForkWatchParts) {
     this.#node = node;
     this.#parts = parts;
   }
 
-  /** The ids of the other running clusters with this name. */
   get statusFields(): Partial<RaftStatus> {
     return this.#forks.size === 0 ? {} : { forkedClusterIds: [...this.#forks.keys()] };
   }
 
   /**
-   * One status note for each fork, in the order of `forkedClusterIds`. Clients report a cluster
-   * with such a note as unhealthy, including older clients.
+   * In the order of `forkedClusterIds`. All clients, including older ones, report a cluster with
+   * such a note as unhealthy.
    */
   get notes(): Note[] {
     return [...this.#forks.keys()].map((id) => ({
@@ -81,10 +70,7 @@ export class ForkWatch implements NodeService {
     }));
   }
 
-  /**
-   * Checks the remote side of an incoming or outgoing handshake. If it belongs to another cluster
-   * with the same name, schedules a probe of its address.
-   */
+  /** Schedules a probe if the remote side belongs to another cluster with the same name. */
   met(other: Hello | HelloReply): void {
     if (!this.#isRival(other)) return;
     const isIntroduction = "role" in other && other.dialedAddress === undefined;
@@ -93,7 +79,7 @@ export class ForkWatch implements NodeService {
     void this.watch();
   }
 
-  /** Runs rounds of probes until the node stops. Does nothing if the loop is already running. */
+  /** Probes until the node stops. */
   async watch(): Promise<void> {
     if (this.#isWatching) return;
     this.#isWatching = true;
@@ -172,13 +158,11 @@ export class ForkWatch implements NodeService {
     if (isBetterEvidence(last, forks.get(clusterId)?.last)) {
       forks.set(clusterId, { clusterId, addresses: [address], seen: "node", last });
     }
-    // Probe the other members of that cluster too, so that the alarm stays raised if the probed
-    // node fails.
+    // Probe the other members too, so that the alarm stays raised if this one fails.
     this.#suspect(address);
     for (const member of status.members) this.#suspect(member.address);
     if (node.clock.nowMs() - link.directMs > LINK_MEMORY_MS) return;
-    // Send the introduction. The other node rejects this handshake, and then probes the address
-    // that it contains.
+    // The other node rejects the introduction, and then probes the address in it.
     const introduced = await askNode(node.runtime, {
       address,
       signal,
@@ -208,9 +192,8 @@ export class ForkWatch implements NodeService {
 }
 
 /**
- * Returns true if `last` is a better record of a cluster's last write than `known`. The higher
- * index wins. For equal indexes the earlier time wins, because it comes from the node that applied
- * the write first.
+ * The higher index wins. For equal indexes the earlier time wins, because it comes from the node
+ * that applied the write first.
  */
 function isBetterEvidence(last: ForkSide["last"], known: ForkSide["last"]): boolean {
   if (last === undefined || known === undefined) return known === undefined;

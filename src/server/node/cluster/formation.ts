@@ -1,27 +1,22 @@
 /**
  * Bootstraps a cluster from a list of initial members.
  *
- * An uninitialized node does not run Raft until it has completed a handshake with every listed
- * peer, and has stored the instance id (data directory) of each one. After that, it rejects a known
- * node id that appears with a different data directory. Otherwise a wiped node could return as a
- * voter that has forgotten its votes.
- *
- * The handshakes must succeed in both directions: this node has stored every peer, and every peer
- * has accepted this node. A peer accepts a node only after storing its instance id. So all other
- * members have a durable record of every initialized node. They all reject an empty directory with
- * the same node id, and that directory is never initialized.
+ * An uninitialized node does not run Raft until it has stored the instance id (data directory) of
+ * every listed peer, and every peer has accepted this node. A peer accepts a node only after
+ * storing its instance id. All other members therefore reject an empty directory with the id of an
+ * initialized node. Otherwise a wiped node could return as a voter that has forgotten its votes.
  *
  * The cost is that the first start waits for all listed nodes. There is no wait if one node
- * bootstraps the cluster and the others join. There is also no wait after discovery, if every
- * initial member has already stored the agreed member list.
+ * bootstraps and the others join, or if discovery has already stored the agreed list on every
+ * initial member.
  *
- * Each node then writes the same first log entry: the configuration, with the instance id of every
- * member. This needs no leader, because all nodes have the same information.
+ * Each node then writes the same first log entry: the configuration, with every instance id. This
+ * needs no leader, because all nodes have the same information.
  *
- * If the node crashes before the `born` flag is stored, the bootstrap starts again and keeps the
- * stored instance ids. A first entry that was already written is removed when the storage is
- * opened, because the node may be restarted with a different list. This is safe because no later
- * entry can have been acknowledged.
+ * If the node crashes before the `born` flag is stored, the bootstrap restarts and keeps the stored
+ * instance ids. A first entry that was already written is removed when the storage is opened,
+ * because the list may have changed. This is safe because no later entry can have been
+ * acknowledged.
  *
  * @module
  */
@@ -47,19 +42,17 @@ import { programWordOf } from "../options/derived_options.ts";
 import type { ThisNode } from "../this_node.ts";
 import { syncLog } from "../../../core/storage/log/log.ts";
 
-/** The log time of the first entry. */
 const FIRST_LOG_TIME_MS = 1;
 
-/** The term of the first entry, which is also the initial term of every node. */
+/** Also the initial term of every node. */
 const FIRST_TERM = 1;
 
-/** Collects the instance id of every initial member, and then writes the first log entry. */
 export class Formation {
   readonly #node: ThisNode;
   /** The initial members, including this node. */
   readonly #listed: readonly PeerAddress[];
   readonly #instances = new Map<NodeId, InstanceId>();
-  /** The node ids in `#instances` whose instance id is durably stored. */
+  /** The nodes whose instance id is durably stored. */
   readonly #stored: Set<NodeId>;
   /** The nodes that have durably stored this node's instance id. */
   readonly #acceptedBy = new Set<NodeId>();
@@ -90,37 +83,32 @@ export class Formation {
     this.#check();
   }
 
-  /** The ids of the nodes with which the handshake has not yet succeeded in both directions. */
+  /** The nodes with which the handshake has not yet succeeded in both directions. */
   get missing(): NodeId[] {
     const ids = this.#listed.map(({ id }) => id);
     return ids.filter((id) => !this.#instances.has(id) || !this.#acceptedBy.has(id));
   }
 
-  /** Returns true if `id` is an initial member. */
   lists(id: NodeId): boolean {
     return this.#listed.some((member) => member.id === id);
   }
 
-  /** The ids of the initial members other than this node. */
   get others(): NodeId[] {
     return this.#listed.map(({ id }) => id).filter((id) => id !== this.#node.identity.nodeId);
   }
 
-  /** Returns the listed address of a node, or an empty string if the node is not listed. */
   addressOf(id: NodeId): Address | "" {
     return this.#listed.find((member) => member.id === id)?.address ?? "";
   }
 
-  /** Returns the instance id of node `id`, or null if it is not known yet. */
   instanceOf(id: NodeId): InstanceId | null {
     return this.#instances.get(id) ?? null;
   }
 
   /**
-   * Records the instance id that node `id` sent in a handshake.
+   * Records the instance id from a handshake.
    *
-   * @returns A promise that resolves after the instance id is stored. Null if it is already stored,
-   *   or if the node is not listed.
+   * @returns A promise for the write. Null if the id is already stored, or the node is not listed.
    */
   heard(id: NodeId, instanceId: InstanceId): Promise<void> | null {
     if (!this.lists(id)) return null;
@@ -137,20 +125,14 @@ export class Formation {
     return this.#stored.has(id) ? null : this.#saving;
   }
 
-  /**
-   * Records that node `id` accepted this node's handshake, which means that it has durably stored
-   * this node's instance id.
-   */
+  /** Records that node `id` has durably stored this node's instance id. */
   accepted(id: NodeId, instanceId: InstanceId): void {
     this.#acceptedBy.add(id);
     this.heard(id, instanceId)?.catch(() => {});
     this.#check();
   }
 
-  /**
-   * Writes the first log entry, then the first term, and finally marks the identity file as
-   * initialized.
-   */
+  /** Writes the first log entry and the first term, and only then marks the node as initialized. */
   async giveBirth(): Promise<void> {
     await this.#saving;
     const { directory, log, hardState } = this.#node.storage;
@@ -173,10 +155,7 @@ export class Formation {
     });
   }
 
-  /**
-   * Returns the log summary from which the Raft core starts. It describes the entry that
-   * {@linkcode giveBirth} writes.
-   */
+  /** Summarizes the log that {@linkcode giveBirth} writes. */
   contents(): LogContents {
     return {
       baseIndex: 0,
@@ -195,12 +174,11 @@ export class Formation {
   }
 
   /**
-   * Returns the first configuration, which must be byte-identical on every node. With several
-   * initial members it therefore uses the oldest format and state machine version, because a member
-   * may be restarted with an older binary before it is initialized. The leader upgrades both later.
+   * The first configuration must be byte-identical on every node. With several initial members it
+   * therefore uses the oldest format and state machine version, because a member may restart with
+   * an older binary. The leader upgrades both later.
    *
-   * Initial members that used discovery all support `SPARE_FORMAT`, the format in which the cluster
-   * assigns node ids. They start with that format, even if they support a newer one or hold
+   * Members that used discovery all support `SPARE_FORMAT` and start with it, even if they hold
    * upgrades. The format is never upgraded while a member is unreachable, so with an older format a
    * member that is destroyed early could never be replaced.
    */

@@ -43,13 +43,12 @@ export interface Standing {
    * or the configurations in its log (`running`).
    */
   readonly phase: "forming" | "joining" | "running";
-  /** The index of the latest known configuration; 0 if there is none. */
+  /** The index of the latest known configuration, or 0. */
   readonly latestIndex: Index;
-  /** The index of the latest configuration that is known to be committed; null if there is none. */
+  /** The index of the latest configuration that is known to be committed. */
   readonly committedIndex: Index | null;
 }
 
-/** The facts about this node that a hello is checked against. */
 export interface HelloPolicy {
   readonly nodeId: NodeId;
   /** Empty until a joining node has learned the cluster id. */
@@ -63,24 +62,19 @@ export interface HelloPolicy {
    * that cluster dead, so its nodes are rejected like those of an unrelated cluster.
    */
   readonly automaticOriginId?: ClusterId;
-  /**
-   * Returns the instance id that is registered for node `id`. Returns "" for a reserved member
-   * slot, and null for an unknown id.
-   */
+  /** Returns "" for a reserved member slot, and null for an unknown id. */
   readonly instanceOf: (id: NodeId) => InstanceId | "" | null;
   /** Returns true if `id` is a member or, during bootstrap, an initial member. */
   readonly isMember: (id: NodeId) => boolean;
   readonly standing: Standing;
-  /** The data format that the cluster currently uses. */
   readonly format: Format;
-  /** The state machine version that the cluster currently uses. Default: the first version. */
+  /** Default: the first version. */
   readonly machineVersion?: MachineVersion;
 }
 
-/** The result of checking a hello. The connection is accepted if `refusal` is `none`. */
+/** The connection is accepted if `refusal` is `none`. */
 export interface HelloVerdict {
   readonly refusal: HelloRefusal;
-  /** A human-readable description of the problem and its fix. */
   readonly reason: string;
   /**
    * For a removed member, the index of the committed configuration that excludes it. Otherwise 0.
@@ -90,7 +84,6 @@ export interface HelloVerdict {
 
 const ACCEPTED: HelloVerdict = { refusal: "none", reason: "", configurationIndex: 0 };
 
-/** Decides whether to accept the hello of a peer or a client. */
 export function judgeHello(hello: Hello, policy: HelloPolicy): HelloVerdict {
   if (hello.protocolMin > PROTOCOL_VERSION_MAX || hello.protocolMax < PROTOCOL_VERSION_MIN) {
     return refuse(
@@ -124,7 +117,6 @@ export function judgeHello(hello: Hello, policy: HelloPolicy): HelloVerdict {
   return hello.role === "client" ? ACCEPTED : judgePeer(hello, policy);
 }
 
-/** Rejects a node or client of a cluster that an operator has replaced with this cluster. */
 function refuseFormer(hello: Hello, policy: HelloPolicy): HelloVerdict {
   return refuse(
     "formerCluster",
@@ -134,17 +126,14 @@ function refuseFormer(hello: Hello, policy: HelloPolicy): HelloVerdict {
   );
 }
 
-/**
- * Returns the newest protocol version that both sides support. Call it only for an accepted hello.
- */
+/** Call this only for an accepted hello. */
 export function commonProtocol(hello: Hello): number {
   return Math.min(hello.protocolMax, PROTOCOL_VERSION_MAX);
 }
 
 function judgePeer(hello: Hello, policy: HelloPolicy): HelloVerdict {
   const verdict = judgeMember(hello, policy);
-  // Check the membership first, so that a removed node learns of its removal and is not advised to
-  // upgrade.
+  // A removed node must learn of its removal, and not be advised to upgrade.
   const older = verdict.refusal === "none" ? olderProgramMessage(hello, policy) : null;
   return older === null ? verdict : refuse("noCommonVersion", older);
 }
@@ -158,22 +147,20 @@ function judgeMember(hello: Hello, policy: HelloPolicy): HelloVerdict {
   }
   const { phase, latestIndex } = policy.standing;
   if (phase === "joining") {
-    // Accept only peers that have the configuration that added this node. A peer with an older
-    // configuration could mistake this node for the previous owner of its id, and rely on that
-    // node's promises.
+    // A peer without the configuration that added this node could mistake it for the previous owner
+    // of its id, and rely on that node's promises.
     return latestIndex > 0 && hello.configurationIndex >= latestIndex ? ACCEPTED : refuse(
       "notReady",
       `Node ${policy.nodeId} is joining, and accepts only peers that have ` +
         "the current membership",
     );
   }
-  // A configuration that this node has not received yet may have added or replaced the connecting
-  // peer.
+  // A configuration that this node has not received yet may have added or replaced the peer.
   const isAhead = phase === "running" && hello.configurationIndex > latestIndex;
   if (!policy.isMember(hello.nodeId)) return isAhead ? ACCEPTED : judgeStranger(hello, policy);
   const known = policy.instanceOf(hello.nodeId);
-  // The slot is reserved, so the peer has a data directory that used this id earlier. A new
-  // directory can take the slot only through a join request, never through a handshake.
+  // A directory can take a reserved slot only through a join request, so this one used the id
+  // earlier.
   if (known === "" && !isAhead) return judgeStranger(hello, policy);
   if (known === null || known === hello.instanceId || isAhead) return ACCEPTED;
   return refuse(
@@ -184,8 +171,8 @@ function judgeMember(hello: Hello, policy: HelloPolicy): HelloVerdict {
 }
 
 /**
- * Returns an error message, with the fix, if a node's release is too old for the cluster's format
- * or state machine version. Otherwise returns null.
+ * Returns null unless the node's release is too old for the cluster's format or state machine
+ * version.
  */
 export function olderProgramMessage(
   program: Pick<Hello, "nodeId" | "formatMax" | "machineVersions">,
@@ -213,8 +200,7 @@ function judgeStranger(hello: Hello, policy: HelloPolicy): HelloVerdict {
       `Node ${nodeId} is not a member of this cluster: ${UNKNOWN_MEMBER_FIX}`,
     );
   }
-  // There is no evidence yet that the peer was removed. If it was, a later committed configuration
-  // will show that.
+  // If the peer was removed, a later committed configuration will show that.
   if (committedIndex === null || configurationIndex > committedIndex) return ACCEPTED;
   return {
     ...refuse("removedMember", `Node ${nodeId} was removed from this cluster`),

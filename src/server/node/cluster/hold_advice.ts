@@ -11,16 +11,11 @@ interface Advice {
   readonly fix: string;
 }
 
-/** The warning for a witness that was started with --hold-version. */
 export const WITNESS_VERSION_HOLD: Advice = {
   reason: "--hold-version is ignored on a witness, because a witness has no state machine",
   fix: "set the flag on a server",
 };
 
-/**
- * Returns the warning for a node that has --hold-format but supports no newer format than the
- * cluster uses.
- */
 export function idleFormatHold(format: Format): Advice {
   return {
     reason: `--hold-format has no effect: the cluster already uses format ${format}, the newest ` +
@@ -30,10 +25,7 @@ export function idleFormatHold(format: Format): Advice {
   };
 }
 
-/**
- * Returns the warning for a --hold-version flag that has no effect. `newest` is null if the state
- * machine declares no versions.
- */
+/** `newest` is null if the state machine declares no versions. */
 export function idleVersionHold(newest: MachineVersion | null): Advice {
   const why = newest === null
     ? "the state machine declares no versions; for an upgrade of raft itself, use --hold-format"
@@ -45,20 +37,13 @@ export function idleVersionHold(newest: MachineVersion | null): Advice {
   };
 }
 
-/**
- * Returns the note that explains why an unreachable member is not removed, and how to allow the
- * upgrade that it may be blocking.
- */
 export function keptHolderNote(id: NodeId): string {
   return `node ${id} is unreachable and remains a member, because it may have been started ` +
     "with --hold-version or --hold-format to block an upgrade: start it, or allow the upgrade " +
     `with raft member remove ${id}`;
 }
 
-/**
- * Returns the warning for a node that has --leave-on-stop but remains a member because it blocks an
- * upgrade.
- */
+/** The warning for a node with --leave-on-stop that remains a member. */
 export function stoppedHolderAdvice(id: NodeId): Advice {
   return {
     reason: "it stays a member because --hold-version or --hold-format must keep blocking the " +

@@ -11,12 +11,11 @@ import type { Identity } from "../../../core/wire/messages/storage_codec.ts";
 import type { ThisNode } from "../this_node.ts";
 
 /**
- * Serializes the changes to the identity file. If the disk is full, the old file stays in place and
- * the write is retried until there is free space. A full disk does not stop the node.
+ * Serializes the changes to the identity file. If the disk is full, the node keeps running with the
+ * old file, and retries the write.
  */
 export class IdentityWriter {
   readonly #node: ThisNode;
-  /** The end of the queue of pending writes. */
   #saving: Promise<void> = Promise.resolve();
   #isClosed = false;
   #close: () => void = () => {};
@@ -26,15 +25,12 @@ export class IdentityWriter {
     this.#node = node;
   }
 
-  /** True if the node is stopping. Callers should then queue no further changes. */
+  /** True if the node is stopping. Callers should queue no further changes. */
   get isClosed(): boolean {
     return this.#isClosed;
   }
 
-  /**
-   * Delays all later changes until the promise returned by `what` resolves. If the node stops
-   * first, those changes fail.
-   */
+  /** Delays all later changes until `what` resolves. They fail if the node stops first. */
   waitFor(what: () => Promise<void>): void {
     this.#saving = this.#saving.then(() => Promise.race([what(), this.#closed.then(stopping)]));
   }
@@ -46,9 +42,7 @@ export class IdentityWriter {
     return this.#saving;
   }
 
-  /**
-   * Stops retrying on a full disk, and resolves after the pending writes have finished or failed.
-   */
+  /** Stops retrying, and waits for the pending writes to finish or fail. */
   async settled(): Promise<void> {
     this.#isClosed = true;
     this.#close();

@@ -2,15 +2,13 @@
  * Joins an uninitialized node to a running cluster. The node connects to a member as a client,
  * follows the redirect to the leader, and retries until it is accepted or permanently rejected.
  *
- * The join request is idempotent, so a crash or a lost response is harmless: the node repeats the
- * request with the same instance id. A node that was accepted earlier includes its `joinIndex` in
- * the request. If an operator has removed the node since then, the leader reports the removal and
- * does not add it again. A node that was removed before it stored its `joinIndex` looks like a new
- * node, and is added again.
+ * The join request is idempotent, because the node repeats it with the same instance id. A node
+ * that was accepted earlier includes its `joinIndex`. If an operator has removed the node since
+ * then, the leader reports the removal. A node that was removed before it stored its `joinIndex` is
+ * added again.
  *
- * If another cluster responds at an endpoint, the address of a former member may have been reused.
- * The node then tries the other endpoints. It gives up only after it has received responses from
- * other clusters alone for `FOREIGN_PATIENCE_MS`.
+ * Another cluster may have reused the address of a former member. The node therefore gives up only
+ * after other clusters alone have responded for `FOREIGN_PATIENCE_MS`.
  *
  * @module
  */
@@ -50,28 +48,23 @@ import { idInUseError } from "./new_start.ts";
 import { RemovedError } from "./removed_error.ts";
 import { probeEndpoints, startupAction } from "./startup_action.ts";
 
-/** The initial and maximum backoff between two attempts, in milliseconds. */
 const RETRY_FIRST_MS = 100;
 const RETRY_MAX_MS = 1_000;
 
 /**
- * The number of attempts (about 10 seconds) after which the node logs a warning. By then, the
- * failures are unlikely to be caused by nodes that are still starting.
+ * About 10 seconds of attempts. Later failures are unlikely to come from nodes that are still
+ * starting.
  */
 const QUESTIONS_IN_PEACE = 16;
 
-/**
- * The timeout of one attempt. It is long because a membership change may have to wait for a quorum.
- */
+/** A membership change may have to wait for a quorum. */
 const ATTEMPT_TIMEOUT_MS = 10_000;
 
 /** The error codes that a retry cannot fix. */
 const FINAL_CODES: ReadonlySet<ErrorCode> = new Set(["refused", "invalidRequest", "notFound"]);
 
-/** The join options: the endpoints to contact, and whether the node stays a learner. */
 export type JoinFormation = ClusterFormation & { readonly kind: "join" };
 
-/** The result of a successful join. */
 export interface JoinOutcome {
   readonly clusterId: ClusterId;
   readonly clusterName: string;
@@ -79,38 +72,27 @@ export interface JoinOutcome {
   readonly configurationIndex: Index;
 }
 
-/**
- * The result of one attempt: either a final outcome, or the reason to retry with an optional leader
- * address (`hint`).
- */
+/** A final outcome, or the reason to retry. `hint` is the leader's address. */
 type Attempt =
   | { readonly outcome: JoinOutcome | null }
   | { readonly reason: string; readonly hint: Address | "" };
 
-/** Retries the join request until the cluster accepts or permanently rejects it. */
 export class Joiner {
   /**
-   * Resolves after the cluster has accepted the node. Resolves with null if the node was accepted
-   * earlier and has since been removed. Rejects with a DeniedError if the node can never join.
+   * Resolves with null if the node was accepted earlier and has since been removed. Rejects with a
+   * DeniedError if the node can never join.
    */
   readonly joined: Promise<JoinOutcome | null>;
-  /** A human-readable reason why the node has not joined yet. */
   reason = "the join request is pending";
   readonly #node: ThisNode;
-  /**
-   * The identity of the joining node. Its cluster id is empty if no cluster has accepted the node
-   * before.
-   */
+  /** The cluster id is empty if no cluster has accepted the node before. */
   readonly #identity: Identity;
   readonly #formation: JoinFormation;
   /** The last failure reason of each endpoint. */
   readonly #reasons = new Map<Address, string>();
   readonly #foreign: ForeignAnswers;
   readonly #backoff: Backoff;
-  /**
-   * The cluster that the endpoints belong to, as determined in the current round. Null if not yet
-   * known.
-   */
+  /** The cluster of the endpoints, as determined in the current round. */
   #chosenClusterId: ClusterId | null = null;
   #pause: TimerHandle | null = null;
   readonly #closing = new AbortController();
@@ -146,9 +128,8 @@ export class Joiner {
       if ("outcome" in attempt) return attempt.outcome;
       const { reason } = attempt;
       this.reason = reason;
-      // Log an endpoint's reason only when it changes, because every retry repeats it.
+      // Every retry repeats the reason, so log only changes.
       if (this.#reasons.get(endpoint) !== reason) {
-        // A redirect to the leader is normal, so log it at debug level.
         const level = attempt.hint === "" ? "info" : "debug";
         this.#node.logger[level]("Join request not accepted yet", { endpoint, reason });
       }
@@ -169,7 +150,7 @@ export class Joiner {
 
   /**
    * Returns a failed attempt if the node has no cluster id yet and its endpoints belong to two
-   * different clusters. No join request is sent in that case.
+   * clusters.
    */
   async #findConflict(): Promise<Attempt | null> {
     const formation = this.#formation;
@@ -193,10 +174,7 @@ export class Joiner {
     });
   }
 
-  /**
-   * Sends the join request to one node. Throws on a permanent rejection, and returns any other
-   * failure as a reason to retry.
-   */
+  /** Throws on a permanent rejection. */
   async #attempt(endpoint: Address): Promise<Attempt> {
     // With discovery, the node's own address is a placeholder until a member is discovered.
     if (this.#node.options.found !== undefined && endpoint === this.#node.address) {
@@ -236,10 +214,7 @@ export class Joiner {
     }
   }
 
-  /**
-   * Returns the reason not to send the join request to the node that sent `reply`, or an empty
-   * string if there is no such reason.
-   */
+  /** Returns the reason not to send the join request, or an empty string. */
   #objection(endpoint: Address, reply: HelloReply): string {
     const foreign = this.#foreign.answered(endpoint, reply, this.#node.clock.nowMs());
     if (foreign !== null) return foreign;
@@ -299,29 +274,20 @@ export class Joiner {
   }
 }
 
-/** How long only other clusters must have responded before the join fails, in milliseconds. */
 export const FOREIGN_PATIENCE_MS = 3_000;
 
-/**
- * Tracks the responses that a joining node receives from other clusters, and decides when to give
- * up.
- */
+/** Tracks responses from other clusters, and decides when to give up. */
 export class ForeignAnswers {
   readonly #identity: Identity;
   readonly #endpoints: readonly Address[];
-  /**
-   * The start of the period in which only other clusters have responded. Null if there is no such
-   * period.
-   */
+  /** The start of the period in which only other clusters have responded. */
   #sinceMs: number | null = null;
-  /** The endpoints that were tried since `#sinceMs`. */
   readonly #asked = new Set<Address>();
   /**
-   * True if the node's own cluster has responded to this process. Unreachable members are then
-   * expected to return.
+   * True if the node's own cluster has responded. Unreachable members are then expected to return.
    */
   #hasMetOwn = false;
-  /** The endpoint of a cluster that has replaced the node's own cluster, if one has responded. */
+  /** An endpoint of the cluster that has replaced the node's own. */
   #successor: { readonly address: Address; readonly reason: string } | null = null;
 
   constructor(identity: Identity, endpoints: readonly Address[]) {
@@ -330,8 +296,7 @@ export class ForeignAnswers {
   }
 
   /**
-   * Records a hello reply. Returns the reason not to send the join request to this endpoint, or
-   * null if the request may be sent.
+   * Records a hello reply. Returns the reason not to send the join request, or null.
    *
    * @throws {DeniedError} If only other clusters have responded for `FOREIGN_PATIENCE_MS`.
    */
@@ -353,11 +318,9 @@ export class ForeignAnswers {
   }
 
   /**
-   * Records a connection that failed because of a certificate. This counts as a response from
-   * another cluster, unless the certificate has expired or is not yet valid. In that case the
-   * endpoint may belong to the right cluster, and waiting or a renewal fixes the problem.
-   *
-   * @throws {DeniedError} If only other clusters have responded for `FOREIGN_PATIENCE_MS`.
+   * Counts a certificate failure as a response from another cluster, and may throw in the same way.
+   * A certificate outside its validity period does not count, because it may belong to the right
+   * cluster.
    */
   untrusted(
     endpoint: Address,
@@ -380,15 +343,11 @@ export class ForeignAnswers {
     }
   }
 
-  /** Records that an endpoint was tried, regardless of the result. */
   asked(endpoint: Address): void {
     if (this.#sinceMs !== null && this.#endpoints.includes(endpoint)) this.#asked.add(endpoint);
   }
 
-  /**
-   * Returns an error message if the reply comes from another cluster, and otherwise null. A node
-   * that already has a cluster name or id joins only that cluster.
-   */
+  /** Returns an error message if the reply comes from another cluster. */
   #foreign(endpoint: Address, reply: HelloReply): string | null {
     const { clusterId, clusterName } = this.#identity;
     if (reply.refusal === "wrongCertificate") return `Cannot join at ${endpoint}: ${reply.reason}`;
@@ -401,10 +360,7 @@ export class ForeignAnswers {
       `${clusterId === "" ? "" : ` (${clusterId})`}`;
   }
 
-  /**
-   * Returns the error that ends the join. It gives an address to join only if a cluster has
-   * replaced the node's own. Otherwise the operator must find the right endpoints.
-   */
+  /** The error suggests an address to join only if a cluster has replaced the node's own. */
   #error(what: string, fix: readonly Words[]): DeniedError {
     const { nodeId, clusterId } = this.#identity;
     if (this.#successor !== null) {

@@ -21,10 +21,7 @@ import type { MachineStatus } from "../../../core/wire/messages/node_status.ts";
 import type { Running, ThisNode } from "../this_node.ts";
 import { describeWait } from "../../../core/driver/requests/upgrade_advice.ts";
 
-/**
- * Returns the state machine versions for the node's status. Returns null on a witness, or if no
- * member is known to declare versions.
- */
+/** Returns null on a witness, or if no member is known to declare versions. */
 export function machineStatus(node: ThisNode, running: Running): MachineStatus | null {
   if (running.consensus.isWitness) return null;
   const { isTold, version, versions } = running.gate.inForce;
@@ -34,15 +31,12 @@ export function machineStatus(node: ThisNode, running: Running): MachineStatus |
 }
 
 /**
- * Checks on the leader that a joining node supports every state machine version that is needed for
- * the snapshot and log it would receive.
- *
- * @throws {RefusedError} If the node lacks one of these versions.
+ * On the leader, throws a RefusedError if a joining node lacks a state machine version that the
+ * snapshot or the log needs.
  */
 export function checkJoiner(node: ThisNode, running: Running, request: MembershipRequest): void {
   const { configuration, isLeader, nodeId } = running.consensus;
-  // A node that does not support the cluster's format is rejected elsewhere, with an error about
-  // the format.
+  // A node that does not support the cluster's format is rejected elsewhere.
   if (!isLeader || (request.formatMax ?? 0) < configuration.format) return;
   const own = request.machineVersions ?? ONE_MACHINE_VERSION;
   const needed = { oldest: neededVersion(node, running), newest: machineVersionOf(configuration) };
@@ -61,10 +55,7 @@ export function checkJoiner(node: ThisNode, running: Running, request: Membershi
   );
 }
 
-/**
- * Returns the oldest state machine version that is needed to load this node's snapshot and replay
- * its log. See `lastUnsentIndex`.
- */
+/** Returns the oldest version that this node's snapshot and log need. See `lastUnsentIndex`. */
 function neededVersion({ storage }: ThisNode, { gate }: Running): MachineVersion {
   const { latest } = storage.snapshots;
   return latest === null ? gate.inForce.first : machineVersionOf(latest.meta.configuration);

@@ -1,12 +1,11 @@
 /**
- * One node's view of the cluster membership. The view comes from the list of initial members during
- * bootstrap, from the leader's response during a join, and from the configurations in the log after
- * that. The node uses it to decide who may connect and which peers to dial, and to detect its own
- * removal.
+ * One node's view of the cluster membership. It comes from the initial members during bootstrap,
+ * from the leader's response during a join, and from the log after that. It decides who may
+ * connect, which peers to dial, and whether this node was removed.
  *
  * A lagging node must not reject members that are not in its log yet, because one of them may be
- * the leader. So it accepts a peer of the same cluster whose configuration is newer than its own,
- * and connects back to that peer. Such a peer is "provisional" until the local log lists it.
+ * the leader. So it accepts, and connects back to, a peer whose configuration is newer than its
+ * own. Such a peer is "provisional" until the local log lists it.
  *
  * @module
  */
@@ -48,38 +47,26 @@ import { UntrustedPeers } from "./untrusted_peers.ts";
 
 interface Stranger extends PeerAddress {
   readonly instanceId: InstanceId | "";
-  /** The index of the latest configuration that the peer reported in its handshake. */
   readonly configurationIndex: Index;
 }
 
-/** Tracks the members of the cluster and this node's own membership. */
 export class Members {
   readonly #node: ThisNode;
   readonly #strangers = new Map<NodeId, Stranger>();
-  /**
-   * Provisional peers that have the id of a member but a different data directory, and to which the
-   * outgoing connection has closed.
-   */
+  /** Disconnected provisional peers that have a member's id but a different data directory. */
   readonly #lostStrangers = new Map<NodeId, Stranger>();
   readonly #supersededCluster: SupersededCluster;
-  /**
-   * The peers whose last reply rejected this node because they have a different data directory
-   * registered for it.
-   */
+  /** The peers that reject this node because they have another data directory registered for it. */
   readonly #refusing = new Set<NodeId>();
   readonly #untrusted: UntrustedPeers;
   #formation: Formation | null = null;
   #isJoining = false;
-  /** True while a join request is in progress, including a repeated one. */
+  /** True while a join request is in progress. */
   #isAsking = false;
   #isLeaving = false;
   readonly #writer: IdentityWriter;
-  /** The addresses at which the peers are dialed. */
   readonly addresses: PeerAddresses;
-  /**
-   * The outdated registered address of this node that was last logged. Empty if the registered
-   * address is correct.
-   */
+  /** The outdated registered address of this node that was last logged, or "". */
   #wrongAddress: Address = "";
 
   constructor(node: ThisNode) {
@@ -90,24 +77,17 @@ export class Members {
     this.#untrusted = new UntrustedPeers(node.options.nodeId);
   }
 
-  /** Called when the node starts to bootstrap a cluster. */
   forming(formation: Formation): void {
     this.#formation = formation;
   }
 
-  /**
-   * Called when the node sends a join request. The node accepts no peers until the request
-   * succeeds.
-   */
+  /** The node accepts no peers from this call until its join request succeeds. */
   joining(): void {
     this.#isJoining = true;
     this.#isAsking = true;
   }
 
-  /**
-   * Stores the result of an accepted join request. Resolves after it is durable. The node accepts
-   * peers from then on.
-   */
+  /** Durably stores the result of an accepted join request. */
   async joined({ clusterId, clusterName, configurationIndex }: JoinOutcome): Promise<void> {
     const joinIndex = configurationIndex;
     await this.#writer.save((before) => ({ ...before, clusterId, clusterName, joinIndex }));
@@ -119,7 +99,7 @@ export class Members {
     return this.#isJoining && !(this.membership?.hasJoined ?? false);
   }
 
-  /** The membership according to the log. Null until the Raft core has started. */
+  /** Null until the Raft core has started. */
   get membership(): MembershipView | null {
     return this.#node.running?.consensus.membership ?? null;
   }
@@ -130,37 +110,32 @@ export class Members {
     return view === null ? [] : allMembers(view.latest.configuration);
   }
 
-  /** True if the latest configuration in the local log includes this node. */
+  /** True if the latest configuration includes this node. */
   get isMember(): boolean {
     const view = this.membership;
-    // The log of a rejoining node may list the same id with its previous data directory, which does
-    // not count.
+    // The log of a rejoining node may list its id with the previous data directory.
     return view !== null && !this.isUnborn &&
       memberOf(view.latest.configuration, this.#node.options.nodeId) !== null;
   }
 
-  /**
-   * Returns the instance id that is registered for node `id`. Returns "" for a reserved member
-   * slot, and null for an unknown id.
-   */
+  /** Returns "" for a reserved member slot, and null for an unknown id. */
   instanceOf(id: NodeId): InstanceId | "" | null {
     if (this.membership === null && this.#formation !== null) return this.#formation.instanceOf(id);
     return this.#find(id)?.instanceId ?? null;
   }
 
-  /** Returns true if `id` is a member or, during bootstrap, an initial member. */
   isKnown(id: NodeId): boolean {
     if (this.membership === null && this.#formation !== null) return this.#formation.lists(id);
     return this.#find(id) !== null;
   }
 
-  /** Returns the registered address of a node, or an empty string if the node is unknown. */
+  /** Returns "" if the node is unknown. */
   addressOf(id: NodeId): Address | "" {
     const isForming = this.membership === null && this.#formation !== null;
     return isForming ? this.#formation!.addressOf(id) : this.#find(id)?.address ?? "";
   }
 
-  /** How up to date this node's view of the membership is. Used to check incoming handshakes. */
+  /** How up to date this node's view of the membership is. */
   get standing(): Standing {
     const view = this.membership;
     const { isUnborn } = this;
@@ -178,18 +153,15 @@ export class Members {
   }
 
   /**
-   * Records a peer whose hello has passed the checks.
-   *
-   * @returns A promise that must resolve before the reply is sent, or null if the reply can be sent
-   *   immediately.
+   * Records a peer whose hello has passed the checks. If this returns a promise, the reply must
+   * wait for it.
    */
   accepted(hello: Hello): Promise<void> | null {
     const { nodeId: id, instanceId, address, configurationIndex } = hello;
     const view = this.membership;
     if (view === null) return this.#formation?.heard(id, instanceId) ?? null;
     const known = this.#find(id);
-    // If a member's address changed in a configuration that is not in the local log yet, connect
-    // back to its new address.
+    // If a newer configuration has changed the member's address, connect back to the new one.
     const hasMoved = known?.address !== address && configurationIndex > view.latest.index;
     if (known?.instanceId === instanceId && splitAddress(address) !== null) {
       this.addresses.told(id, address);
@@ -202,10 +174,7 @@ export class Members {
     return null;
   }
 
-  /**
-   * Throws a DeniedError if a peer responded with a different data directory than the one that is
-   * known for its id.
-   */
+  /** Throws a DeniedError if a peer responded with an unexpected data directory. */
   checkInstance(peer: NodeId, instanceId: InstanceId | ""): void {
     // Restore a provisional peer after a reconnect. Its own connection to this node may still be
     // open, in which case it sends no new hello.
@@ -228,19 +197,13 @@ export class Members {
     return { format: configuration.format, machineVersion: machineVersionOf(configuration) };
   }
 
-  /**
-   * Throws a DeniedError if a peer's release is too old to read or apply the log. Such a peer must
-   * not receive entries.
-   */
+  /** Throws a DeniedError if a peer's release is too old to read or apply the log. */
   checkProgram(peer: NodeId, reply: HelloReply): void {
     const older = olderProgramMessage({ ...reply, nodeId: peer }, this.inForce);
     if (older !== null) throw new DeniedError(older);
   }
 
-  /**
-   * Durably upgrades the format in the identity file. Call this before writing data of that format
-   * to the log.
-   */
+  /** Upgrades the format in the identity file. Call this before writing that format to the log. */
   async saveFormat(format: Format): Promise<void> {
     if (this.#node.directory.identity.formatVersion >= format) return;
     await this.#writer.save((before) => ({ ...before, formatVersion: format }));
@@ -255,10 +218,7 @@ export class Members {
     this.#untrusted.reached(peer);
   }
 
-  /**
-   * Called after a connection attempt has failed. Stops the node if certificate errors show that it
-   * can never connect.
-   */
+  /** Stops the node if certificate errors show that it can never connect. */
   failed(peer: NodeId, error: Error): void {
     const formation = this.membership === null ? this.#formation : null;
     const { nodeId } = this.#node.options;
@@ -270,10 +230,7 @@ export class Members {
     if (failure !== null) this.#node.owner.fail(failure);
   }
 
-  /**
-   * Called after the connection to a peer has closed or failed. A provisional peer is dropped,
-   * because it reconnects if it is still running.
-   */
+  /** Drops a disconnected provisional peer, which reconnects if it is still running. */
   lost(peer: NodeId): void {
     this.addresses.lost(peer);
     const stranger = this.#strangers.get(peer);
@@ -284,14 +241,11 @@ export class Members {
     this.follow();
   }
 
-  /**
-   * Handles a peer's rejection of this node's handshake. Stops the node if the rejection shows that
-   * continuing could harm the cluster.
-   */
+  /** Stops the node if a peer's rejection shows that continuing could harm the cluster. */
   refused(peer: NodeId, reply: HelloReply): void {
     if (reply.refusal === "removedMember") {
-      // A joining node ignores this rejection, because its member slot may have been reserved
-      // again. If no leader contacts the node, it repeats the join request, and the leader decides.
+      // The member slot of a joining node may have been reserved again. The node repeats its join
+      // request, and the leader decides.
       if (this.isUnborn) return;
       if (!this.#knowsBetter(reply.configurationIndex)) this.leave(`reported by node ${peer}`);
       return;
@@ -299,8 +253,7 @@ export class Members {
     const isUncertified = reply.refusal === "wrongCertificate";
     const isWrongCluster = reply.refusal === "wrongCluster" || reply.refusal === "formerCluster";
     if (reply.refusal !== "wrongInstance" && !isWrongCluster && !isUncertified) return;
-    // Ignore rejections from an address that another node may be using: the peer's old address, or
-    // an alternative address that is being tried.
+    // Ignore rejections from an old or alternative address, which another node may be using.
     if (!this.addresses.isAtHome(peer)) return;
     if (
       ["wrongCluster", "wrongCertificate"].includes(reply.refusal) && this.addresses.hasOthers(peer)
@@ -319,8 +272,8 @@ export class Members {
       const fix = [WRONG_CLUSTER_FIX, ...(isUncertified ? [certificateFix(nodeId)] : [])];
       owner.fail(new DeniedError(`${what}: ${reason}`, { fix }));
     } else if (!this.#isLeaving) {
-      // The cluster cannot bootstrap without this peer, so it is safe to delay the stop. First ask
-      // the peer which node has this id, for a better error message.
+      // The cluster cannot bootstrap without this peer, so it is safe to delay the stop for a
+      // better error message.
       this.#isLeaving = true;
       const member = this.addressOf(peer) || reply.address;
       const refusal = { what, reason, member, isOtherCluster: isWrongCluster };
@@ -328,7 +281,6 @@ export class Members {
     }
   }
 
-  /** Status notes about members that reject this node or have certificate problems. */
   get notes(): Note[] {
     const refusing = [...this.#refusing].map((id) =>
       [
@@ -345,16 +297,15 @@ export class Members {
   }
 
   /**
-   * Applies the current membership from the log: updates the transport's peers, stores the members,
-   * and stops the node if it was removed.
+   * Applies the membership from the log to the transport and the identity file. Stops the node if
+   * it was removed.
    */
   follow(): void {
     const view = this.membership;
     if (view === null || this.#isLeaving) return;
     const { options: { nodeId }, transport, owner } = this.#node;
     const peers = new Map<NodeId, PeerAddress>();
-    // Do not dial a reserved member slot (empty instance id). Any node at that address is not the
-    // member yet.
+    // Do not dial a reserved member slot, because a node at that address is not the member yet.
     for (const { id, address, instanceId } of this.#node.running!.consensus.peers) {
       if (instanceId === "" || id === nodeId) continue;
       peers.set(id, { id, address: this.addresses.of(id, address) });
@@ -375,10 +326,6 @@ export class Members {
     owner.membersChanged();
   }
 
-  /**
-   * Looks up a member in the latest configuration, then in the committed one. Uses the identity
-   * file until the Raft core has started.
-   */
   #find(id: NodeId): Member | null {
     const view = this.membership;
     if (view === null) {
@@ -390,20 +337,14 @@ export class Members {
       (committed === null ? null : memberOf(committed.configuration, id));
   }
 
-  /**
-   * Returns true if this node is a member in a configuration that is newer than
-   * `configurationIndex`. A removal at that index is then outdated.
-   */
+  /** Returns true if this node is a member in a configuration newer than `configurationIndex`. */
   #knowsBetter(configurationIndex: Index): boolean {
     const view = this.membership;
     if (view === null || !view.hasJoined) return false;
     return this.isMember && view.latest.index > configurationIndex;
   }
 
-  /**
-   * Stores the members in the identity file. The first configuration that includes this node also
-   * marks the node as initialized (`born`).
-   */
+  /** The first configuration that includes this node also marks it as initialized (`born`). */
   #saveMembers({ committed, latest, hasJoined }: MembershipView): void {
     const { identity } = this.#node.directory;
     if (!hasJoined) return;
@@ -411,8 +352,8 @@ export class Members {
     const members = allMembers(configuration);
     if (identity.born && isSameMembers(identity.members, members)) return;
     if (memberOf(configuration, identity.nodeId) === null) return;
-    // Sync the log before storing `born`. After a crash, an initialized node whose log lacks this
-    // configuration would appear to have been removed.
+    // Sync the log first. After a crash, an initialized node whose log lacks this configuration
+    // would appear to have been removed.
     if (!identity.born) this.#writer.waitFor(() => syncLog(this.#node.storage.log));
     this.#writer.save((before) => ({ ...before, members, born: true, replaces: [] }));
   }
@@ -424,27 +365,22 @@ export class Members {
   }
 
   /**
-   * Records in the identity file the longest promise of this node that a leader may still rely on,
-   * including after a restart. A promise is a period in which the node does not vote for another
-   * leader.
+   * Stores the longest promise (not to vote for another leader) that a leader may still rely on
+   * after this node restarts.
    */
   promisesAtMost(promiseMs: number): void {
     if (this.#writer.isClosed) return;
     this.#writer.save((before) => ({ ...before, promiseMs })).catch(() => {});
   }
 
-  /**
-   * Stops the address rotation, and resolves after the pending writes to the identity file have
-   * ended.
-   */
+  /** Stops the address rotation, and waits for pending writes to the identity file. */
   settled(): Promise<void> {
     this.addresses.close();
     return this.#writer.settled();
   }
 
   /**
-   * Warns once that a peer has a different data directory registered for this node. The advice is
-   * to check that peer first, because one peer is more likely to be wrong than all the others.
+   * Advises checking the peer first, because one peer is more likely to be wrong than all others.
    */
   #warnOf(peer: NodeId, { reason }: HelloReply): void {
     if (this.#refusing.has(peer)) return;
@@ -473,10 +409,7 @@ export class Members {
     }
   }
 
-  /**
-   * Records that this node was removed, and stops the node. `how` tells the log reader how the
-   * removal was detected.
-   */
+  /** Records the removal and stops the node. `how` describes how the removal was detected. */
   leave(how: string): void {
     if (this.#isLeaving) return;
     const level = this.#node.options.isLeaving?.() ? "info" : "error";
@@ -484,19 +417,13 @@ export class Members {
     this.#end({ removed: true });
   }
 
-  /**
-   * Records that this node bootstrapped a cluster by mistake while it was a member of
-   * `earlierCluster`, and stops the node.
-   */
+  /** Stops a node that bootstrapped by mistake while it was a member of `earlierCluster`. */
   belongsTo(earlierCluster: EarlierCluster): void {
     // Also set `removed`, so that an older build refuses to start on this directory too.
     if (!this.#isLeaving) this.#end({ removed: true, earlierCluster });
   }
 
-  /**
-   * Records that cluster `clusterId` has reported that an operator recovered or restored it from
-   * this cluster.
-   */
+  /** Records that an operator recovered or restored cluster `clusterId` from this cluster. */
   succeededBy(clusterId: ClusterId): void {
     this.#supersededCluster.successorId = clusterId;
   }
@@ -515,10 +442,7 @@ export class Members {
   }
 }
 
-/**
- * Returns true if the log now lists a provisional peer with its data directory, and with an address
- * that is not outdated.
- */
+/** Returns true if the log now lists a provisional peer with its data directory and address. */
 function isCaughtUp({ latest }: MembershipView, stranger: Stranger): boolean {
   const known = memberOf(latest.configuration, stranger.id);
   if (known === null || known.instanceId !== stranger.instanceId) return false;

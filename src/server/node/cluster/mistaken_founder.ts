@@ -1,18 +1,15 @@
 /**
  * Detects a cluster that this node bootstrapped by mistake. This happens if the service definition
- * still has `--bootstrap` and the data directory was lost or is not mounted. The node then creates
- * a new, empty cluster at an address where clients expect its real cluster. Their writes to the new
- * cluster would be lost.
+ * still has `--bootstrap` and the data directory was lost or is not mounted. Clients would then
+ * write to a new, empty cluster at the address of the real one.
  *
- * The mistake shows when members of the real cluster connect to this node under its node id. The
- * check applies only to a recently bootstrapped cluster whose membership has never changed. A
- * cluster that was extended, restored or recovered, or that has run for a long time, is assumed to
- * be intended. A returning node of an earlier cluster at this address must not stop such a cluster.
+ * The mistake shows when members of the real cluster connect to this node under its node id. Only a
+ * recently bootstrapped cluster whose membership has never changed is checked, so that a returning
+ * node of an earlier cluster cannot stop an intended one.
  *
- * The connecting member may lag and not know yet that this node was removed. It may also be trying
- * this address for a member that has moved. So this node requests the member list from that member,
- * and from its leader if there is one. If no leader confirms the list, as in a two-node cluster
- * that lacks this node, the connection attempts must continue for an election timeout.
+ * The connecting member may not know yet that this node was removed, or may be trying this address
+ * for a member that has moved. So this node requests the member list from it and from its leader.
+ * If no leader confirms the list, the connection attempts must continue for an election timeout.
  *
  * @module
  */
@@ -27,21 +24,14 @@ import type { ThisNode } from "../this_node.ts";
 import type { Members } from "./members.ts";
 import { isReachedAt } from "./own_address.ts";
 
-/**
- * A cluster that has run for longer than this is assumed to be intended. In milliseconds of log
- * time.
- */
+/** A cluster with more log time than this is assumed to be intended. */
 export const FOUNDED_LATELY_MS = 60 * 60 * 1000;
 
-/** Stops the node if it has bootstrapped its cluster by mistake. */
 export class MistakenFounder {
   readonly #node: ThisNode;
   readonly #members: Members;
   #isAsking = false;
-  /**
-   * For each cluster without a confirmed leader, the time at which one of its members first
-   * connected.
-   */
+  /** When a member of each cluster without a confirmed leader first connected. */
   readonly #firstMs = new Map<string, number>();
 
   constructor(node: ThisNode, members: Members) {
@@ -52,8 +42,7 @@ export class MistakenFounder {
   /** Called after this node has rejected a connection from another cluster. */
   dialed(hello: Hello): void {
     const isMeant = hello.targetNodeId === this.#node.identity.nodeId;
-    // Ignore a node that is still bootstrapping (configuration index 0), because its peer list may
-    // be wrong. An initialized node has verified its members.
+    // Ignore a node that is still bootstrapping (index 0), because its peer list may be wrong.
     if (!isMeant || hello.configurationIndex === 0 || this.#isAsking || !this.#isNew) return;
     this.#isAsking = true;
     this.#judge(hello).then((member) => {
@@ -63,10 +52,7 @@ export class MistakenFounder {
     }, () => this.#isAsking = false);
   }
 
-  /**
-   * True if this node recently bootstrapped the cluster alone, and the membership has not changed
-   * since.
-   */
+  /** True if this node recently bootstrapped the cluster alone, and is still its only member. */
   get #isNew(): boolean {
     const view = this.#members.membership;
     const { born, formerClusterIds, joinIndex, replaces } = this.#node.identity;
@@ -77,10 +63,7 @@ export class MistakenFounder {
     return view.latest.index === 1 && allMembers(view.latest.configuration).length === 1;
   }
 
-  /**
-   * Checks whether this node is a member of the cluster that sent `hello`. Returns the address of
-   * the sender if so, and otherwise null.
-   */
+  /** Returns the sender's address if this node is a member of the sender's cluster. */
   async #judge(hello: Hello): Promise<Address | null> {
     const { nodeId } = this.#node.identity;
     const said = await this.#ask(hello, hello.nodeId, hello.address);
@@ -99,18 +82,11 @@ export class MistakenFounder {
     return clock.nowMs() - firstMs >= timing.electionTimeoutMs ? member : null;
   }
 
-  /**
-   * Returns true if `address` leads to this node. This check is needed because peers also try
-   * alternative addresses for a member.
-   */
+  /** Returns true if `address` leads to this node. Peers also try alternative addresses. */
   async #isAt(address: Address): Promise<boolean> {
     return address === this.#node.address || await isReachedAt(this.#node, address);
   }
 
-  /**
-   * Requests the status of a node in the cluster that sent `hello`. Returns null if the request
-   * fails.
-   */
   async #ask(hello: Hello, id: NodeId, address: Address | ""): Promise<StatusAnswer | null> {
     if (address === "") return null;
     try {

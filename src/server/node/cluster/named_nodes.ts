@@ -1,18 +1,16 @@
 /**
  * Checks the peer and join addresses in the start options of a node that already belongs to a
- * cluster. These addresses do not affect the membership, and startup does not wait for them. But if
- * one of them belongs to another cluster, the operator has two clusters and probably expects one.
- * The log and the status report this for as long as the other cluster responds.
+ * cluster. These addresses affect neither the membership nor startup. But if one of them belongs to
+ * another cluster, the operator probably expects one cluster and has two. The log and the status
+ * report this.
  *
- * The transport connects to members anyway, so for them this module only observes the replies. It
- * probes every other address until a node of this cluster responds there. A probe is a client
- * handshake without a cluster id. Every release accepts such a handshake, and it has no effect on
- * the other cluster.
+ * For members, this module only observes the transport's handshakes. It probes every other address
+ * until a node of this cluster responds there. A probe is a client handshake without a cluster id,
+ * and has no effect on the other cluster.
  *
- * In one case the node stops instead of warning: it is the only member of a cluster that has never
- * stored a key, so no data can be lost. This is not recorded on disk, so the node starts again
- * after its options are corrected. A restored or recovered cluster is never stopped, even if it is
- * empty.
+ * The node stops instead of warning if it is the only member of a cluster that has never stored a
+ * key, unless that cluster was restored or recovered. Nothing is recorded on disk, so the node
+ * starts again after its options are corrected.
  *
  * @module
  */
@@ -45,16 +43,10 @@ interface Sighting {
   readonly clusterId: ClusterId;
   readonly clusterName: string;
   readonly atMs: number;
-  /**
-   * How this node could join the other cluster. Null if the address belongs to a member of this
-   * cluster, because joining is not advised in that case.
-   */
+  /** How to join the other cluster. Null if the address belongs to a member of this cluster. */
   readonly way: WayOver | null;
 }
 
-/**
- * Returns the node addresses in the start options. Entries from a peer list also have a node id.
- */
 export function namedNodes(
   { formation, commandLine }: NodeOptions,
 ): NonNullable<NodeOptions["otherAddresses"]> {
@@ -63,25 +55,21 @@ export function namedNodes(
   return formation.kind === "join" ? formation.endpoints.map((address) => ({ address })) : [];
 }
 
-/** Reports configured addresses that belong to another cluster. */
 export class NamedNodes implements NodeService {
   readonly #node: ThisNode;
   readonly #members: Members;
   readonly #isBlank: () => boolean;
-  /**
-   * The addresses to check. Empty if the node is uninitialized at startup, because it then uses
-   * these addresses to bootstrap or join.
-   */
+  /** Empty on an uninitialized node, which uses these addresses to bootstrap or join. */
   readonly #addresses: readonly Address[];
   /**
-   * This node's own address in the peer list. Another cluster at that address never stops the node,
-   * because the node may have moved and the address may have been reused.
+   * This node's own address in the peer list. Another cluster there never stops the node, because
+   * the node may have moved.
    */
   readonly #ownEntry: Address | null;
   readonly #sightings = new Map<Address, Sighting>();
   /**
-   * The addresses that cannot be probed because of a TLS error. This suggests another cluster,
-   * because two clusters rarely share a certificate authority.
+   * The addresses with a TLS error. Such an error suggests another cluster, because two clusters
+   * rarely share a certificate authority.
    */
   readonly #untrusted = new Map<Address, { readonly reason: string; readonly atMs: number }>();
   /** True if the cluster had no other member when this node started. */
@@ -103,7 +91,6 @@ export class NamedNodes implements NodeService {
     this.#ownEntry = named.find(({ id }) => id === node.options.nodeId)?.address ?? null;
   }
 
-  /** Starts the probes in the background. */
   onListening(): void {
     const { identity, address: own } = this.#node;
     const known = [...identity.members, ...this.#members.all];
@@ -114,20 +101,17 @@ export class NamedNodes implements NodeService {
     }
   }
 
-  /** Stops the probes and the warnings. */
   close(): void {
     this.#closing.abort();
     for (const pause of this.#pauses) this.#node.clock.clearTimer(pause);
   }
 
-  /** Checks the hello reply that the transport received from a member's address. */
   memberAnswered(peer: NodeId, reply: HelloReply): void {
     const address = this.#members.addressOf(peer);
     if (!this.#addresses.includes(address) || !this.#members.addresses.isAtHome(peer)) return;
     this.#heard(address, { reply, way: null });
   }
 
-  /** Status notes that name both clusters and give the steps to fix the problem. */
   get notes(): Note[] {
     const sinceMs = this.#node.clock.nowMs() - NAMED_NODE_MEMORY_MS;
     const untrusted = [...this.#untrusted.values()].filter(({ atMs }) => atMs > sinceMs);
@@ -164,10 +148,7 @@ export class NamedNodes implements NodeService {
     this.#pauses.add(pause);
   }
 
-  /**
-   * Performs a handshake with an address, and returns the reply. A rejection also identifies the
-   * remote node. Returns null if the connection fails.
-   */
+  /** Returns the hello reply, even if it is a rejection, or null if the connection fails. */
   async #greet(address: Address): Promise<HelloReply | null> {
     const { clock, logger } = this.#node;
     const { signal } = this.#closing;
@@ -192,7 +173,6 @@ export class NamedNodes implements NodeService {
     return clusterId !== "" && clusterId !== this.#node.identity.clusterId;
   }
 
-  /** Returns the advice on how this node could join the cluster at `address`. */
   async #wayOver(address: Address, { clusterName, refusal }: HelloReply): Promise<WayOver> {
     const node = this.#node;
     const { nodeId } = node.identity;
@@ -206,8 +186,7 @@ export class NamedNodes implements NodeService {
       const start = await newStart(node, { id: here.id, clusterName });
       return { start, how: ["peers", list], holder: null };
     }
-    // A reserved member slot appears in the status as a learner that has never acknowledged an
-    // entry.
+    // The status shows a reserved member slot as a learner that has acknowledged no entry.
     const isReserved = here !== undefined && !here.voter && here.matchIndex === 0;
     const free = ids.includes(nodeId) ? freeId(ids) : nodeId;
     const id = status === null ? "NEW" : isReserved ? here.id : free;
@@ -229,9 +208,6 @@ export class NamedNodes implements NodeService {
     if (isNews) this.#tell();
   }
 
-  /**
-   * Stops the node if its own cluster is empty and has no other member. Otherwise logs a warning.
-   */
   readonly #tell = (): void => {
     const { afterApplied, identity, logger, owner, running } = this.#node;
     if (this.#closing.signal.aborted) return;
@@ -278,7 +254,7 @@ export class NamedNodes implements NodeService {
     return [...strays, OWN_CLUSTER_FIX, ...otherClusterMeantFix(way, served)];
   }
 
-  /** Formats a message for the CLI or for the library, depending on how this node was started. */
+  /** Chooses the wording for the CLI or for the library. */
   #say(words: Words): string {
     return this.#node.options.commandLine === undefined ? programWords(words) : commandWords(words);
   }

@@ -39,7 +39,6 @@ export function askAnybody(
   });
 }
 
-/** Returns the status of the node at an address, or null if the request fails. */
 export async function askStatus(node: ThisNode, where: Where): Promise<StatusAnswer | null> {
   const said = await askAnybody(node, {
     ...where,
@@ -48,10 +47,7 @@ export async function askStatus(node: ThisNode, where: Where): Promise<StatusAns
   return said?.answer?.type === "statusAnswer" ? said.answer : null;
 }
 
-/**
- * Describes a member from another node's status. The member counts as down if this node itself now
- * responds at the member's address.
- */
+/** The member counts as down if this node itself now responds at the member's address. */
 export async function holderOf(
   node: ThisNode,
   { id, address, reachable }: StatusMember,
@@ -61,9 +57,6 @@ export async function holderOf(
   return { id, address, isUp: said?.reply.instanceId !== node.identity.instanceId };
 }
 
-/**
- * Returns the settings with which this node could be started as node `id` of cluster `clusterName`.
- */
 export async function newStart(
   node: ThisNode,
   { id, clusterName }: Pick<NewStart, "id" | "clusterName">,
@@ -80,23 +73,16 @@ export async function newStart(
   };
 }
 
-/** The details of a peer's rejection of this node. */
 interface Refusal {
   readonly what: string;
   readonly reason: string;
   /** The address of the node that rejected this node. */
   readonly member: Address;
-  /**
-   * True if the peer belongs to a different cluster than the one that this node's peer list would
-   * bootstrap.
-   */
+  /** True if the peer's cluster is not the one that this node's peer list would bootstrap. */
   readonly isOtherCluster?: boolean;
 }
 
-/**
- * Returns the error that stops a rejected node whose id may be registered with another data
- * directory. Requests the peer's status to make the advice specific.
- */
+/** Returns the error for a node whose id may be registered with another data directory. */
 export async function idInUseError(
   node: ThisNode,
   { what, reason, member, isOtherCluster = false }: Refusal,
@@ -123,10 +109,7 @@ export async function idInUseError(
   );
 }
 
-/**
- * Returns an unused path next to the data directory, with `id` in its name. Returns a placeholder
- * if it finds none.
- */
+/** Returns an unused path next to the data directory, with `id` in its name. */
 async function freePath({ runtime, options }: ThisNode, id: NewStart["id"]): Promise<string> {
   const own = options.dataPath.replace(/[/\\]+$/, "");
   const stem = new RegExp(`^(.*\\D|)${options.nodeId}$`).exec(own)?.[1] ?? `${own}-`;

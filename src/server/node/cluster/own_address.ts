@@ -1,17 +1,14 @@
 /**
- * Keeps the member addresses in the configuration up to date.
+ * Keeps the member addresses in the configuration up to date, so that a cluster that is moved or
+ * restored to new addresses needs no operator.
  *
- * The only member of a cluster updates its own address. This lets a node that has moved keep
- * working. It also gives a node that was restored from a backup its address at the first start.
+ * The leader updates the address of each member that it reaches at a different address than the
+ * registered one. It also updates its own address if it is the only member, or is no longer
+ * reachable at the registered one.
  *
- * In a larger cluster, the leader updates the address of each member that it reaches at a different
- * address than the registered one. It also updates its own address if it is no longer reachable at
- * the registered one. So a cluster that is restarted on new addresses needs no operator.
- *
- * As for any address change, the leader first connects to the new address. One wrong address costs
- * a vote, two can cost the quorum, and no address can be corrected without a quorum. A member that
- * is still reachable at its registered address keeps that address until an operator runs `raft
- * member set`.
+ * The leader first connects to the new address, because wrong addresses can cost the quorum, and no
+ * address can be corrected without a quorum. A member that is still reachable at its registered
+ * address keeps it until an operator runs `raft member set`.
  *
  * @module
  */
@@ -26,18 +23,13 @@ import type { HelloReply } from "../../../core/wire/messages/hello.ts";
 import type { Running, ThisNode } from "../this_node.ts";
 import type { Members } from "./members.ts";
 
-/** The delay before a failed update of a member's address is retried. */
 const MOVE_RETRY_MS = 5_000;
 
-/**
- * Updates the registered addresses of this node and of the other members while this node is the
- * leader.
- */
 export class OwnAddress {
   readonly #node: ThisNode;
   readonly #members: Members;
   #isAsking = false;
-  /** The address updates that failed recently and are waiting for a retry. */
+  /** The failed address updates that are waiting for a retry. */
   readonly #refused = new Map<NodeId, Address>();
 
   constructor(node: ThisNode, members: Members) {
@@ -45,10 +37,7 @@ export class OwnAddress {
     this.#members = members;
   }
 
-  /**
-   * On the leader, starts the update of one outdated address. Called after the role, the leader or
-   * the membership has changed.
-   */
+  /** On the leader, starts the update of one outdated address. */
   check(): void {
     const { running, address } = this.#node;
     if (this.#isAsking || running === null || !running.consensus.isLeader) return;
@@ -64,24 +53,20 @@ export class OwnAddress {
       logger.info("Updated this node's address in the membership", { address });
     }, (error) => {
       this.#isAsking = false;
-      // ChangeInProgressError means that the new leader has not committed an entry yet, so retry
-      // soon. After any other error, the next election triggers the retry.
+      // A new leader has not committed an entry yet, so retry soon. After any other error, the next
+      // election triggers the retry.
       if (!(error instanceof ChangeInProgressError)) return;
       clock.setTimer(() => this.check(), timing.heartbeatMs);
     });
   }
 
-  /**
-   * Connects to each new address in `changes`, to verify that the right member responds there.
-   *
-   * @throws {RefusedError} If there is no response, or if a different node responds.
-   */
+  /** Throws a RefusedError unless the right member responds at each new address in `changes`. */
   async checkNew(changes: readonly MemberChange[]): Promise<void> {
     for (const { action, id, address } of changes) {
       const current = this.#members.membership?.latest.configuration;
       const known = current === undefined ? null : memberOf(current, id);
       if (action !== "setAddress" || known === null || known.address === address) continue;
-      // Skip a malformed address. The validation of the membership change rejects it later.
+      // The validation of the membership change rejects a malformed address later.
       if (splitAddress(address) === null) continue;
       try {
         const reply = await askWhoIsThere(this.#node, { id, address });
@@ -122,10 +107,7 @@ export class OwnAddress {
     });
   }
 
-  /**
-   * Returns the members whose address differs from the registered one, each with the address that
-   * it advertises.
-   */
+  /** Returns the members that advertise another address than the registered one. */
   #moved({ consensus: { nodeId, configuration } }: Running): { id: NodeId; address: Address }[] {
     const { address: own, transport } = this.#node;
     const { elsewhere } = this.#members.addresses;
@@ -136,10 +118,6 @@ export class OwnAddress {
     });
   }
 
-  /**
-   * Registers a member's new address. Refuses to change the leader's own address while the leader
-   * is still reachable at the old one.
-   */
   async #move({ consensus, driver }: Running, change: MemberChange): Promise<void> {
     const { nodeId } = consensus;
     const known = memberOf(consensus.configuration, nodeId)?.address ?? "";
@@ -159,10 +137,7 @@ export class OwnAddress {
   }
 }
 
-/**
- * Makes the node keep its registered address if it is still reachable there. Otherwise logs a
- * warning.
- */
+/** Makes the node keep its registered address if it is still reachable there. */
 export async function chooseAddress(node: ThisNode): Promise<void> {
   const { options: { knownAs }, address } = node;
   if (knownAs === undefined || knownAs === address) return;
@@ -181,12 +156,8 @@ export async function chooseAddress(node: ThisNode): Promise<void> {
 }
 
 /**
- * Logs a warning if the advertised port differs from the listening port and the node cannot reach
- * itself at the advertised address. The node keeps running, because the address may belong to a
- * proxy that only other hosts can reach.
- *
- * The check is cancelled when the node stops, so that it neither delays the shutdown nor logs a
- * false warning.
+ * Warns if the node cannot reach itself at an advertised port that differs from the listening port.
+ * This is no error, because the address may belong to a proxy that only other hosts can reach.
  */
 export async function checkAdvertised(node: ThisNode): Promise<void> {
   const { address, port: { address: listens }, logger, stopping } = node;
@@ -199,10 +170,7 @@ export async function checkAdvertised(node: ThisNode): Promise<void> {
   });
 }
 
-/**
- * Returns true if a process with this node's instance id responds at `address`. That can be this
- * process or an earlier one.
- */
+/** Returns true if any process with this node's instance id responds at `address`. */
 export async function isReachedAt(
   node: ThisNode,
   address: Address,
@@ -216,7 +184,6 @@ export async function isReachedAt(
   }
 }
 
-/** Performs a client handshake with node `id` at an address, and returns the reply. */
 async function askWhoIsThere(
   { runtime, identity }: ThisNode,
   { id, ...where }: Pick<Question, "address" | "signal"> & { readonly id: NodeId },

@@ -2,15 +2,10 @@
  * Chooses the address at which each member is dialed.
  *
  * Normally this is the address in the configuration. But nodes that have moved need a quorum to
- * change the configuration, and they must connect to each other to have a quorum. So while a member
- * is unreachable, this node rotates through alternative addresses:
- *
- * - the address that the member advertised when it connected to this node;
- * - the address that discovery reported;
- * - the addresses in this node's start options.
- *
- * A node at such an address is accepted as the member only if its cluster id and instance id match.
- * Any other node there is ignored.
+ * change the configuration, and must connect to each other to have a quorum. So while a member is
+ * unreachable, this node also tries the address that the member advertised, the address that
+ * discovery reported, and the addresses in the start options. A node there is ignored unless its
+ * cluster id and instance id match.
  *
  * @module
  */
@@ -18,20 +13,16 @@ import type { TimerHandle } from "../../../base/runtime/runtime.ts";
 import type { Address, NodeId } from "../../../base/types.ts";
 import type { ThisNode } from "../this_node.ts";
 
-/**
- * The minimum and maximum time for which one address is tried. The time doubles after each round,
- * up to the time that a connection attempt may take.
- */
+/** The bounds of the time for which one address is tried. The time doubles after each round. */
 const TURN_MS_MIN = 500;
 const TURN_MS_MAX = 5_000;
 
 interface Way {
   configured: Address;
-  /** The address that the member advertised in its hello. Empty if it has sent none. */
+  /** The address in the member's last hello, or "". */
   told: Address | "";
-  /** The address that is currently dialed. */
   address: Address;
-  /** The address of the last successful connection. Empty if there was none. */
+  /** The address of the last successful connection, or "". */
   reached: Address | "";
   turnMs: number;
   timer: TimerHandle | null;
@@ -49,9 +40,6 @@ export class PeerAddresses {
     this.#changed = changed;
   }
 
-  /**
-   * Returns the address to dial for a member whose address in the configuration is `configured`.
-   */
   of(id: NodeId, configured: Address): Address {
     let way = this.#ways.get(id);
     if (way === undefined || way.configured !== configured) {
@@ -66,10 +54,7 @@ export class PeerAddresses {
     return way.address;
   }
 
-  /**
-   * Records the address that a member advertises, and switches to it if the member is not
-   * connected.
-   */
+  /** Switches to the address that a member advertises, unless the member is connected. */
   told(id: NodeId, address: Address): void {
     const way = this.#ways.get(id);
     if (way === undefined || way.told === address) return;
@@ -80,7 +65,6 @@ export class PeerAddresses {
     this.#changed();
   }
 
-  /** Records a successful connection to a member at the current address. */
   reached(id: NodeId): void {
     const way = this.#ways.get(id);
     if (way === undefined) return;
@@ -88,7 +72,7 @@ export class PeerAddresses {
     way.turnMs = TURN_MS_MIN;
   }
 
-  /** Resumes the address rotation after a connection to a member has closed or failed. */
+  /** Resumes the address rotation after a connection has closed or failed. */
   lost(id: NodeId): void {
     const way = this.#ways.get(id);
     if (way !== undefined) this.#arm(id, way);
@@ -96,21 +80,20 @@ export class PeerAddresses {
 
   /**
    * Returns true if a member is being dialed at its last working address, or at its configured
-   * address if it was never reached. Only a rejection from that address is meaningful.
+   * address if it was never reached.
    */
   isAtHome(id: NodeId): boolean {
     const way = this.#ways.get(id);
     return way === undefined || way.address === (way.reached || way.configured);
   }
 
-  /** The ids of the members that are connected at a different address than the configured one. */
+  /** The members that are connected at a different address than the configured one. */
   get elsewhere(): NodeId[] {
     return [...this.#ways].flatMap(([id, { configured, reached }]) =>
       reached !== "" && reached !== configured && this.#node.transport.isConnected(id) ? [id] : []
     );
   }
 
-  /** Returns true if there is more than one candidate address for a member. */
   hasOthers(id: NodeId): boolean {
     const way = this.#ways.get(id);
     return way !== undefined && this.#candidates(id, way).length > 1;
@@ -125,7 +108,6 @@ export class PeerAddresses {
     }
   }
 
-  /** Cancels the timers and stops the address rotation. */
   close(): void {
     this.#isClosed = true;
     this.keep(new Set());
@@ -143,10 +125,7 @@ export class PeerAddresses {
     return [...new Set(all)].filter((address) => address !== "");
   }
 
-  /**
-   * Starts a timer that switches to the next candidate address, unless the member has connected by
-   * then.
-   */
+  /** Schedules the switch to the next candidate address. */
   #arm(id: NodeId, way: Way): void {
     const { clock, transport } = this.#node;
     if (this.#isClosed || way.timer !== null) return;
@@ -156,8 +135,7 @@ export class PeerAddresses {
       if (transport.isConnected(id)) return;
       const candidates = this.#candidates(id, way);
       way.address = candidates[(candidates.indexOf(way.address) + 1) % candidates.length]!;
-      // All addresses have been tried. Allow more time in the next round, because the network may
-      // be slow.
+      // Allow more time in the next round, because the network may be slow.
       if (way.address === candidates[0]) way.turnMs = Math.min(TURN_MS_MAX, 2 * way.turnMs);
       this.#arm(id, way);
       this.#changed();

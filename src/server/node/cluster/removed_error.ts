@@ -25,16 +25,12 @@ export class RemovalRecordedError extends RemovedError {
   }
 }
 
-/**
- * Returns the error for a node whose identity file is marked as removed. It is used both to stop
- * the running node and to refuse later starts.
- */
+/** Returns the error for a node whose identity file is marked as removed. */
 export function removedError(
   { identity, path }: Pick<DataDirectory, "identity" | "path">,
 ): DeniedError {
   const { nodeId, clusterName, members, earlierCluster: earlier } = identity;
-  // This is not a RemovedError, because a node with discovery would then join again immediately. A
-  // retired node must exit.
+  // A retired node must exit. After a RemovedError, a node with discovery would join again.
   if (identity.isRetired === true) {
     return new DeniedError(retiredText(identity), { fix: retiredFix(path) });
   }
@@ -48,10 +44,6 @@ export function removedError(
   );
 }
 
-/**
- * Returns the error for a node that bootstrapped a cluster by mistake. Every later start on that
- * directory fails with the same error.
- */
 function mistakenFounderError(
   { nodeId, clusterId }: Identity,
   { earlier, path }: { readonly earlier: EarlierCluster; readonly path: string },

@@ -1,10 +1,7 @@
 /**
- * Replaces failed members with spares (standby nodes without a vote). It runs on a leader that has
- * a target number of voters. The leader checks the members once per election timeout, and executes
- * the step that replacement_plan.ts returns.
- *
- * A member's downtime is counted only from the start of this node's leadership, because the
- * observations of earlier leaders are not available.
+ * Replaces failed members with spares (standby nodes without a vote). The leader checks the members
+ * once per election timeout, and executes the step that replacement_plan.ts returns. It counts a
+ * member's downtime only from the start of its own leadership.
  *
  * @module
  */
@@ -36,41 +33,30 @@ import { type HoldFacts, mayBeLastHolder } from "./upgrade_holds.ts";
 import type { RaftStatus } from "../../../core/driver/requests/requests.ts";
 import type { NodeService } from "../node_service.ts";
 
-/**
- * If this many election timeouts pass between two checks, the process is assumed to have been
- * paused.
- */
+/** A gap of this many election timeouts between checks means that the process was paused. */
 const LOOKS_MISSED_MAX = 2;
 
-/**
- * A new witness repeats its join request. It counts as waiting for this many milliseconds after
- * each request.
- */
+/** A new witness counts as waiting for this long after each of its join requests. */
 const NEW_WITNESS_MEMORY_MS = 10_000;
 
-/** The period for which a member has been unreachable. */
 interface Silence {
-  /** The member's instance id and whether it is a voter. The period restarts if either changes. */
+  /** The member's instance id and whether it is a voter. The outage restarts if either changes. */
   readonly part: string;
   readonly sinceMs: number;
 }
 
 export class Replacement implements NodeService {
   readonly #node: ThisNode;
-  /** The unreachable members, as this node has observed them in `#term`. */
+  /** The unreachable members in `#term`. */
   #silences = new Map<NodeId, Silence>();
   #term: Term = 0;
-  /**
-   * The highest member id at the first check in `#term`. Members with a higher id were added by
-   * this leader.
-   */
+  /** The highest member id at the first check in `#term`. This leader added any higher ones. */
   #lastId: NodeId = 0;
   #lookedMs = -Infinity;
-  /** When the timer of the next check expires. */
   #nextLookMs = 0;
   #waits: string | null = null;
   #holderNotes: Note[] = [];
-  /** The last join request of a new witness that is waiting to replace an unreachable witness. */
+  /** The last join request of a witness that is waiting to replace an unreachable one. */
   #newWitness:
     | { readonly address: Address; readonly replaces: NodeId; readonly atMs: number }
     | null = null;
@@ -80,7 +66,6 @@ export class Replacement implements NodeService {
     this.#node = node;
   }
 
-  /** Status notes about missing voters and blocked removals. Only the leader reports them. */
   get notes(): Note[] {
     const { options: { found }, running } = this.#node;
     if (found === undefined || !running?.consensus.isLeader) return [];
@@ -101,10 +86,7 @@ export class Replacement implements NodeService {
     return replacements.length === 0 ? {} : { replacements };
   }
 
-  /**
-   * The unreachable voters that this leader will replace, including voters that became unreachable
-   * after the last check.
-   */
+  /** The voters that this leader will replace, including those that failed after the last check. */
   get #pending(): PendingReplacement[] {
     const { clock, options: { found }, running, timing: { electionTimeoutMs } } = this.#node;
     const replaceAfterMs = found?.replaceAfterMs ?? null;
@@ -142,14 +124,9 @@ export class Replacement implements NodeService {
     if (this.#timer !== null) this.#node.clock.clearTimer(this.#timer);
   }
 
-  /**
-   * Checks a membership change that transfers the vote of a leaving member to a spare.
-   *
-   * @throws {RefusedError} If the spare is drained, has a full disk, is stuck or has diverged.
-   */
+  /** Throws a RefusedError if `changes` transfer a leaving member's vote to an unhealthy spare. */
   checkHeir(running: Running, changes: readonly MemberChange[]): void {
-    // `addSpare` together with `promote` means that a voter that blocks an upgrade is demoted
-    // instead of removed.
+    // With `addSpare`, a voter that blocks an upgrade is demoted instead of removed.
     if (!changes.some(({ action }) => action === "remove" || action === "addSpare")) return;
     for (const { action, id } of changes) {
       if (action !== "promote" || !running.consensus.configuration.spares?.includes(id)) continue;
@@ -160,11 +137,7 @@ export class Replacement implements NodeService {
     }
   }
 
-  /**
-   * Makes a new witness wait while the current witness is unreachable and may be replaced.
-   *
-   * @throws {ChangeInProgressError} If `changes` add a witness that has to wait.
-   */
+  /** Throws a ChangeInProgressError to make a new witness wait until the old one is removed. */
   checkNewWitness({ consensus }: Running, changes: readonly MemberChange[]): void {
     const { clock, options: { found }, transport } = this.#node;
     const { configuration } = consensus;
@@ -189,7 +162,7 @@ export class Replacement implements NodeService {
       atMs - this.#lookedMs < LOOKS_MISSED_MAX * this.#node.timing.electionTimeoutMs;
   }
 
-  /** Returns the members that are currently unreachable, as a check at `atMs` would record them. */
+  /** Returns the unreachable members, as a check at `atMs` would record them. */
   #silencesAt(running: Running, atMs: number): Map<NodeId, Silence> {
     const { options: { nodeId }, transport } = this.#node;
     const { consensus } = running;
@@ -256,10 +229,7 @@ export class Replacement implements NodeService {
     if (step !== null) this.#take(running, step);
   }
 
-  /**
-   * Returns the formats, versions and holds that a member declared in its last handshake, or null
-   * if they are unknown. The transport keeps that handshake after the connection has closed.
-   */
+  /** The transport keeps a member's last handshake after the connection has closed. */
   #declarationOf({ id, instanceId }: Member): HoldFacts["declared"] {
     const { options, transport } = this.#node;
     if (id === options.nodeId) return programWordOf(options);
@@ -267,10 +237,7 @@ export class Replacement implements NodeService {
     return reply?.refusal === "none" && reply.instanceId === instanceId ? reply : null;
   }
 
-  /**
-   * Submits the membership change of a step. If the change is rejected, the next check plans it
-   * again.
-   */
+  /** If the change is rejected, the next check plans it again. */
   #take({ driver }: Running, { event, changes, message }: ReplacementStep): void {
     const { logger } = this.#node;
     driver.changeMembership({ changes, force: false }).then(
@@ -284,10 +251,7 @@ function isFit(running: Running, id: NodeId): boolean {
   return running.consensus.isCaughtUp(id) && faultOf(running, id) === null;
 }
 
-/**
- * Returns the reason why a spare must not be promoted even if it has caught up, or null if there is
- * none.
- */
+/** Returns why a spare must not be promoted even if it has caught up, or null. */
 function faultOf({ consensus, driver }: Running, id: NodeId): string | null {
   if (consensus.configuration.drained.includes(id)) {
     return "it is drained (its vote was removed for maintenance)";

@@ -5,7 +5,6 @@
  */
 import type { NodeId } from "../../../base/types.ts";
 
-/** Returns the message that explains why a new witness cannot join yet. */
 export function waitingWitnessMessage(oldId: NodeId): string {
   return `Node ${oldId} is still the witness, and a cluster has only one: the leader removes ` +
     "it after it has been unreachable for --replace-after, or at once if the new witness has " +

@@ -1,16 +1,12 @@
 /**
- * Plans how the leader maintains the target number of voters. The plan is either the next
- * membership change, or the reason why the leader must wait.
+ * Plans the next membership change with which the leader maintains the target number of voters.
  *
  * A vote is given only to a spare that is up, so no step reduces the number of failures that the
- * cluster tolerates. Failed servers are replaced one at a time, and only while a quorum is up. The
- * witness does not count as a server, and a spare never replaces it.
+ * cluster tolerates. Failed servers are replaced one at a time, and only while a quorum is up. A
+ * failed witness is removed only while another witness is waiting to join.
  *
- * A failed member that may be blocking an upgrade (see upgrade_holds.ts) is never removed. It
- * becomes a spare instead. A failed witness is removed only while another witness is waiting to
- * join.
- *
- * The plan does not change ordinary learners, drained members or reserved member slots.
+ * A failed member that may be blocking an upgrade (see upgrade_holds.ts) becomes a spare instead of
+ * being removed. Ordinary learners, drained members and reserved member slots are never changed.
  *
  * @module
  */
@@ -31,43 +27,28 @@ import type { PendingReplacement } from "../../../core/wire/messages/node_status
 import type { Note } from "../../../core/wire/messages/note_codes.ts";
 import { keptHolderNote } from "./hold_advice.ts";
 
-/** The leader's observations, from which the plan is computed. */
 export interface ReplacementFacts {
-  /** The current configuration. It must be committed and must not be a joint configuration. */
+  /** Must be committed, and must not be a joint configuration. */
   readonly configuration: Configuration;
   /** The target number of voters. */
   readonly voters: number;
-  /**
-   * How long a member must be unreachable before it is replaced, in milliseconds. Null disables
-   * replacement.
-   */
+  /** How long a member must be unreachable before it is replaced. Null disables replacement. */
   readonly replaceAfterMs: number | null;
-  /**
-   * Returns how long a member has been unreachable, in milliseconds. Returns null if the member is
-   * up.
-   */
+  /** Returns how long a member has been unreachable, or null if it is up. */
   readonly silentMs: (id: NodeId) => number | null;
-  /**
-   * Returns true if the current leader added the member and has not received an acknowledgement
-   * from it yet.
-   */
+  /** Returns true if this leader added the member and has no acknowledgement from it yet. */
   readonly isStarting: (id: NodeId) => boolean;
   /** Returns true if a spare has caught up and is healthy. */
   readonly isFit: (id: NodeId) => boolean;
-  /** The members that lag in applying entries to their state machine. Default: none. */
+  /** The members that lag in applying entries. Default: none. */
   readonly applyBehind?: readonly NodeId[];
-  /**
-   * Returns true if removing an unreachable member could unblock an upgrade that the member
-   * postpones.
-   */
+  /** Returns true if removing the member could unblock an upgrade that it postpones. */
   readonly mayHold: (id: NodeId) => boolean;
-  /** The address of a new witness that is waiting to join; null if there is none. */
+  /** The address of a new witness that is waiting to join. */
   readonly newWitnessAddress: Address | null;
 }
 
-/** One membership change. */
 export interface ReplacementStep {
-  /** The machine-readable event name for the log. */
   readonly event:
     | "voter_replaced"
     | "spare_promoted"
@@ -75,46 +56,34 @@ export interface ReplacementStep {
     | "hold_kept"
     | "witness_removed";
   readonly changes: readonly MemberChange[];
-  /** The human-readable log message, which describes the change and its reason. */
   readonly message: string;
 }
 
-/** The next membership change, if any, and the reason why voters are missing. */
 export interface ReplacementPlan {
   readonly step: ReplacementStep | null;
-  /**
-   * The reason why voters are missing and cannot be added yet. Null if there is nothing to report.
-   */
+  /** The reason why missing voters cannot be added yet. */
   readonly waits: string | null;
 }
 
 const NOTHING: ReplacementPlan = { step: null, waits: null };
 
-/**
- * Returns the next step. Replacing or adding a voter has priority over removing a witness or a
- * learner.
- */
+/** Replacing or adding a voter has priority over removing a witness or a learner. */
 export function planReplacement(facts: ReplacementFacts): ReplacementPlan {
   const silent = unreachableServers(facts);
   const plan = silent.length === 0 ? fill(facts) : replace(facts, silent);
   return { ...plan, step: plan.step ?? removeWitness(facts) ?? sweep(facts) };
 }
 
-/**
- * Returns a status note for each failed learner that remains a member only because it may be
- * blocking an upgrade.
- */
 export function keptHolderNotes(facts: ReplacementFacts): Note[] {
   return deadLearners(facts).filter((id) => facts.mayHold(id))
     .map((id) => ({ code: "removal_blocked", message: keptHolderNote(id) }));
 }
 
-/** The facts that decide whether a spare can replace a voter. */
 type SpareFacts = Pick<ReplacementFacts, "configuration" | "silentMs" | "isFit">;
 
 /**
  * Returns the replacements that the plan will make if no further member fails or returns, earliest
- * first. Each replacement uses one spare. Returns none if no quorum is up.
+ * first.
  */
 export function forecastReplacements(
   facts: SpareFacts,
@@ -140,7 +109,7 @@ function isQuorumUp({ configuration, silentMs }: SpareFacts): boolean {
 function fill(facts: ReplacementFacts): ReplacementPlan {
   const { drained, spares = [] } = facts.configuration;
   const voters = votingServers(facts.configuration);
-  // Count drained voters and learners that are catching up, because they will get their vote later.
+  // Drained voters and learners that are catching up will get their vote later.
   const away = drained.filter((id) => !spares.includes(id));
   const seats = voters.length + away.length + comingVoters(facts.configuration).length;
   if (seats >= facts.voters) return NOTHING;
@@ -154,7 +123,6 @@ function fill(facts: ReplacementFacts): ReplacementPlan {
   };
 }
 
-/** Replaces one server that has been unreachable for long enough, if a quorum is up. */
 function replace(facts: ReplacementFacts, silent: readonly NodeId[]): ReplacementPlan {
   const dead = silent.find((id) => isDue(facts, id));
   if (dead === undefined) return NOTHING;
@@ -184,8 +152,7 @@ function removeWitness(facts: ReplacementFacts): ReplacementStep | null {
   if (witness === undefined || newWitnessAddress === null || silentMs(witness) === null) {
     return null;
   }
-  // Do not wait for the timeout if the new witness has the same address. That proves that the old
-  // witness no longer runs there.
+  // A new witness at the same address proves that the old one no longer runs there.
   const isGone = memberOf(configuration, witness)?.address === newWitnessAddress ||
     isDue(facts, witness);
   if (!isGone || facts.mayHold(witness)) return null;
@@ -203,8 +170,7 @@ function sweep(facts: ReplacementFacts): ReplacementStep | null {
     const message = `Removed a learner, because ${silence(facts, dead)}`;
     return { event: "learner_removed", changes: [change("remove", dead)], message };
   }
-  // A learner that may be blocking an upgrade remains a member, but its pending promotion is
-  // cancelled.
+  // A learner that may be blocking an upgrade loses only its pending promotion.
   const holder = learners.find((id) => promotions.includes(id));
   if (holder === undefined || format < SPARE_FORMAT) return null;
   const message = `Node ${holder} is now a spare (a standby node without a vote): it is ` +
@@ -225,24 +191,17 @@ function demotionToSpare(id: NodeId): MemberChange[] {
   return [change("demote", id), change("addSpare", id)];
 }
 
-/**
- * Returns the learners that will be promoted after they have caught up. Excludes reserved member
- * slots.
- */
+/** Returns the learners that will be promoted after they have caught up. */
 function comingVoters({ learners, promotions }: Configuration): NodeId[] {
   return learners.filter(({ id, instanceId }) => promotions.includes(id) && instanceId !== "")
     .map(({ id }) => id);
 }
 
-/** Returns the spares that are not drained. */
 function freeSpares({ spares = [], drained }: Configuration): NodeId[] {
   return spares.filter((id) => !drained.includes(id));
 }
 
-/**
- * Chooses the spare to promote. Prefers a spare that does not lag in applying entries, because it
- * could become leader immediately.
- */
+/** Prefers a spare that does not lag in applying entries, because it could lead immediately. */
 function fitSpare(facts: ReplacementFacts): NodeId | undefined {
   const { applyBehind = [] } = facts;
   const fit = fitSpares(facts);

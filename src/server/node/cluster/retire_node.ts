@@ -22,8 +22,6 @@ interface Retirement {
 /**
  * Records the retirement in the data directory and at the backup destination. The node stops after
  * the response is sent.
- *
- * @throws {RefusedError} If the node belongs to another cluster.
  */
 export async function retireNode(
   node: ThisNode,
@@ -47,9 +45,8 @@ export async function retireNode(
 }
 
 /**
- * Marks the cluster as retired at the backup destination. Returns the failure reason, or an empty
- * string on success. It has a timeout, because an unresponsive destination must not keep the node
- * running.
+ * Returns the failure reason, or "" on success. It has a timeout, because an unresponsive
+ * destination must not keep the node running.
  */
 async function markDestination({ clock }: ThisNode, backups: NodeBackups): Promise<string> {
   const ending = new AbortController();

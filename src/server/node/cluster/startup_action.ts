@@ -17,10 +17,6 @@ import type { Identity } from "../../../core/wire/messages/storage_codec.ts";
 import type { ClusterFormation } from "../options/node_options.ts";
 import type { ThisNode } from "../this_node.ts";
 
-/**
- * Returns the startup decision for a node with this identity. `probes` are the probe results of the
- * join endpoints.
- */
 export function startupAction(
   identity: Identity,
   { formation, probes = [] }: {
@@ -40,7 +36,6 @@ export function startupAction(
   });
 }
 
-/** Probes the endpoints concurrently. Omits endpoints that do not respond. */
 export async function probeEndpoints(
   { runtime, identity, address: own }: ThisNode,
   { endpoints, signal }: { readonly endpoints: readonly Address[]; readonly signal: AbortSignal },

@@ -38,50 +38,35 @@ import type { ThisNode } from "../this_node.ts";
 import { abandonedWitnessText } from "../../../client/administration/fork_advice.ts";
 import { RemovedError } from "./removed_error.ts";
 
-/**
- * A rejection expires if it is not repeated within three election timeouts plus this margin. Peers
- * are dialed much more often than that.
- */
+/** A rejection expires if it is not repeated within three election timeouts plus this margin. */
 const MEMORY_MS = 5_000;
 
-/**
- * An uninterrupted series of identical rejections from one peer, with the times of the first and
- * the last one.
- */
+/** An uninterrupted series of identical rejections from one peer. */
 interface Told {
   readonly refusal: HelloRefusal;
-  /**
-   * The cluster id that the peer reported. Empty if the peer rejected this node's data directory.
-   */
+  /** The peer's cluster id. Empty if the peer rejected this node's data directory. */
   readonly clusterId: string;
   readonly firstMs: number;
   readonly lastMs: number;
 }
 
-/** Tracks the handshake rejections that a node receives, and decides when the node must stop. */
 export class SupersededCluster {
   readonly #node: ThisNode;
   /** The rejections from each peer since this node lost contact with a leader. */
   readonly #told = new Map<NodeId, Told>();
 
-  /** The last cluster that reported that an operator recovered or restored it from this cluster. */
+  /** The last cluster that reported being recovered or restored from this one by an operator. */
   successorId: ClusterId | null = null;
 
   constructor(node: ThisNode) {
     this.#node = node;
   }
 
-  /**
-   * Records that a peer rejected this node's cluster id, data directory or certificate.
-   * `configuration` is this node's latest configuration. Returns the error with which the node must
-   * stop, or null if it can continue.
-   */
+  /** Records a peer's rejection. Returns the error with which the node must stop, or null. */
   told(peer: NodeId, reply: HelloReply, configuration: Configuration): DeniedError | null {
     const { clock, identity, leader, running, timing } = this.#node;
-    // How long the node must have had no contact with a leader, and how long a rejection must last.
     const patienceMs = 3 * timing.electionTimeoutMs;
-    // Check the age of the last contact too. A learner never campaigns, so it keeps its leader id
-    // however long the leader is unreachable.
+    // A learner never campaigns, so it keeps its leader id however old the last contact is.
     if (leader !== null && (running?.driver.contact.ageMs ?? 0) < patienceMs) {
       this.#told.clear();
       return null;
@@ -100,8 +85,7 @@ export class SupersededCluster {
       isSame(told) && nowMs - told.firstMs >= patienceMs
     ).map(([id]) => id).sort((a, b) => a - b);
     if (refusal === "formerCluster") return sure.includes(peer) ? this.#recovered(reply) : null;
-    // A node that has joined but has no log yet knows no voters. It keeps running and repeats its
-    // join request, and the leader decides.
+    // A node that has joined but has no log yet knows no voters. It repeats its join request.
     const isQuorumLeft = configuration.voters.length === 0 ||
       hasQuorum(configuration, (id) => !sure.includes(id));
     if (isQuorumLeft) return null;
@@ -117,7 +101,6 @@ export class SupersededCluster {
     return sure.length > 1 ? this.#foreign(reply, sure) : null;
   }
 
-  /** Clears a peer's rejections after that peer has accepted this node. */
   accepted(peer: NodeId): void {
     this.#told.delete(peer);
   }
@@ -130,10 +113,7 @@ export class SupersededCluster {
     );
   }
 
-  /**
-   * Returns the error for a witness whose servers have all moved to another cluster. With
-   * discovery, this error makes the node quarantine its files and join again.
-   */
+  /** With discovery, this error makes the witness quarantine its files and join again. */
   #abandoned({ clusterId, address }: HelloReply): RemovedError {
     const { identity } = this.#node;
     return new RemovedError(abandonedWitnessText(identity, clusterId), {
@@ -182,10 +162,6 @@ export class SupersededCluster {
     );
   }
 
-  /**
-   * Returns the steps to join the cluster at `address`. `why` is the reason to keep the old data
-   * directory.
-   */
   #joinFix(address: HelloReply["address"], why: string): ReturnType<typeof keepingKind> {
     const { identity } = this.#node;
     return keepingKind(identity, joinSuccessorFix(identity.nodeId, address, why));

@@ -10,7 +10,6 @@ import { DeniedError, type RaftError } from "../../../base/errors.ts";
 import { type CodedReason, isAboutDates } from "../../../base/reason_codes.ts";
 import type { NodeId } from "../../../base/types.ts";
 
-/** The ids of this node's peers, and whether the cluster is still bootstrapping. */
 interface Others {
   readonly ids: readonly NodeId[];
   readonly isForming: boolean;
@@ -26,7 +25,6 @@ export class UntrustedPeers {
     this.#nodeId = nodeId;
   }
 
-  /** The id and the error message of each peer with a certificate error. */
   get reasons(): Iterable<readonly [NodeId, string]> {
     return [...this.#errors].map(([peer, { message }]) => [peer, message]);
   }
@@ -38,8 +36,7 @@ export class UntrustedPeers {
   }
 
   /**
-   * Records a failed connection attempt. Returns the error with which the node must stop, or null
-   * if a retry may succeed.
+   * Records a failed connection attempt. Returns the error with which the node must stop, or null.
    */
   failed(peer: NodeId, error: Error, { ids, isForming }: Others): DeniedError | null {
     if ((error as Partial<RaftError>).code !== "ETLSCERTIFICATE") {
@@ -50,8 +47,7 @@ export class UntrustedPeers {
     if (this.#hasReachedSome || ids.length === 0) return null;
     const isFinal = ids.every((id) => {
       const last = this.#errors.get(id);
-      // An error about validity dates is temporary, because the clock can be corrected or the
-      // certificate renewed.
+      // A date error is temporary, because the clock can be corrected or the certificate renewed.
       if (last === undefined || isAboutDates(last.reasonCode)) return false;
       return isForming || last.reasonCode === "untrusted_authority";
     });

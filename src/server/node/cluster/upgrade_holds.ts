@@ -13,20 +13,14 @@ import type { Running, ThisNode } from "../this_node.ts";
 import { idleFormatHold, idleVersionHold, WITNESS_VERSION_HOLD } from "./hold_advice.ts";
 import type { LogFields } from "../../../core/observability/logger.ts";
 
-/** The supported formats and versions, and the holds, that a member declares in its handshake. */
 type Declaration = Omit<Capabilities, "instanceId">;
 
-/** The facts about one member that determine whether it holds back an upgrade. */
 export interface HoldFacts {
   readonly isWitness: boolean;
-  /**
-   * The declaration from the member's last handshake with this process. Null if there was no
-   * handshake.
-   */
+  /** From the member's last handshake with this process. Null if there was none. */
   readonly declared: Declaration | null;
 }
 
-/** One kind of upgrade: of the data format or of the state machine version. */
 interface Upgrade {
   /** Returns true if the member supports a newer format or version than the cluster uses. */
   isNewer(declared: Declaration, configuration: Configuration): boolean;
@@ -47,7 +41,6 @@ const VERSION: Upgrade = {
   appliesToWitness: false,
 };
 
-/** Returns true if this node currently holds back an upgrade. */
 export function isHoldingUpgrade({ options, running }: ThisNode): boolean {
   if (running === null) return false;
   const { configuration } = running.consensus;
@@ -74,9 +67,7 @@ export function mayBeLastHolder(
   });
 }
 
-/**
- * Logs one warning for each hold option of this node that has no effect, as soon as that is known.
- */
+/** Warns once about each hold option of this node that has no effect. */
 export function warnOfIdleHolds(node: ThisNode, { consensus }: Running): void {
   const { options, logger, afterApplied } = node;
   const declared = programWordOf(options);
@@ -86,8 +77,7 @@ export function warnOfIdleHolds(node: ThisNode, { consensus }: Running): void {
     logger.warn("A flag that should block an upgrade has no effect", fields);
   };
   if (options.witness === true && options.holdVersion === true) warn({ ...WITNESS_VERSION_HOLD });
-  // Repeat the check after entries are applied. A node that is joining or catching up learns the
-  // current format and version from later entries.
+  // A node that is catching up learns the current format and version from later entries.
   const check = (): void => {
     const { configuration } = consensus;
     for (const upgrade of pending) {

@@ -11,12 +11,7 @@ import type { DataDirectory } from "../../../core/storage/directory/data_directo
 import type { NodeId } from "../../../base/types.ts";
 import type { NodeOptions } from "../options/node_options.ts";
 
-/**
- * Validates the options of a witness. Call this before its data directory is created.
- *
- * @throws {InvalidRequestError} If the options ask the witness to serve the etcd API, to bootstrap
- *   a cluster or to join as a learner.
- */
+/** Call this before the data directory is created. */
 export function checkWitnessOptions({ formation, etcd }: NodeOptions): void {
   if (etcd !== undefined) {
     throw new InvalidRequestError(
@@ -45,9 +40,6 @@ export function checkWitnessOptions({ formation, etcd }: NodeOptions): void {
 /**
  * Returns the effective options of a node. The data directory, not the `witness` option, determines
  * whether the node is a witness.
- *
- * @throws {InvalidRequestError} If the options ask for a witness on a server's data directory, or
- *   are invalid for a witness.
  */
 export function optionsFor({ path, identity }: DataDirectory, options: NodeOptions): NodeOptions {
   if (identity.isWitness === true) {
@@ -63,7 +55,6 @@ export function optionsFor({ path, identity }: DataDirectory, options: NodeOptio
   );
 }
 
-/** Returns the error with which a witness rejects a request that needs the state machine. */
 export function witnessHasNoState(id: NodeId): RefusedError {
   return new RefusedError(`Node ${id} is the witness, which stores no state`, [], {
     fix: ["send the request to one of the servers"],

@@ -44,14 +44,13 @@ const MACHINE_METHODS = ["apply", "query", "takeSnapshot", "restoreSnapshot"];
 const LOGGER_METHODS = ["debug", "info", "warn", "error"];
 const OPENERS = ["openLog", "openHardState", "openSnapshots"] as const;
 
-/** The names of the optional numeric options. */
 type NumberOption = {
   [Name in keyof NodeOptions]-?: NonNullable<NodeOptions[Name]> extends number ? Name : never;
 }[Exclude<keyof NodeOptions, "nodeId">];
 
 const COUNT: NumberRange = { min: 1, isInteger: true };
 
-/** The valid range of each numeric option. The type forces an entry for every new option. */
+/** The types of this table and the next one force an entry for every new option. */
 const RANGES: Readonly<Record<NumberOption, NumberRange>> = {
   heartbeatMs: { min: 1, max: ELECTION_TIMEOUT_MS_MAX },
   electionTimeoutMs: { min: 1, max: ELECTION_TIMEOUT_MS_MAX },
@@ -74,7 +73,6 @@ const RANGES: Readonly<Record<NumberOption, NumberRange>> = {
   formatMax: { min: FORMAT_MIN, isInteger: true },
 };
 
-/** The names of all other options. The type forces an entry for every new option. */
 const OTHERS: Readonly<Record<Exclude<keyof NodeOptions, NumberOption>, true>> = {
   runtime: true,
   usage: true,
@@ -135,12 +133,7 @@ const FORMATIONS: Readonly<Record<ClusterFormation["kind"], KnownOptions>> = {
   existing: knownOptions('formation "existing"', { names: ["kind"] }),
 };
 
-/**
- * Returns the options with `listen` parsed into a host and a port. If `listen` is omitted, uses
- * this node's address in `formation.peers`.
- *
- * @throws {InvalidRequestError} If the address is missing or invalid.
- */
+/** Parses `listen`, which defaults to this node's address in `formation.peers`. */
 export function withListen(options: StartOptions): NodeOptions {
   checkObject("the options", options);
   const { listen, formation, nodeId } = options;
@@ -154,21 +147,12 @@ export function withListen(options: StartOptions): NodeOptions {
   throw invalid("listen", address, `HOST:PORT, or node ${nodeId} in formation.peers`);
 }
 
-/**
- * Warns about unknown option names in a call to `Raft.start`.
- *
- * @throws {InvalidRequestError} If the options are not an object.
- */
+/** Warns about unknown option names in a call to `Raft.start`. */
 export function checkStartNames(options: Pick<NodeOptions, "etcd">): void {
   checkNames(options, START);
   if (typeof options.etcd === "object") checkNames(options.etcd ?? {}, ETCD);
 }
 
-/**
- * Validates the values of all node options.
- *
- * @throws {InvalidRequestError} If an option is invalid. The message names the option.
- */
 export function checkNodeOptions(options: NodeOptions): void {
   const { nodeId, dataPath, listen, advertise, clusterName, version } = options;
   checkNumber("nodeId", nodeId, { min: 1, isInteger: true });
@@ -176,8 +160,7 @@ export function checkNodeOptions(options: NodeOptions): void {
   if (dataPath === "") throw invalid("dataPath", dataPath, "the path of a directory");
   checkText("listen.host", listen?.host);
   checkNumber("listen.port", listen.port, { min: 0, max: PORT_MAX, isInteger: true });
-  // If the operating system chooses the listening port, `advertise` may also have port 0. This
-  // suits a node that no peer connects to.
+  // If the listening port is 0, `advertise` may have port 0 too, for a node that no peer dials.
   const isChosen = listen.port === 0 && String(advertise).endsWith(":0");
   if (advertise !== undefined && !isChosen) checkAddress("advertise", advertise);
   if (clusterName !== undefined) checkText("clusterName", clusterName);

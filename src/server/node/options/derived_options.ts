@@ -13,22 +13,17 @@ import { versionsOf } from "../../../core/state_machine/versioned_state_machine.
 import type { Hello, MachineWord } from "../../../core/wire/messages/hello.ts";
 import type { NodeOptions } from "./node_options.ts";
 
-/** The timing settings of a node, with the defaults applied. */
 export interface RaftTiming {
   readonly heartbeatMs: number;
   readonly electionTimeoutMs: number;
   readonly leaseReads: boolean;
 }
 
-/** Returns the newest data format that a node with these options supports. */
 export function formatMaxOf({ formatMax }: Pick<NodeOptions, "formatMax">): Format {
   return formatMax ?? FORMAT_MAX;
 }
 
-/**
- * Returns the fields that a node declares in its handshake: the formats and state machine versions
- * that it supports, and the upgrades that it holds back.
- */
+/** Returns the formats, state machine versions and holds that a node declares in its handshake. */
 export function programWordOf(
   options: Pick<
     NodeOptions,
@@ -58,8 +53,8 @@ export function timingOf(options: NodeOptions): RaftTiming {
 }
 
 /**
- * Returns how many heartbeats an idle follower receives for each response that it sends. It is 2 if
- * the leader then still gets three responses per election timeout, and otherwise 1.
+ * An idle follower acknowledges only every second heartbeat if the leader then still gets three
+ * responses per election timeout.
  */
 export function heartbeatsPerAnswerOf({ heartbeatMs, electionTimeoutMs }: RaftTiming): number {
   return electionTimeoutMs >= 6 * heartbeatMs ? 2 : 1;

@@ -56,8 +56,8 @@ export interface EtcdOptions {
   /** The port, from 1 to 65535. With 0, the operating system chooses a free port. */
   readonly port: number;
   /**
-   * The interval between progress notifications on an idle watch, in milliseconds. They are sent
-   * only to clients that request them. Default: 600,000 (10 minutes).
+   * The interval between progress notifications on an idle watch that requests them, in
+   * milliseconds. Default: 600,000 (10 minutes).
    */
   readonly watchProgressMs?: number;
   /**
@@ -66,8 +66,7 @@ export interface EtcdOptions {
    */
   readonly maxRequestBytes?: number;
   /**
-   * The size of the buffer that all watches share for the changes that they missed, in bytes. The
-   * simulator lowers it.
+   * The size in bytes of the buffer that all watches share for missed changes.
    *
    * @ignore
    */
@@ -142,10 +141,7 @@ export interface NodeOptions extends NodeSettings, ConnectionBounds, NodeWiring 
    * other.
    */
   readonly clusterName?: string;
-  /**
-   * How the node creates or joins its cluster. A node that already belongs to a cluster stays in
-   * that cluster.
-   */
+  /** How the node creates or joins its cluster, unless it already belongs to one. */
   readonly formation: ClusterFormation;
   /**
    * If true, the node joins as the cluster's witness. A witness votes but has no state machine,
@@ -244,8 +240,8 @@ export interface RaftOptions extends NodeOptions {
 }
 
 /**
- * The options of `Raft.start`. They are the same as {@linkcode NodeOptions}, except that `listen`
- * is optional and may be a string.
+ * The options of `Raft.start`: {@linkcode NodeOptions}, except that `listen` is optional and may be
+ * a string.
  */
 export interface StartOptions extends Omit<NodeOptions, "listen"> {
   /**

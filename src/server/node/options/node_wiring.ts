@@ -120,9 +120,7 @@ export interface NodeWiring {
  */
 export interface BackedUpNode {
   readonly cluster: { readonly clusterName: string; readonly clusterId: string };
-  /**
-   * The node's logger. A message with an `event` field is also recorded as an event of the node.
-   */
+  /** A message with an `event` field is also recorded as an event of the node. */
   readonly logger: Logger;
   /** Aborted when the node stops. */
   readonly stopping: AbortSignal;
@@ -132,10 +130,7 @@ export interface BackedUpNode {
    * the restore or recovery has these ids.
    */
   readonly formerClusterIds: readonly string[];
-  /**
-   * Returns the members in the latest configuration in the log, and the index of that
-   * configuration.
-   */
+  /** Returns the members and the index of the latest configuration in the log. */
   readonly membership: () => {
     readonly index: number;
     readonly members: readonly { id: number; address: Address; isWitness: boolean }[];

@@ -16,7 +16,6 @@ export function cloneAlarmText(nodeId: NodeId, pair: ClonePair): string {
     `(${where}). The later one must exit: empty its data directory so that it joins as a new node`;
 }
 
-/** Returns the steps that fix the data directory of a clone. */
 export function cloneFix(path: string): Words[] {
   const empty = `empty "${path}" on this machine, so that it joins as a new node`;
   return [

@@ -21,7 +21,6 @@ export class CloneAlarm {
     this.#node = node;
   }
 
-  /** One note for each member whose clone was seen recently. */
   get notes(): Note[] {
     const sinceMs = this.#node.clock.nowMs() - ALARM_MS;
     return [...this.#latest].filter(([, { atMs }]) => atMs > sinceMs)

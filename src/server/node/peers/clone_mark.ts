@@ -27,21 +27,16 @@ export class ClonedNodeError extends DeniedError {
   }
 }
 
-/** Durably creates the marker file that prevents later starts. */
 export function markAsClone(files: FileSystem, directory: Directory): Promise<void> {
   return setMark(files, directory.path, markName(directory));
 }
 
-/** Throws a ClonedNodeError if the data directory has the marker file of a clone. */
 export async function checkNotClone(files: FileSystem, directory: Directory): Promise<void> {
   if (await files.size(`${directory.path}/${markName(directory)}`) === null) return;
   throw new ClonedNodeError(directory, null);
 }
 
-/**
- * The file name contains the instance id, so the marker does not block a new identity in the same
- * directory.
- */
+/** The instance id in the name keeps the marker from blocking a new identity in this directory. */
 function markName({ identity }: Directory): string {
   return `clone-of-${identity.instanceId}`;
 }

@@ -17,7 +17,6 @@
 import type { Address } from "../../../base/types.ts";
 import type { ClonePair } from "../../../core/wire/messages/hello.ts";
 
-/** A node process, as recorded by the node that observed its handshake. */
 export interface SeenProcess {
   readonly id: string;
   readonly address: Address;
@@ -25,10 +24,9 @@ export interface SeenProcess {
   readonly startedAtMs: number;
 }
 
-/** The maximum number of processes, and of pairs, that are stored for one member. */
+/** The limit on the processes, and on the pairs, that are stored for one member. */
 const REMEMBERED_MAX = 16;
 
-/** Orders two processes by their start time. The result is a proposal that is not confirmed yet. */
 export function proposePair(first: SeenProcess, second: SeenProcess): ClonePair {
   const [earlier, later] = first.startedAtMs <= second.startedAtMs
     ? [first, second]
@@ -42,10 +40,7 @@ export function proposePair(first: SeenProcess, second: SeenProcess): ClonePair 
   };
 }
 
-/**
- * Returns the final order of two processes, given their acknowledgements keyed by process id.
- * Returns null until both have arrived.
- */
+/** Returns the final order from acknowledgements keyed by process id, or null until both arrive. */
 export function confirmPair(acks: ReadonlyMap<string, ClonePair>): ClonePair | null {
   if (acks.size < 2) return null;
   const deciderId = [...acks.keys()].reduce((a, b) => a < b ? a : b);

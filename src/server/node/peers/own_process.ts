@@ -1,6 +1,5 @@
 /**
- * Detects whether this process is one of two copies of a member. It acknowledges clone notices from
- * peers, checks at startup whether another copy is running, and stops the node if this process
+ * Detects whether this process is one of two copies of a member, and stops the node if this process
  * started later. clone_pair.ts explains the protocol.
  *
  * @module
@@ -25,18 +24,12 @@ export class OwnProcess {
   readonly #node: ThisNode;
   readonly #alarm: CloneAlarm;
   readonly #id: string;
-  /**
-   * The first start order that was proposed for this process and another one, keyed by the id of
-   * the other process.
-   */
+  /** The first start order that was proposed for each other process, keyed by its id. */
   readonly #orders = new Map<string, ClonePair>();
-  /** This process's acknowledgement of the last clone notice from each peer. */
+  /** The acknowledgement of the last clone notice from each peer. */
   readonly #acks = new Map<NodeId, ClonePair>();
   readonly #closing = new AbortController();
-  /**
-   * Resolves with the exit error after the data directory is marked as a clone. Null unless this
-   * process is a clone.
-   */
+  /** On a clone, resolves with the exit error after the data directory is marked. */
   #exit: Promise<Error> | null = null;
 
   constructor(node: ThisNode, alarm: CloneAlarm) {
@@ -45,20 +38,15 @@ export class OwnProcess {
     this.#id = randomHexId(node.runtime.random);
   }
 
-  /** The id and uptime of this process, to be sent in a handshake. */
   get current(): NodeProcess {
     return { id: this.#id, uptimeMs: this.#node.uptimeMs };
   }
 
-  /** Returns the acknowledgement to send in the next hello to `peer`. */
   ackFor(peer: NodeId): ClonePair | undefined {
     return this.#acks.get(peer);
   }
 
-  /**
-   * Returns the acknowledgement of a clone notice, which is the first order that was proposed for
-   * that pair. Returns undefined if the notice is not about this process.
-   */
+  /** Returns the first order proposed for a pair, or undefined if this process is not in it. */
   acknowledge(notice: ClonePair | undefined): ClonePair | undefined {
     const otherId = notice === undefined ? null : otherInPair(notice, this.#id);
     if (notice === undefined || otherId === null) return undefined;
@@ -67,10 +55,7 @@ export class OwnProcess {
     return order;
   }
 
-  /**
-   * Processes the clone notice in another node's handshake. Never pass the hello of a client,
-   * because only nodes may make this process exit.
-   */
+  /** Never pass the hello of a client, because only nodes may make this process exit. */
   receive({ clusterId, nodeId, cloneNotice }: Hello | HelloReply): void {
     if (cloneNotice === undefined || clusterId !== this.#node.identity.clusterId) return;
     const ack = this.acknowledge(cloneNotice);
@@ -90,14 +75,12 @@ export class OwnProcess {
     const address = identity.members.find(({ id }) => id === identity.nodeId)?.address ?? "";
     if (address === "" || address === port.address) return;
     const compared = this.#compareWith(address);
-    // Wait for the result only if the address has just responded. An unreachable address must not
-    // delay a restart.
+    // Wait only if the address has just responded. An unreachable one must not delay a restart.
     if (keptAddress === null) return;
     await compared;
     if (this.#exit !== null) throw await this.#exit;
   }
 
-  /** Cancels the probes. */
   close(): void {
     this.#closing.abort();
   }
@@ -110,8 +93,7 @@ export class OwnProcess {
     const asClient = helloOfClient(identity, nodeId);
     const first = await send(asClient);
     if (first?.instanceId !== instanceId || first.process?.id === this.#id) return;
-    // The other process runs an older release that does not support clone notices, so this process
-    // exits.
+    // The other process runs an older release without clone notices, so this process exits.
     if (first.process === undefined) return this.#stop(address);
     const { id: otherId, uptimeMs } = first.process;
     const nowMs = clock.nowMs();
@@ -123,8 +105,7 @@ export class OwnProcess {
     const second = await send({ ...asClient, cloneNotice: order });
     if (second?.process?.id !== otherId || second.cloneAck === undefined) return;
     const pair = confirmPair(new Map([[this.#id, order], [otherId, second.cloneAck]]))!;
-    // Send the result in the peer role. The other copy acts only on notices from peers, because a
-    // peer must present a node certificate.
+    // The other copy acts only on notices from peers, which must present a node certificate.
     await send({ ...asClient, role: "peer", nodeId, instanceId, address, cloneNotice: pair });
     this.#obey(pair);
   }

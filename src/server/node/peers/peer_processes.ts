@@ -22,16 +22,13 @@ import type { CloneAlarm } from "./clone_alarm.ts";
 import { confirmPair, otherInPair, proposePair, remember, type SeenProcess } from "./clone_pair.ts";
 import { probe } from "./own_process.ts";
 
-/**
- * The maximum delay of a hello reply. It is shorter than the peer's handshake timeout, so that the
- * reply still arrives in time.
- */
+/** Shorter than the peer's handshake timeout, so that a delayed reply still arrives in time. */
 const WAIT_MS_MAX = HELLO_TIMEOUT_MS / 2;
 
-/** The number of times that a leader tries to start a new term after it has accepted a clone. */
+/** How often a leader tries to start a new term after it has accepted a clone. */
 const NEW_TERM_ATTEMPTS = 5;
 
-/** The processes that have used one instance id (data directory) of a peer. */
+/** The processes that have used one data directory of a peer. */
 interface Instance {
   readonly instanceId: InstanceId | "";
   readonly processes: Map<string, SeenProcess>;
@@ -41,12 +38,8 @@ interface Instance {
   readonly clones: Map<string, ClonePair>;
   /** The process whose connection was accepted last. */
   accepted: SeenProcess | null;
-  /** The time at which the connection from `accepted` was accepted. */
   acceptedAtMs: number;
-  /**
-   * The id of a new process that may replace the connected one, because a probe showed that the
-   * connected process no longer responds at its address.
-   */
+  /** A new process that may replace the connected one, which no longer responds at its address. */
   successorId: string | null;
   /** Callbacks that release the delayed handshakes. */
   readonly waits: Set<() => void>;
@@ -63,20 +56,14 @@ export class PeerProcesses {
     this.#alarm = alarm;
   }
 
-  /**
-   * Returns the last confirmed clone pair of a peer. It is included in outgoing hellos, in case
-   * they reach the clone.
-   */
+  /** Outgoing hellos include the last confirmed pair, in case they reach the clone. */
   confirmedPair(peer: NodeId): ClonePair | undefined {
     return [...this.#instances.get(peer)?.clones.values() ?? []].at(-1);
   }
 
   /**
-   * Records the sender of a hello. If this node is still connected to a previous process of that
-   * peer, probes that process.
-   *
-   * @returns A promise to await before calling {@linkcode PeerProcesses.admit}, or null if there is
-   *   no need to wait.
+   * Records the sender of a hello, and probes the peer's previous process if that is still
+   * connected. If this returns a promise, await it before calling `admit`.
    */
   check(hello: Hello): Promise<void> | null {
     const seen = this.#record(hello);
@@ -100,8 +87,7 @@ export class PeerProcesses {
         hello: { ...helloOfClient(identity, hello.nodeId), cloneNotice },
         signal: this.#closing.signal,
       }).then((reply) => {
-        // If the probe fails, keep waiting until the connection to the previous process closes or
-        // the timer expires.
+        // After a failed probe, wait until the old connection closes or the timer expires.
         if (reply === null) return;
         if (reply.instanceId === instance.instanceId) this.#record(reply);
         if (reply.process?.id !== linked.id) instance.successorId = dialer.id;
@@ -141,32 +127,23 @@ export class PeerProcesses {
     return notice;
   }
 
-  /**
-   * Records the process that accepted this node's outgoing connection.
-   *
-   * @throws {DeniedError} If that process is a known clone.
-   */
   connected(reply: HelloReply): void {
     const seen = this.#record(reply);
     const pair = seen?.instance.clones.get(seen.dialer.id);
     if (pair !== undefined) throw new DeniedError(cloneAlarmText(reply.nodeId, pair));
   }
 
-  /**
-   * Releases the delayed handshakes of a peer after the connection to its previous process has
-   * closed.
-   */
+  /** Releases the delayed handshakes of a peer. */
   lost(peer: NodeId): void {
     for (const end of this.#instances.get(peer)?.waits ?? []) end();
   }
 
-  /** Cancels the probes and releases all delayed handshakes. */
   close(): void {
     this.#closing.abort();
     for (const peer of this.#instances.keys()) this.lost(peer);
   }
 
-  /** Returns the process at the other end of this node's outgoing connection to `peer`, or null. */
+  /** Returns the process at the other end of the outgoing connection to `peer`. */
   #linkedProcess(peer: NodeId, instance: Instance): SeenProcess | null {
     const { transport } = this.#node;
     const id = transport.isConnected(peer) ? transport.peerReply(peer)?.process?.id : undefined;
@@ -177,10 +154,7 @@ export class PeerProcesses {
     return linked;
   }
 
-  /**
-   * Records the process that sent a handshake, and its clone acknowledgement. Returns null if the
-   * sender is an older release that sends no process id.
-   */
+  /** Returns null if the sender is an older release that sends no process id. */
   #record(
     { nodeId, instanceId, address, process: sender, cloneAck }: Hello | HelloReply,
   ): { readonly instance: Instance; readonly dialer: SeenProcess } | null {
@@ -230,8 +204,7 @@ export class PeerProcesses {
     const { signal } = this.#closing;
     const { term } = running.consensus.status();
     for (let attempt = 0; attempt < NEW_TERM_ATTEMPTS; attempt += 1) {
-      // Wait first, because the original process needs time to reconnect and may be the only other
-      // voter.
+      // The original process needs time to reconnect, and may be the only other voter.
       await pause(timing.electionTimeoutMs, { clock, signal });
       if (signal.aborted || running.consensus.status().term !== term) return;
       await running.driver.transferLeadership(null).catch(() => {});
@@ -258,8 +231,7 @@ export class PeerProcesses {
 }
 
 /**
- * Returns the reply fields that reject a process. Uses `notReady` because every release understands
- * it, and it never makes the peer give up or leave the cluster.
+ * Every release understands `notReady`, and it never makes the peer give up or leave the cluster.
  */
 function refusal(reason: string): Partial<HelloReply> {
   return { refusal: "notReady", reason, protocol: 0 };

@@ -1,7 +1,6 @@
 /**
- * The service for peer connections on a node's port. It checks the handshake of each incoming peer
- * and passes accepted connections to the transport, which also opens the outgoing connections. It
- * then dispatches the transport's messages and connection events to the other parts of the node.
+ * The service for peer connections. It checks incoming handshakes, passes accepted connections to
+ * the transport, and dispatches the transport's messages and events to the other parts of the node.
  *
  * @module
  */
@@ -41,13 +40,10 @@ import { codeOf, CodeWarnings } from "../cluster/code_warnings.ts";
 import type { NodeService } from "../node_service.ts";
 
 export class PeerService implements NodeService, Service, TransportHandler {
-  /** Called with the hello reply of every outgoing peer connection, including a rejection. */
+  /** Called with the hello reply, or rejection, of every outgoing connection. */
   answered: (peer: NodeId, reply: HelloReply) => void = () => {};
-  /** Warns if peers run different state machine code. */
   readonly code: CodeWarnings;
-  /** Raised while a member runs as two processes. */
   readonly cloneAlarm: CloneAlarm;
-  /** Detects whether this process has a clone or is a clone. */
   readonly ownProcess: OwnProcess;
   readonly #processes: PeerProcesses;
   readonly #node: ThisNode;
@@ -58,7 +54,7 @@ export class PeerService implements NodeService, Service, TransportHandler {
   /** The last logged failure of each peer, so that an unreachable peer does not flood the log. */
   readonly #failures = new Map<NodeId, string>();
 
-  /** Also creates the node's transport, and assigns it to `node.transport`. */
+  /** Also creates `node.transport`. */
   constructor(node: ThisNode, members: Members, birth: Birth) {
     this.code = new CodeWarnings(node);
     this.cloneAlarm = new CloneAlarm(node);
@@ -83,7 +79,6 @@ export class PeerService implements NodeService, Service, TransportHandler {
     });
   }
 
-  /** The traffic metrics of each peer that is a member. */
   get readings(): readonly PeerReadings[] {
     return this.#members.all.flatMap(({ id }) => {
       const counts = this.#counts.get(id);
@@ -91,7 +86,6 @@ export class PeerService implements NodeService, Service, TransportHandler {
     });
   }
 
-  /** Returns the hello that this node sends when it connects to `peer`. */
   hello(peer: NodeId): Hello {
     assert(this.#node.identity.clusterId !== "", "a node without a cluster dials nobody");
     return {
@@ -107,7 +101,6 @@ export class PeerService implements NodeService, Service, TransportHandler {
     };
   }
 
-  /** Returns this node's reply to the hello of a peer or a client. */
   reply(hello: Hello): HelloReply {
     const { etcdUrl, identity, logTimeMs, options } = this.#node;
     const members = this.#members;
@@ -130,21 +123,17 @@ export class PeerService implements NodeService, Service, TransportHandler {
   }
 
   /**
-   * Speeds up the first election if waiting for the election timeout has no benefit.
-   *
-   * The only voter of a cluster fires its election timer immediately, which is safe at any time. In
-   * a larger cluster, a node campaigns in its turn as soon as it is connected to a quorum (see
-   * `stepPeerReached` in consensus/election.ts). During bootstrap the connections are established
-   * before the core exists, so this method reports them to the core. The node that initializes last
-   * then finds all other nodes ready to vote.
+   * Speeds up the first election. The only voter of a cluster fires its election timer immediately.
+   * In a larger cluster, a node campaigns in its turn as soon as it is connected to a quorum (see
+   * `stepPeerReached` in consensus/election.ts). So this method reports the connections that were
+   * established before the core existed.
    */
   onDriverStarted({ consensus, driver }: Running): void {
     const { clock, transport } = this.#node;
     const { voters } = consensus.configuration;
     const others = voters.filter(({ id }) => id !== consensus.nodeId);
     if (others.length === 0 && voters.length === 1) {
-      // Defer this until after the driver's first iteration. That iteration arms the election
-      // timer, which would cancel an earlier expiry.
+      // The driver's first iteration arms the election timer, which would cancel an earlier expiry.
       clock.defer(() => driver.push({ type: "timer", timer: "election" }));
     }
     for (const { id: peer } of others) {
@@ -153,10 +142,7 @@ export class PeerService implements NodeService, Service, TransportHandler {
     }
   }
 
-  /**
-   * Takes the connections of peers, and any connection whose certificate must be rejected. See
-   * {@linkcode Service}.
-   */
+  /** Takes the connections of peers, and any connection whose certificate must be rejected. */
   take(connection: GreetedConnection | ForeignConnection): boolean {
     if (connection.hello === null) return false;
     const { hello } = connection;
@@ -190,10 +176,7 @@ export class PeerService implements NodeService, Service, TransportHandler {
     else this.#defer(connection, stored, () => this.#accept(connection, reply));
   }
 
-  /**
-   * Returns the reason to reject a connection's certificate, or null. The certificate must belong
-   * to this cluster and, for a peer, match the node that the hello claims.
-   */
+  /** The certificate must belong to this cluster and, for a peer, match the node in the hello. */
   #certificateObjection({ hello, stream }: GreetedConnection): string | null {
     const { port: { certificate }, options } = this.#node;
     if (certificate === null) return null;
@@ -211,10 +194,7 @@ export class PeerService implements NodeService, Service, TransportHandler {
     return { ...this.reply(hello), refusal: "wrongCertificate", reason, protocol: 0 };
   }
 
-  /**
-   * Passes a peer's message to the driver. This method and the following ones implement
-   * {@linkcode TransportHandler}.
-   */
+  /** This method and the following ones implement {@linkcode TransportHandler}. */
   message(from: NodeId, frame: PeerFrame): void {
     const driver = this.#driver;
     if (frame.type === "stateHash") {
@@ -229,10 +209,7 @@ export class PeerService implements NodeService, Service, TransportHandler {
     driver?.push({ type: "message", from, message });
   }
 
-  /**
-   * Called after a peer has accepted this node's connection. Throws if this node must not use that
-   * peer.
-   */
+  /** Throws if this node must not use the peer. */
   connected(peer: NodeId, reply: HelloReply): void {
     const driver = this.#driver;
     const members = this.#members;
@@ -248,8 +225,7 @@ export class PeerService implements NodeService, Service, TransportHandler {
       peer,
       address: reply.address,
     });
-    // This matters only during bootstrap. After that, the log determines the instance ids, because
-    // another data directory may take over a node id.
+    // After bootstrap, the log determines the instance ids.
     if (driver === null) this.#birth.accepted(peer, reply.instanceId);
     // Messages sent before this connection were dropped. Make the core resend them now.
     driver?.push({ type: "connectionLost", peer });
@@ -264,10 +240,7 @@ export class PeerService implements NodeService, Service, TransportHandler {
     this.#processes.lost(peer);
   }
 
-  /**
-   * Records, for the core's trace, that the transport sent an extra heartbeat ahead of entries that
-   * are in flight.
-   */
+  /** Records in the core's trace that an extra heartbeat overtook entries in flight. */
   wentAhead(peer: NodeId, message: AppendEntriesRequest): void {
     this.#node.running?.consensus.repeated(peer, message);
   }
@@ -278,20 +251,14 @@ export class PeerService implements NodeService, Service, TransportHandler {
     if (this.#members.addresses.isAtHome(peer)) this.#driver?.push({ type: "peerGone", peer });
   }
 
-  /** Called after a peer has rejected this node's handshake. */
   refused(peer: NodeId, reply: HelloReply): void {
     this.ownProcess.receive(reply);
     this.answered(peer, reply);
     this.#members.refused(peer, reply);
-    // The reply comes from a shared port that serves only other clusters, so the peer itself is
-    // down.
+    // The reply comes from a shared port that serves only other clusters, so the peer is down.
     if (reply.refusal === "notReady" && reply.instanceId === "") this.gone(peer);
   }
 
-  /**
-   * Called after a connection to or from a peer has failed. Logs the failure unless it repeats the
-   * previous one.
-   */
   failed(peer: NodeId, error: Error): void {
     this.#members.lost(peer);
     this.#members.failed(peer, error);
@@ -304,12 +271,11 @@ export class PeerService implements NodeService, Service, TransportHandler {
     } else this.#node.logger.warn("Connection to a peer failed", { peer, reason });
   }
 
-  /** Null until the Raft core has started. */
   get #driver(): DriverLoop | null {
     return this.#node.running?.driver ?? null;
   }
 
-  /** The fields that describe this node in both a hello and a hello reply. */
+  /** The fields that a hello and a hello reply have in common. */
   get #self() {
     const { identity, address, options } = this.#node;
     const { clusterId, clusterName, nodeId, instanceId } = identity;
@@ -334,7 +300,6 @@ export class PeerService implements NodeService, Service, TransportHandler {
     this.#node.transport.accept(connection, reply);
   }
 
-  /** Calls `proceed` after `ready`, unless the connection has closed by then. */
   #defer(connection: GreetedConnection, ready: Promise<void>, proceed: () => void): void {
     const { stream } = connection;
     let isGone = false;

@@ -1,16 +1,12 @@
 /**
- * Limits the connections of a node: in total, for all clients, and per remote address. Peer
- * connections count only towards the total, so peers can still connect after the client limit is
- * reached.
+ * Limits the connections of a node: in total, for all clients, and per remote address. Peers count
+ * only towards the total, so they can still connect after the client limit is reached.
  *
- * If a process runs out of file descriptors, accepting a connection fails but the connection stays
- * pending. A runtime that keeps retrying uses a full CPU core, and the log cannot open its next
- * segment. So the node rejects connections before that point, and reserves descriptors for its log
- * and its peers.
+ * A process without free file descriptors cannot open the next log segment, and may spin on failing
+ * accepts. So the node rejects connections before that point.
  *
- * If nodes of several clusters share a port, half of the client slots are divided evenly and
- * reserved for each cluster. A flood of connections to one cluster then cannot lock out the clients
- * of the others.
+ * If nodes of several clusters share a port, half of the client slots are reserved for them in
+ * equal parts. A flood of connections to one cluster then cannot lock out the others.
  *
  * @module
  */
@@ -30,10 +26,7 @@ import type { LimitReports } from "../../../core/observability/limit_reports.ts"
 import type { Logger } from "../../../core/observability/logger.ts";
 import type { ByteStream } from "../../../base/runtime/runtime.ts";
 
-/**
- * A warning is logged if the open file limit allows fewer connections than this. It is also the
- * minimum of the default per-address limit.
- */
+/** A lower connection limit causes a warning. Also the minimum of the default per-address limit. */
 const FEW_CONNECTIONS = 512;
 
 const RAISE_LIMIT = "raise the open file limit of this process (LimitNOFILE, ulimit -n)";
@@ -52,16 +45,12 @@ export interface ConnectionBounds {
   readonly connectionsPerAddress?: number | undefined;
 }
 
-/**
- * The limit on all connections, and the lower total above which clients are rejected. The
- * difference is reserved for peers.
- */
+/** The difference between the two limits is reserved for peers. */
 interface Limit {
   readonly connectionsMax: number;
   readonly clientsMax: number;
 }
 
-/** The connection counts of one remote host. */
 interface Neighbour {
   openCount: number;
   clientCount: number;
@@ -70,15 +59,12 @@ interface Neighbour {
 /** Counts the client connections of one node. */
 export class ServedClients {
   count = 0;
-  /** The number of connections from each host. */
   readonly #counts = new Map<string, number>();
 
-  /** Returns the number of client connections from `host`. */
   at(host: string): number {
     return this.#counts.get(host) ?? 0;
   }
 
-  /** Counts a connection that has opened (1) or closed (-1). */
   add(host: string, change: 1 | -1): void {
     this.count += change;
     const count = this.at(host) + change;
@@ -98,7 +84,7 @@ export class ConnectionLimits {
   readonly #neighbours = new Map<string, Neighbour>();
   #openFilesMax: number | null = null;
   #limit: Limit;
-  /** The number of connections rejected in the current overload. 0 if there is no overload. */
+  /** The number of connections rejected in the current overload, or 0. */
   #crowdedCount = 0;
   /** The client limit that applied at the last rejection. */
   #crowdedMax = 0;
@@ -110,19 +96,14 @@ export class ConnectionLimits {
     this.#limit = limitOf(bounds, null);
   }
 
-  /** All open connections. */
   get streams(): Iterable<ByteStream> {
     return this.#streams;
   }
 
-  /** Returns true if `stream` is still open. */
   has(stream: ByteStream): boolean {
     return this.#streams.has(stream);
   }
 
-  /**
-   * Adjusts the limits to the open file limit of the process. Pass null if that limit is unknown.
-   */
   allowFiles(openFilesMax: number | null): void {
     this.#openFilesMax = openFilesMax;
     this.#limit = limitOf(this.#bounds, openFilesMax);
@@ -139,15 +120,11 @@ export class ConnectionLimits {
     this.#sharers.add(clients);
   }
 
-  /** Releases the client slots that `share` reserved. */
   unshare(clients: ServedClients): void {
     this.#sharers.delete(clients);
   }
 
-  /**
-   * Registers a new connection. Returns false if it exceeds a limit, in which case the caller must
-   * close it.
-   */
+  /** Returns false if the new connection exceeds a limit. The caller must then close it. */
   began(stream: ByteStream): boolean {
     this.#streams.add(stream);
     const host = hostOf(stream.remoteAddress);
@@ -158,18 +135,14 @@ export class ConnectionLimits {
       this.#crowded();
       return false;
     }
-    // Before its handshake, a connection may belong to a peer. So allow `MEMBERS_MAX` connections
-    // beyond the client limit.
+    // Before its handshake, a connection may belong to a peer, so allow `MEMBERS_MAX` more.
     const clientsMax = Math.max(this.#perAddressMax, neighbour.clientCount);
     if (neighbour.openCount <= clientsMax + MEMBERS_MAX) return true;
     this.#refuseNeighbour(host);
     return false;
   }
 
-  /**
-   * Applies the client limits to a connection. Returns the reason for rejecting it, or counts it
-   * and returns null.
-   */
+  /** Returns the reason for rejecting a client, or counts the client and returns null. */
   refusalOfClient(stream: ByteStream, clients: ServedClients): string | null {
     const clientsMax = this.#limit.clientsMax - this.#keptFrom(clients);
     if (this.#streams.size > clientsMax) {
@@ -187,7 +160,6 @@ export class ConnectionLimits {
     return null;
   }
 
-  /** Releases the slot of a closed connection. */
   ended(stream: ByteStream): void {
     if (!this.#streams.delete(stream)) return;
     const host = hostOf(stream.remoteAddress);
@@ -203,9 +175,7 @@ export class ConnectionLimits {
     this.#relieved();
   }
 
-  /**
-   * Prevents the "Accepting new connections again" message while connections close during shutdown.
-   */
+  /** Suppresses the "Accepting new connections again" message during shutdown. */
   close(): void {
     this.#crowdedCount = 0;
   }
@@ -221,10 +191,7 @@ export class ConnectionLimits {
       Math.max(share, Math.min(clientsMax, FEW_CONNECTIONS));
   }
 
-  /**
-   * Returns the number of slots that `clients` cannot use because they are reserved for other nodes
-   * on the port.
-   */
+  /** Returns the number of unused slots that are reserved for other nodes on the port. */
   #keptFrom(clients: ServedClients): number {
     const share = Math.floor(this.#limit.clientsMax / (2 * this.#sharers.size));
     let keptCount = 0;
@@ -242,10 +209,7 @@ export class ConnectionLimits {
     return `${reason}: ${fix}`;
   }
 
-  /**
-   * Counts a rejected connection. Logs only the first rejection of an overload, because rejected
-   * clients keep retrying.
-   */
+  /** Logs only the first rejection of an overload, because rejected clients keep retrying. */
   #crowded(clientsMax = this.#limit.clientsMax): void {
     this.#reports.count("connections");
     this.#crowdedMax = clientsMax;
@@ -261,18 +225,13 @@ export class ConnectionLimits {
 
   #relieved(): void {
     const refusedCount = this.#crowdedCount;
-    // End the overload only at 75% of the limit, so that one reconnecting client does not cause
-    // repeated log messages.
+    // End the overload only at 75% of the limit, so that one client cannot flood the log.
     if (refusedCount === 0 || this.#streams.size > this.#crowdedMax * 0.75) return;
     this.#crowdedCount = 0;
     this.#logger.info("Accepting new connections again", { refusedCount });
   }
 }
 
-/**
- * Computes the limits from the options and the open file limit of the process, which is null if
- * unknown.
- */
 function limitOf(bounds: ConnectionBounds, openFilesMax: number | null): Limit {
   const wanted = bounds.connectionsMax ?? CONNECTIONS_MAX;
   const files = openFilesMax ?? Infinity;

@@ -16,7 +16,6 @@ import { ABSENT_CODES, type NamedListenerOptions, type Opened } from "./named_li
 export interface Ipv6ListenerOptions extends NamedListenerOptions<Opened> {
   readonly routes: Routes;
   readonly port: number;
-  /** Called for each address on which a listener is opened. */
   readonly onListening: (address: Address) => void;
 }
 
@@ -36,10 +35,7 @@ export class Ipv6Listener {
     this.#options = options;
   }
 
-  /**
-   * Sets the advertised address. Updates the listeners in the background, because a DNS lookup can
-   * hang.
-   */
+  /** Updates the listeners in the background, because a DNS lookup can hang. */
   advertise(address: Address): void {
     const host = hostOf(address);
     if (this.#isClosed || host === this.#host) return;
@@ -59,8 +55,7 @@ export class Ipv6Listener {
     const found = await routes.lookUp(host).catch(() => null);
     if (host !== this.#host) return;
     const hasIpv4 = found?.some((address) => !address.includes(":")) === true;
-    // Keep the current listeners if the lookup failed, so that the node stays reachable during a
-    // DNS outage.
+    // Keep the current listeners during a DNS outage.
     if (found !== null) await this.#listenOn(hasIpv4 ? [] : found);
     if (hasIpv4 || host !== this.#host) return;
     const delayMs = this.#listeners.size > 0 ? ROUTE_KEPT_MS : ROUTE_RETRY_MS;
@@ -90,8 +85,7 @@ export class Ipv6Listener {
     try {
       this.#listeners.set(host, await open({ host, port }));
     } catch (error) {
-      // An address that this host does not have is not an error. It may belong to a proxy, or the
-      // name may still resolve to a previous host.
+      // An address that this host lacks is no error. It may belong to a proxy or a previous host.
       const isAbsent = error instanceof NetworkError && ABSENT_CODES.includes(error.code);
       if (isAbsent || this.#failed.has(host)) return;
       this.#failed.add(host);

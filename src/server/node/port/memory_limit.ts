@@ -13,16 +13,14 @@ import { CLIENTS_HELD_BYTES_MAX } from "../../../base/limits.ts";
 import type { LimitReports } from "../../../core/observability/limit_reports.ts";
 import type { Clock, TimerHandle } from "../../../base/runtime/runtime.ts";
 
-/** The interval between checks of the total, in milliseconds. */
 const CHECK_MS = 250;
 
 /** A client connection whose memory counts towards the limit. */
 export interface Holder {
   /** The name in the client's certificate, or its address if it has no certificate. */
   readonly clientName?: string | undefined;
-  /** The approximate memory that the connection uses, in bytes. */
+  /** An estimate. */
   readonly heldBytes: number;
-  /** Closes the connection immediately. */
   cut(): void;
 }
 
@@ -37,14 +35,12 @@ export class MemoryLimit {
     this.#reports = reports;
   }
 
-  /** The memory that all connections currently use, in bytes. */
   get heldBytes(): number {
     let heldBytes = 0;
     for (const holder of this.#holders) heldBytes += holder.heldBytes;
     return heldBytes;
   }
 
-  /** True if the total exceeds the limit, so that no more data should be buffered. */
   get isReached(): boolean {
     return this.heldBytes > CLIENTS_HELD_BYTES_MAX;
   }
@@ -57,10 +53,7 @@ export class MemoryLimit {
     this.#holders.delete(holder);
   }
 
-  /**
-   * Starts the periodic check. Call it when a connection buffers data. The checks stop when no
-   * connection has buffered data.
-   */
+  /** Call this when a connection buffers data. The checks stop when no data is buffered. */
   begin(): void {
     this.#timer ??= this.#clock.setTimer(() => {
       this.#timer = null;

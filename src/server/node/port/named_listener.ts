@@ -33,33 +33,26 @@ import {
 } from "../../../base/runtime/runtime.ts";
 import type { Address } from "../../../base/types.ts";
 
-/** A listener on one address. */
 export interface Opened {
   readonly port: number;
   close(): Promise<void>;
 }
 
 export interface NamedListenerOptions<One extends Opened> {
-  /** Opens a listener on one address. Rejects with a NetworkError. */
+  /** Rejects with a NetworkError. */
   readonly open: (at: HostAndPort) => Promise<One>;
-  /** DNS and route lookups. If undefined, the host is passed to `open` unresolved. */
+  /** If undefined, the host is passed to `open` unresolved. */
   readonly routes: Routes | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
-/** The addresses of this node and of the nodes that must be able to reach it. */
 export interface Neighbours {
-  /** The address that this node advertises. */
   readonly own: Address;
-  /** Returns the currently known addresses of all nodes in the cluster. */
   readonly all: () => readonly Address[];
 }
 
-/**
- * The error codes for binding an address that is not local, or whose address family is not
- * supported.
- */
+/** The errors for binding an address that is not local, or whose family is not supported. */
 export const ABSENT_CODES: readonly string[] = ["EADDRNOTAVAIL", "EAFNOSUPPORT", "EPROTONOSUPPORT"];
 
 /** The number of attempts to get an ephemeral port that is free on all addresses. */
@@ -89,27 +82,18 @@ async function sourcesTo(
   return sources.length === 0 ? null : [...new Set(sources)];
 }
 
-/**
- * Returns true for an address that is not routable on the internet: RFC 1918, RFC 6598, RFC 4193
- * and IPv4 link-local.
- */
+/** Matches RFC 1918, RFC 6598, RFC 4193 and IPv4 link-local addresses. */
 function isPrivate(address: string): boolean {
   return /^(?:10|192\.168|172\.(?:1[6-9]|2\d|3[01])|169\.254)\./.test(address) ||
     /^(?:100\.(?:6[4-9]|[7-9]\d|1[01]\d|12[0-7])\.|f[cd][\da-f]{2}:)/i.test(address);
 }
 
-/**
- * Returns true if other hosts can connect to the address. Excludes loopback, wildcards and IPv6
- * link-local addresses, which would need an interface name.
- */
+/** Excludes loopback, wildcards and IPv6 link-local addresses, which need an interface name. */
 function isOuter(address: string): boolean {
   return !isLoopbackHost(address) && !/^(?:fe80:|0\.0\.0\.0$|::$)/i.test(address);
 }
 
-/**
- * The cached route to another node's host. `hosts` has the local source addresses, or null if they
- * are unknown.
- */
+/** The cached route to a host. `hosts` has the local source addresses, or null if unknown. */
 interface Way {
   hosts: readonly string[] | null;
   /** The remote host's addresses when the route was looked up, sorted and joined. */
@@ -119,13 +103,12 @@ interface Way {
 }
 
 export class NamedListener<One extends Opened> {
-  /** The listener on the first address. */
   readonly first: One;
   readonly #host: string;
   readonly #options: NamedListenerOptions<One>;
-  /** The listeners on the addresses that the host name resolves to, keyed by host. */
+  /** The listeners on the addresses that the host name resolves to. */
   readonly #named: ReadonlyMap<string, One>;
-  /** The additional listeners on the interfaces that route to other nodes, keyed by host. */
+  /** The listeners on the interfaces that route to other nodes. */
   readonly #outer = new Map<string, One>();
   readonly #sources = new Map<string, Way>();
   /** The addresses whose bind failure has already been logged. */
@@ -143,12 +126,12 @@ export class NamedListener<One extends Opened> {
     this.#options = options;
   }
 
-  /** Opens the listeners for a host. Rejects with a NetworkError. */
+  /** Rejects with a NetworkError. */
   static async open<One extends Opened>(
     { host, port }: HostAndPort,
     options: NamedListenerOptions<One>,
   ): Promise<NamedListener<One>> {
-    // Ignore a failed lookup here, because the bind then reports the error.
+    // If the lookup fails, the bind reports the error.
     const found = await options.routes?.lookUpOwn(host).catch(() => []) ?? [];
     const hosts = isLoopbackHost(found[0] ?? "") ? found.filter(isLoopbackHost) : [host];
     for (let choices = 1;; choices += 1) {
@@ -165,15 +148,11 @@ export class NamedListener<One extends Opened> {
     }
   }
 
-  /** The configured host with the actual port. */
   get address(): Address {
     return this.#at(this.#host);
   }
 
-  /**
-   * Calls `exposed` for every current and future listening address that other hosts may be able to
-   * reach.
-   */
+  /** Calls `exposed` for every current and future listening address that is not loopback. */
   onExposed(exposed: (address: Address) => void): void {
     this.#exposed = exposed;
     for (const host of [...this.#named.keys(), ...this.#outer.keys()]) {
@@ -182,9 +161,9 @@ export class NamedListener<One extends Opened> {
   }
 
   /**
-   * Starts to listen also on the interfaces that route to the other nodes, and keeps those
-   * listeners up to date. Does nothing unless the host is the node's advertised name and resolves
-   * only to loopback. Resolves after the first lookups have finished or timed out.
+   * Maintains listeners on the interfaces that route to the other nodes, if the host is the node's
+   * advertised name and resolves only to loopback. Resolves after the first lookups have finished
+   * or timed out.
    */
   async follow({ own, all }: Neighbours): Promise<void> {
     const { routes, clock, logger } = this.#options;
@@ -206,7 +185,7 @@ export class NamedListener<One extends Opened> {
     });
     const unknown = [...this.#sources].filter(([, { hosts }]) => hosts === null);
     if (this.#outer.size > 0 || this.#failed.size > 0) return;
-    // No warning is needed, because all nodes run on this host.
+    // All nodes run on this host.
     if (unknown.length === 0 && all().some((address) => address !== own)) return;
     logger.warn(
       "Other machines cannot reach this node: its host name resolves only to a loopback address",
@@ -221,10 +200,7 @@ export class NamedListener<One extends Opened> {
     );
   }
 
-  /**
-   * Stops accepting connections. The underlying listeners decide what happens to established
-   * connections.
-   */
+  /** The underlying listeners decide what happens to established connections. */
   async close(): Promise<void> {
     this.#isClosed = true;
     if (this.#timer !== null) this.#options.clock.clearTimer(this.#timer);
@@ -238,8 +214,7 @@ export class NamedListener<One extends Opened> {
   }
 
   /**
-   * Refreshes the route to each host independently, so that one hanging DNS lookup does not delay
-   * the others.
+   * Refreshes each route independently, so that one hanging DNS lookup does not delay the others.
    */
   async #look(routes: Routes, hosts: readonly string[]): Promise<void> {
     const { clock } = this.#options;
@@ -253,8 +228,7 @@ export class NamedListener<One extends Opened> {
       const to = [...addresses].sort((a, b) => a < b ? -1 : 1).join();
       const isKnown = known.hosts !== null && to === known.to;
       const found = isKnown ? known.hosts : await sourcesTo(routes, addresses);
-      // Keep the previous route if the lookup failed, because DNS can fail while the hosts are
-      // healthy.
+      // Keep the previous route during a DNS outage.
       if (found !== null) [known.hosts, known.to] = [found, to];
       known.dueMs = clock.nowMs() + (found === null ? 0 : ROUTE_KEPT_MS);
       await this.#change();
@@ -298,10 +272,7 @@ export class NamedListener<One extends Opened> {
   }
 }
 
-/**
- * Listens on those `hosts` that are local addresses, all on the same port. Throws if none of them
- * is local.
- */
+/** Listens on those `hosts` that are local, all on the same port. Throws if none is local. */
 async function openAll<One extends Opened>(
   hosts: ReadonlySet<string>,
   { open, port }: Pick<NamedListenerOptions<One>, "open"> & { readonly port: number },

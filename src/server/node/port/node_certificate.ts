@@ -32,7 +32,6 @@ import { securedNetwork } from "../../../core/transport/secured_network.ts";
 import { type Address, ANY_ID, type NodeId } from "../../../base/types.ts";
 import type { Note } from "../../../core/wire/messages/note_codes.ts";
 
-/** The interval at which the certificate files are reloaded, in milliseconds. */
 const LOOK_MS = 5_000;
 
 export interface NodeCertificateOptions {
@@ -48,18 +47,15 @@ export class NodeCertificate {
   readonly #options: NodeCertificateOptions;
   readonly #clock: Clock;
   readonly #credentials: Credentials;
-  /** The node's advertised address. Empty until it is known. */
+  /** The advertised address. Empty until it is known. */
   #address: Address | "" = "";
   #timer: TimerHandle | null = null;
   #isClosed = false;
   #opening: Promise<void> | null = null;
-  /**
-   * The reason why the last reload failed, kept so that it is logged only once. Empty if the reload
-   * succeeded.
-   */
+  /** Why the last reload failed, or "". Each reason is logged only once. */
   #refusal = "";
 
-  /** Does not load the certificate. Call `open` for that. */
+  /** `open` loads the certificate. */
   constructor(runtime: Runtime, options: NodeCertificateOptions) {
     const { name, version, network, files, clock, random } = runtime;
     this.#options = options;
@@ -76,7 +72,7 @@ export class NodeCertificate {
     this.runtime = { name, version, files, clock, random, network: secured };
   }
 
-  /** The parsed details of the certificate. Null until it is loaded. */
+  /** Null until the certificate is loaded. */
   get facts(): TlsFacts | null {
     return this.#credentials.facts;
   }
@@ -99,28 +95,21 @@ export class NodeCertificate {
     this.#look();
   }
 
-  /**
-   * Sets the node's advertised address, and checks the certificate against it.
-   *
-   * @throws {DeniedError} If peers that connect to this address would reject the certificate.
-   */
+  /** Sets the advertised address. Throws a DeniedError if the certificate does not match it. */
   reachedAt(address: Address): void {
     this.#address = address;
     if (this.facts !== null) this.#checkHolder(this.facts);
   }
 
   /**
-   * Reloads the certificate and logs the result.
-   *
-   * @returns True if the certificate has changed.
-   * @throws {RaftError} If the new certificate cannot be used. The previous one stays in use.
+   * Reloads the certificate, and returns true if it has changed. If the new one cannot be used,
+   * this rejects and the previous one stays in use.
    */
   renew(): Promise<boolean> {
     this.#refusal = "";
     return this.#renew();
   }
 
-  /** Status notes about a failed reload and about certificates that are due for renewal. */
   get notes(): Note[] {
     return this.#problems.map((message) => ({ code: "certificate", message }));
   }
@@ -146,10 +135,6 @@ export class NodeCertificate {
     return notes;
   }
 
-  /**
-   * The expiry times of the certificate and its authority, for the metrics. Null if they are
-   * unknown.
-   */
   get readings(): CertificateReadings | null {
     const { facts } = this;
     if (facts === null) return null;
@@ -161,7 +146,6 @@ export class NodeCertificate {
     };
   }
 
-  /** Stops the periodic reload. */
   close(): void {
     this.#isClosed = true;
     if (this.#timer !== null) this.#clock.clearTimer(this.#timer);
@@ -183,10 +167,7 @@ export class NodeCertificate {
     }
   }
 
-  /**
-   * Logs a certificate change. This is a callback because an outgoing connection may load the new
-   * files before the periodic reload does.
-   */
+  /** A callback, because an outgoing connection may load new files before the periodic reload. */
   #changed(): void {
     const { own, expiresAtMs } = this.facts ?? {};
     this.#options.logger.info("Loaded a new certificate", {
@@ -211,17 +192,13 @@ export class NodeCertificate {
     return `expires in ${formatTimeLeft(leftMs)}, on ${dayOf(expiresAtMs)}`;
   }
 
-  /**
-   * True if the certificate is checked against the advertised host. False if that host is unknown
-   * or a wildcard, or if peers verify `serverName` instead.
-   */
+  /** False if the advertised host is unknown or a wildcard, or if peers verify `serverName`. */
   get #isHostChecked(): boolean {
     const host = splitAddress(this.#address)?.host ?? "";
     const isNamed = "serverName" in this.#options.tls;
     return !isNamed && !["", "0.0.0.0", "::"].includes(host);
   }
 
-  /** Throws if other nodes would not accept the certificate as this node's certificate. */
   #check(facts: TlsFacts): void {
     this.#checkHolder(facts);
     this.#checkDates(facts);
@@ -231,8 +208,7 @@ export class NodeCertificate {
     const { nodeId } = this.#options;
     const objection = nameObjection(own, nodeId) ??
       (this.#isHostChecked ? hostObjection(own, this.#address) : null) ??
-      // The peers probably trust the same CA certificates, and accepted the previous certificate
-      // because of them.
+      // The peers probably trust the same CA certificates as this node.
       (this.facts?.isTrusted && !isTrusted
         ? "its issuer is not among the new trusted CA certificates"
         : null);
@@ -246,8 +222,7 @@ export class NodeCertificate {
     if (objection === null) return;
     const { reason } = objection;
     const fix = certificateDatesFix(hostNamedBy(facts.own) ?? nodeId, { ...objection, nowMs });
-    // A CA certificate outside its validity period causes only a warning at startup. But such a
-    // chain must not replace a valid one on reload.
+    // An invalid CA date causes only a warning at startup, but must not replace a valid chain.
     const isFormerValid = this.facts !== null && dateObjection(this.facts, nowMs) === null;
     if (isFormerValid || dateObjection({ ...facts, signers: [] }, nowMs) !== null) {
       throw this.#denial(reason, fix);

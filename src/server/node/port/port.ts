@@ -1,7 +1,6 @@
 /**
  * The main port of a node. It accepts connections, reads the first message of each, and passes the
- * connection to the service that handles it: the peer service, the client service or any other
- * registered service. If no service takes a connection, only that connection is closed.
+ * connection to the first registered service that takes it.
  *
  * @module
  */
@@ -37,13 +36,9 @@ import { Ipv6Listener } from "./ipv6_listener.ts";
 import { NamedListener, type Neighbours } from "./named_listener.ts";
 import { NodeCertificate } from "./node_certificate.ts";
 
-/** The polling interval while waiting for closing connections to end, in milliseconds. */
 const LINGER_CHECK_MS = 5;
 
-/**
- * A connection that does not start with a hello, such as one that uses another protocol. The
- * decoder holds all bytes received so far.
- */
+/** A connection that does not start with a hello. The decoder holds all bytes received so far. */
 export interface ForeignConnection extends Omit<GreetedConnection, "hello"> {
   readonly hello: null;
 }
@@ -51,8 +46,7 @@ export interface ForeignConnection extends Omit<GreetedConnection, "hello"> {
 /** A handler for one kind of incoming connection. */
 export interface Service {
   /**
-   * Called for a new connection. To take it, the service must call `handOver` or close the stream,
-   * and then return true. If it returns false, the next service is tried.
+   * To take a connection, the service must call `handOver` or close the stream, and return true.
    */
   take(connection: GreetedConnection | ForeignConnection): boolean;
   /** Called when the node stops, after all pending requests have received a response. */
@@ -74,44 +68,38 @@ export interface PortOptions extends ConnectionBounds {
   readonly nodeId: NodeId;
   readonly listen: { readonly host: string; readonly port: number };
   readonly logger?: Logger;
-  /** Enables TLS for incoming and outgoing connections. Default: no encryption. */
   readonly tls?: TlsSource | undefined;
-  /** If true, unencrypted connections are also accepted. */
   readonly tlsOptional?: boolean;
-  /** If true, no warning is logged about listening without TLS. */
   readonly insecure?: boolean;
 }
 
-/** The parts that the ports of several nodes share if they use one listener. See shared_port.ts. */
+/** The parts that several nodes share if they use one listener. See shared_port.ts. */
 export type SharedParts = Pick<Port, "runtime" | "certificate" | "connections" | "memory">;
 
 export class Port {
   /** The node's runtime. Its network uses TLS if the node has a certificate. */
   readonly runtime: Runtime;
-  /** Counts and logs the client requests and connections that were rejected because of a limit. */
+  /** Counts and logs the rejections that limits cause. */
   readonly limitReports: LimitReports;
-  /** The node's TLS certificate. Null if TLS is disabled. */
   readonly certificate: NodeCertificate | null;
   readonly #options: PortOptions;
   readonly #logger: Logger;
   readonly #services: Service[] = [];
-  /** Tracks and limits all connections of the node, including those on its other ports. */
+  /** Includes the connections on the node's other ports. */
   readonly connections: ConnectionLimits;
-  /** Limits the total memory that client connections use. */
   readonly memory: MemoryLimit;
-  /** Counts the client connections of this node. */
   readonly clients = new ServedClients();
-  /** Returns the reply to any hello. Set by `listen`. */
+  /** Set by `listen`. */
   greet!: (hello: Hello) => HelloReply;
   #listener: NamedListener<Listener> | null = null;
   #ipv6: Ipv6Listener | null = null;
   /**
-   * The last logged rejection reason for each node id or host, to avoid logging every retry. The
-   * size is limited, because a remote side can claim any id.
+   * The last logged rejection for each node id or host. The size is limited, because a remote side
+   * can claim any id.
    */
   readonly #refusals = new Map<NodeId | string, string>();
 
-  /** Creates the port without listening. Pass `shared` if several nodes use one listener. */
+  /** Does not listen yet. */
   constructor(runtime: Runtime, options: PortOptions, shared?: SharedParts) {
     const { tls, logger = silentLogger } = options;
     this.certificate = shared?.certificate ??
@@ -125,20 +113,17 @@ export class Port {
       new ConnectionLimits(options, logger, this.limitReports);
   }
 
-  /** The listening address, with the actual port after `listen`. */
+  /** Has the actual port after `listen`. */
   get address(): Address {
     return this.#listener?.address ?? joinAddress(this.#options.listen);
   }
 
-  /** Registers a service. It receives the connections that no earlier service takes. */
+  /** The service receives the connections that no earlier service takes. */
   offer(service: Service): void {
     this.#services.push(service);
   }
 
-  /**
-   * Starts to listen. `greet` builds the reply to a hello that no service takes. Rejects with a
-   * NetworkError.
-   */
+  /** `replyTo` builds the reply to a hello that no service takes. Rejects with a NetworkError. */
   async listen(greet: (hello: Hello) => HelloReply): Promise<void> {
     this.greet = greet;
     const options: Omit<ListenOptions, keyof HostAndPort> = {
@@ -160,12 +145,11 @@ export class Port {
     });
   }
 
-  /** Adds an IPv6 listener if the advertised address needs one. See {@linkcode Ipv6Listener}. */
   advertise(address: Address): void {
     this.#ipv6?.advertise(address);
   }
 
-  /** Opens a {@linkcode NamedListener}, for this port or for another port of the same node. */
+  /** Also used for the node's other ports. */
   openListener(
     where: HostAndPort,
     options: Omit<ListenOptions, keyof HostAndPort>,
@@ -175,19 +159,12 @@ export class Port {
     return NamedListener.open(where, { open, routes: network.routes, clock, logger: this.#logger });
   }
 
-  /**
-   * Adds the listeners that other nodes need to reach this node by its host name. See
-   * {@linkcode NamedListener}.
-   */
+  /** Adds the listeners that other nodes need. See {@linkcode NamedListener}. */
   async follow(neighbours: Neighbours): Promise<void> {
     this.advertise(neighbours.own);
     await this.#listener?.follow(neighbours);
   }
 
-  /**
-   * Warns that a port without TLS gives full access to anyone who can reach it, unless `insecure`
-   * is set.
-   */
   warnOfStrangers(address: Address): void {
     const { insecure = false } = this.#options;
     if (this.certificate !== null || insecure) return;
@@ -199,9 +176,8 @@ export class Port {
   }
 
   /**
-   * Waits until the remote sides have closed `streams`, for at most `STOP_GRACE_MS`. Call this
-   * before `close`, which resets the connections and so discards responses that are still in
-   * flight.
+   * Waits up to `STOP_GRACE_MS` for the remote sides to close `streams`. Call this before `close`,
+   * which discards responses in flight.
    */
   async linger(streams: readonly ByteStream[]): Promise<void> {
     const { clock } = this.runtime;
@@ -215,7 +191,6 @@ export class Port {
     for (const service of this.#services) service.stop?.();
   }
 
-  /** Stops listening and closes every connection. */
   async close(): Promise<void> {
     this.connections.close();
     this.memory.stop();
@@ -224,15 +199,11 @@ export class Port {
     for (const stream of this.connections.streams) stream.destroy();
   }
 
-  /** Offers a connection to each service in order. Returns true if a service took it. */
   take(connection: GreetedConnection | ForeignConnection): boolean {
     return this.#services.some((service) => service.take(connection));
   }
 
-  /**
-   * Sends a rejection and closes the connection. Logs the rejection unless it repeats the last
-   * reason for that node id.
-   */
+  /** Sends a rejection and closes the connection. */
   refuse({ hello, stream }: GreetedConnection, reply: HelloReply): void {
     const { nodeId, role } = hello;
     const { reason, refusal } = reply;
@@ -246,7 +217,7 @@ export class Port {
     }
   }
 
-  /** Records that a node was accepted, so that its next rejection is logged again. */
+  /** Makes the next rejection of this node appear in the log again. */
   accepted(nodeId: NodeId): void {
     this.#refusals.delete(nodeId);
   }
@@ -276,8 +247,7 @@ export class Port {
         for (const part of chunks) whole.push(part);
         if (this.take({ stream, hello: null, decoder: whole, handOver })) return;
         const isTls = beginsWithTls(chunks[0]!);
-        // Log TLS problems only once per host, because the remote side keeps retrying. Log every
-        // other failure.
+        // Log TLS problems only once per host, because the remote side keeps retrying.
         if (isTls || hello instanceof RefusedByDialerError) this.tellOnce(stream, hello.message);
         else this.#tellEnd(stream, describeReceiveFailure(hello));
         if (!isTls) return stream.destroy();
@@ -296,10 +266,7 @@ export class Port {
     if (!isTaken) stream.destroy();
   }
 
-  /**
-   * Passes a connection whose hello has arrived to a service. Rejects it if it exceeds the client
-   * limits or if no service takes it.
-   */
+  /** Passes a connection to a service. Rejects it if it exceeds a limit or no service takes it. */
   greeted(connection: GreetedConnection): void {
     const { hello, stream } = connection;
     const isClient = hello.role === "client";
@@ -324,15 +291,13 @@ export class Port {
   }
 
   /**
-   * Logs a closed connection once for each combination of host and reason. Several processes on one
-   * host may fail for different reasons.
+   * Logs once per host and reason, because processes on one host may fail for different reasons.
    */
   tellOnce(stream: ByteStream, reason: string): void {
     const who = `${hostOf(stream.remoteAddress)}: ${reason}`;
     if (this.#isNews(who, reason)) this.#tellEnd(stream, reason);
   }
 
-  /** Records a rejection. Returns true if the reason differs from the last one for `who`. */
   #isNews(who: NodeId | string, reason: string): boolean {
     if (this.#refusals.get(who) === reason) return false;
     this.#refusals.delete(who);
@@ -343,10 +308,7 @@ export class Port {
   }
 }
 
-/**
- * Adds a chunk to the decoder. Returns the hello, null if more bytes are needed, or an error if the
- * data is not a hello.
- */
+/** Returns null if more bytes are needed, and an error if the data is not a hello. */
 function readHello(decoder: FrameDecoder, chunk: Uint8Array): Hello | Error | null {
   try {
     decoder.push(chunk);

@@ -1,11 +1,9 @@
 /**
  * One listening port for several groups. A group is a node, and the groups in one process belong to
- * different clusters. Each group has its own {@linkcode Port} with its own services and hello
- * replies, but without a listener. The shared port reads the hello of each connection, and routes
- * the connection to the right group.
+ * different clusters. Each group has its own {@linkcode Port} without a listener.
  *
- * Routing uses the cluster id in the hello, which may also be the former id of a restored or
- * recovered cluster. If no id matches, it uses the cluster name, because joining nodes and new
+ * A connection is routed by the cluster id in its hello, which may be the former id of a restored
+ * or recovered cluster. If no id matches, the cluster name is used, because joining nodes and new
  * clients do not know the id yet. A hello with neither goes to the group without a name.
  *
  * There is deliberately no fallback to the first group. Which group is first depends on which nodes
@@ -23,20 +21,17 @@ import { type Hello, type HelloReply, refuseHello } from "../../../core/wire/mes
 import type { Neighbours } from "./named_listener.ts";
 import { Port, type PortOptions } from "./port.ts";
 
-/** The options that apply to all groups on the port. */
 export interface SharedPortOptions extends PortOptions {
-  /** The address at which peers and clients reach this process. Default: the `listen` address. */
+  /** Default: the `listen` address. */
   readonly advertise?: Address;
 }
 
-/** The options of a group that the shared port needs before the group starts. */
 export interface GroupPortOptions extends PortOptions {
   readonly dataPath: string;
   /** Default: the name stored in the data directory, or no name for a new directory. */
   readonly clusterName?: string;
 }
 
-/** A node that runs on the port. */
 interface Stoppable {
   readonly stopped: Promise<unknown>;
   stop(): Promise<void>;
@@ -44,7 +39,6 @@ interface Stoppable {
 
 export class SharedPort extends Port {
   readonly options: SharedPortOptions;
-  /** The groups that currently accept connections. */
   readonly groups = new Set<GroupPort>();
   /** The cluster names of the groups that are starting. */
   readonly #starting = new Set<string>();
@@ -57,15 +51,10 @@ export class SharedPort extends Port {
     this.options = options;
   }
 
-  /** The address at which peers and clients reach this port. */
   get reachedAt(): Address {
     return this.options.advertise ?? this.address;
   }
 
-  /**
-   * Loads the certificate and starts to listen. Rejects with the same errors as the start of a
-   * node.
-   */
   async open(): Promise<void> {
     try {
       await this.certificate?.open();
@@ -77,19 +66,13 @@ export class SharedPort extends Port {
     }
   }
 
-  /**
-   * Adds the listeners that the peers of all groups need. Only the first call starts this, and it
-   * also covers later groups.
-   */
+  /** Adds the listeners that peers need. The first call also covers later groups. */
   followGroups(): Promise<void> {
     const all = (): Address[] => [...this.groups].flatMap((group) => group.nodes());
     return this.#following ??= this.follow({ own: this.reachedAt, all });
   }
 
-  /**
-   * Starts another node by calling `begin` with a new group port. The node is stopped when the
-   * shared port stops.
-   */
+  /** Calls `begin` with a new group port. The node is stopped when the shared port stops. */
   async start<Node extends Stoppable>(
     options: GroupPortOptions,
     begin: (port: Port) => Promise<Node>,
@@ -98,8 +81,7 @@ export class SharedPort extends Port {
     if (this.#stopping !== null) {
       throw new InvalidRequestError("Cannot start a node: its port was stopped");
     }
-    // Check the name before the data directory is created, because the directory is then
-    // permanently tied to the cluster.
+    // Check the name before the data directory is created and permanently tied to it.
     const names = [...this.groups].map(({ identity }) => identity.clusterName);
     if (this.#starting.has(clusterName) || names.includes(clusterName)) {
       const error = `Cannot start a second node of cluster "${clusterName}" on the same port`;
@@ -126,7 +108,6 @@ export class SharedPort extends Port {
     return this.#stopping ??= this.#stop();
   }
 
-  /** Routes the connection to the group that its hello addresses. */
   override greeted(connection: GreetedConnection): void {
     const group = this.#groupOf(connection.hello);
     if (group === null) this.refuse(connection, this.#absent(connection.hello));
@@ -143,19 +124,13 @@ export class SharedPort extends Port {
     await this.close();
   }
 
-  /**
-   * Returns the cluster name stored in a data directory. Ignores read errors, because the start of
-   * the node reports them.
-   */
+  /** Ignores read errors, because the start of the node reports them. */
   async #nameIn(dataPath: string): Promise<string> {
     const identity = await readIdentity(this.runtime, dataPath).catch(() => null);
     return identity?.clusterName ?? "";
   }
 
-  /**
-   * Returns the group that a hello addresses, or null. Each group's hello reply gives its cluster
-   * id and name, and shows whether it has replaced the requested cluster.
-   */
+  /** A group's reply gives its id and name, and shows whether it replaced the requested cluster. */
   #groupOf(hello: Hello): GroupPort | null {
     const groups = [...this.groups];
     const replies = groups.map((group) => group.greet(hello));
@@ -167,8 +142,7 @@ export class SharedPort extends Port {
   }
 
   /**
-   * Returns the rejection for a cluster that is not on this port. It uses `notReady` because the
-   * group may start soon, and any other code could make a peer give up permanently.
+   * Uses `notReady`, because the group may start soon and other codes could make a peer give up.
    */
   #absent({ clusterName, role }: Hello): HelloReply {
     const { nodeId } = this.options;
@@ -186,10 +160,7 @@ export class SharedPort extends Port {
   }
 }
 
-/**
- * One group's view of the shared port. Closing it closes only that group's connections, and leaves
- * the shared listener open.
- */
+/** One group's view of the shared port. Closing it leaves the shared listener open. */
 class GroupPort extends Port {
   /** Returns the addresses of the nodes in this group's cluster. */
   nodes: Neighbours["all"] = () => [];

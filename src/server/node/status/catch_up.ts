@@ -28,15 +28,9 @@ export class CatchUp implements NodeService {
   readonly #node: ThisNode;
   readonly #birth: Pick<Birth, "isJoining">;
   #startedAtMs = 0;
-  /**
-   * Never reset after it becomes true, so that a later partition or election does not make the node
-   * unready.
-   */
+  /** Never reset, so that a later partition or election does not make the node unready. */
   #hasCaughtUp = false;
-  /**
-   * True after the state machine has applied the log. Never reset, so that a later apply backlog
-   * does not make the node unready.
-   */
+  /** Never reset, so that a later apply backlog does not make the node unready. */
   #hasApplied = false;
 
   constructor(node: ThisNode, birth: Pick<Birth, "isJoining">) {
@@ -49,8 +43,8 @@ export class CatchUp implements NodeService {
   }
 
   /**
-   * True while the node is still receiving or applying its cluster's log. False for a witness,
-   * which stores no data, and while the first bootstrap is pending.
+   * True while the node is still receiving or applying its cluster's log. False on a witness, and
+   * before the first bootstrap.
    */
   get lacksData(): boolean {
     return this.#lacksLog() || this.#isReplaying();
@@ -80,7 +74,7 @@ export class CatchUp implements NodeService {
   }
 
   #isCurrent({ consensus, driver: { contact } }: Running): boolean {
-    // A voter counts as current, because the leader promotes a learner only after it has caught up.
+    // The leader promotes a learner to voter only after it has caught up.
     if (isVoter(consensus.configuration, consensus.nodeId)) return true;
     const { ageMs, stateAgeMs } = contact;
     // Use the lag at the time of the last contact, because the leader may have failed since then.

@@ -30,7 +30,6 @@ export class MembershipEvents implements NodeService {
     this.logIfCommitted();
   }
 
-  /** Logs the latest configuration once, after it is committed. Skips joint configurations. */
   logIfCommitted(): void {
     if (!this.#isPending) return;
     const { latest, committed } = this.#node.running!.consensus.membership;

@@ -104,7 +104,6 @@ export interface RaftEvents {
 /** The name of an event that a `Raft` node emits. */
 export type RaftEventName = keyof RaftEvents;
 
-/** The node state from which events are built. */
 export interface ToldNode {
   readonly nodeId: NodeId;
   readonly leader: LeaderHint | null;
@@ -113,10 +112,7 @@ export interface ToldNode {
   status(): Pick<ToldStatus, "term" | "members" | "alarms" | "stuck">;
 }
 
-/**
- * For each event name, a function that returns a comparison key and an event factory. The event is
- * emitted only if the key has changed since the last event.
- */
+/** An event is emitted only if its key has changed since the last event of that name. */
 const views: {
   readonly [Name in Exclude<RaftEventName, "alarm">]: (
     node: ToldNode,
@@ -157,22 +153,17 @@ export type ListenerOptions = boolean | {
   readonly signal?: AbortSignal;
 };
 
-/** Detects changes in a node's state, and emits them as events to the node's listeners. */
 export class NodeNews {
   readonly #node: ToldNode;
   readonly #world: { readonly clock: Clock; readonly logger: Logger };
   readonly #tell: (event: Event) => void;
-  /**
-   * The key of the last emitted event (see `views`), for each event name that has ever had a
-   * listener.
-   */
+  /** The last key (see `views`) of each event name that has ever had a listener. */
   readonly #told = new Map<RaftEventName, string | number>();
   readonly #due = new Set<RaftEventName>();
   readonly #guards = new WeakMap<object, (event: Event) => void>();
   /** The alarms that each listener has already received. */
   readonly #alarmsHeard = new WeakMap<object, Set<string>>();
 
-  /** `tell` dispatches an event to the listeners. */
   constructor(
     node: ToldNode,
     world: { readonly clock: Clock; readonly logger: Logger },
@@ -183,16 +174,11 @@ export class NodeNews {
     this.#tell = tell;
   }
 
-  /**
-   * Starts tracking changes for an event. Called when a listener is added.
-   *
-   * @throws {InvalidRequestError} If the event name is unknown.
-   */
+  /** Starts tracking an event. Throws an InvalidRequestError if the name is unknown. */
   watch(name: RaftEventName): void {
     checkWord("the event", name, [...Object.keys(views), "alarm"]);
     if (name === "alarm") {
-      // Also emit the existing alarms, because a node may get stuck before the application adds its
-      // listener.
+      // Emit the existing alarms too, because a node may get stuck before a listener is added.
       this.#told.set(name, "");
       return this.changed(name);
     }
@@ -232,8 +218,8 @@ export class NodeNews {
         }
       };
       this.#guards.set(listener, guard);
-      // Map the wrapper to itself. When an abort signal removes the listener, the runtime passes
-      // the wrapper, not the original listener, to `removeEventListener`.
+      // When an abort signal removes the listener, the runtime passes the wrapper to
+      // `removeEventListener`.
       this.#guards.set(guard, guard);
     }
     return guard;

@@ -19,10 +19,6 @@ import type { Running, ThisNode } from "../this_node.ts";
 import { UNKNOWN_WITNESS, type WitnessWatch } from "./witness_watch.ts";
 import { describeWait } from "../../../core/driver/requests/upgrade_advice.ts";
 
-/**
- * Returns the status of a node that is running in a cluster. `notes` describe problems with the
- * members.
- */
 export function runningStatus(
   node: ThisNode,
   running: Running,
@@ -40,8 +36,7 @@ export function runningStatus(
   const core = consensus.status();
   const witness = watch.statusOf(core);
   const members = allMembers(core.configuration);
-  // The log of a rejoining node may still list the node's previous instance as a voter. Report the
-  // node as a learner until it has joined.
+  // The log of a rejoining node may list its previous instance as a voter.
   const { hasJoined } = consensus.membership;
   const leader = members.find((member) => member.id === core.leaderId);
   const { lastWrite } = driver.applyLoop;
@@ -97,8 +92,7 @@ export function runningStatus(
       ...reach(node, member.id, core),
     })),
   };
-  // Report witness alarms as notes. Older clients would interpret every entry in `alarms` as state
-  // divergence.
+  // Report witness alarms as notes, because older clients interpret every alarm as divergence.
   const alarms = witness === null ? [] : viewWitness([status])?.alarms ?? [];
   const own = alarms.filter(({ node }) => node === core.nodeId)
     .map(({ name, message }): Note => ({ code: name, message }));
@@ -142,10 +136,7 @@ export function formingStatus(
   };
 }
 
-/**
- * Returns a note if the state machine is behind in applying entries. A stuck node gets an alarm
- * instead, and entries that the node has not received yet are shown as replication lag.
- */
+/** A stuck node gets an alarm instead of this note. */
 function applyLagNotes({ driver }: Running): readonly Note[] {
   const { appliedIndex, applyLag, stuckNodes } = driver;
   if (applyLag?.isBehind !== true || stuckNodes.isStuck) return [];
@@ -190,7 +181,6 @@ function reach(
   };
 }
 
-/** Collects the metric values of a node that is running in a cluster. */
 export function readRaft({ consensus, driver, gate }: Running): RaftReadings {
   const { writer, proposals, taker, trouble, states, contact } = driver;
   const { stateAgeMs } = contact;

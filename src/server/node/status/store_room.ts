@@ -27,7 +27,6 @@ export class StoreRoom {
     store.quotaChanged = () => void node.afterApplied.add(this.#look);
   }
 
-  /** The note for the node's status. Empty unless the store is full or nearly full. */
   get notes(): Note[] {
     const { fullness, usedBytes, quotaBytes } = this.#store.quota;
     if (fullness === 0) return [];
@@ -35,9 +34,6 @@ export class StoreRoom {
     return [{ code: fullness === 1 ? "store_nearly_full" : "store_full", message }];
   }
 
-  /**
-   * Logs a change in fullness after entries are applied. Unsubscribes if the store has no quota.
-   */
   readonly #look = (): void => {
     const { fullness, usedBytes, quotaBytes } = this.#store.quota;
     if (quotaBytes === 0) this.#node.afterApplied.delete(this.#look);

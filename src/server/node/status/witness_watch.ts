@@ -22,7 +22,6 @@ import { hasOneCopy, type WitnessStatus } from "../../../core/wire/messages/node
 import type { ThisNode } from "../this_node.ts";
 import type { NodeService } from "../node_service.ts";
 
-/** Default values for the witness status fields that a node does not know. */
 export const UNKNOWN_WITNESS: Omit<WitnessStatus, "id"> = {
   isCalled: false,
   isFull: false,
@@ -36,7 +35,6 @@ export const UNKNOWN_WITNESS: Omit<WitnessStatus, "id"> = {
   electionTimeoutMs: 0,
 };
 
-/** The commit index at a given wall-clock time. */
 interface Look {
   readonly index: Index;
   readonly wallMs: number;
@@ -55,13 +53,10 @@ export class WitnessWatch implements NodeService {
   #last: Look;
   /** A server that lacks this entry has been behind for at least one election timeout. */
   #dueIndex: Index = 0;
-  /**
-   * The last wall-clock time at which another server had all committed entries. Null if this node
-   * has not observed that since it started.
-   */
+  /** The last wall-clock time at which another server had all committed entries, if known. */
   #copiedMs: number | null = null;
   readonly #startedMs: number;
-  /** The conditions that have begun and not yet ended. Used to log each transition only once. */
+  /** The conditions that have begun and not yet ended, so that each transition is logged once. */
   readonly #told = new Set<string>();
 
   constructor(node: ThisNode, parts: WitnessWatchParts) {
@@ -71,9 +66,7 @@ export class WitnessWatch implements NodeService {
     this.#last = { index: 0, wallMs: this.#startedMs };
   }
 
-  /**
-   * Starts the periodic check if the cluster has a witness. Call this after each membership change.
-   */
+  /** Starts the periodic check if there is a witness. Call this after each membership change. */
   follow(): void {
     const { clock, running, timing } = this.#node;
     if (this.#timer !== null || this.#isClosed) return;
@@ -90,7 +83,7 @@ export class WitnessWatch implements NodeService {
     if (this.#timer !== null) this.#node.clock.clearTimer(this.#timer);
   }
 
-  /** Returns the witness status as this node sees it, or null if the cluster has no witness. */
+  /** Returns null if the cluster has no witness. */
   statusOf(core: ConsensusStatus): WitnessStatus | null {
     const own = this.#node.running?.driver.witness?.status;
     if (own !== undefined) return { ...UNKNOWN_WITNESS, ...own, id: core.nodeId };
@@ -164,8 +157,7 @@ export class WitnessWatch implements NodeService {
     ends("called", state === "no_vote");
     // These messages have no `event` field, because the membership change is already an event.
     for (const { id: node, voter: isListed } of status.members) {
-      // A server that is being demoted is still listed as a voter of the old configuration. Treat
-      // it as a non-voter.
+      // A server that is being demoted is still listed as a voter of the old configuration.
       const voter = isListed && !status.promotions.includes(node);
       const wasMissed = this.#told.has(`missed ${node}`);
       if (begins(`vote ${node}`, wasMissed && status.promotions.includes(node))) {

@@ -13,9 +13,6 @@ import type { Running, ThisNode } from "../this_node.ts";
 
 const LOOK_MS = 1_000;
 
-/**
- * Notifies the driver each time the directory disappears or comes back, until the node has stopped.
- */
 export function watchDirectory({ clock, directory, stopped }: ThisNode, { driver }: Running): void {
   const place = directory.watchPlace((loss) => driver.placeChanged(loss));
   let hasStopped = false;

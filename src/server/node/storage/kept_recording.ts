@@ -16,8 +16,8 @@ import type { RaftStorage } from "../../../core/storage/stores.ts";
 import type { Index, MachineVersion } from "../../../base/types.ts";
 
 /**
- * Opens the history for replay by state machines whose oldest supported version is `version`. The
- * caller must close the returned snapshot reader.
+ * `version` is the oldest one that the replaying state machines support. The caller must close the
+ * returned snapshot reader.
  */
 export async function openKeptRecording(
   { log, snapshots }: RaftStorage,

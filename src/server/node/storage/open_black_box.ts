@@ -10,10 +10,7 @@ import { BLACK_BOX_BYTES_DEFAULT } from "../../../base/limits.ts";
 import type { File } from "../../../base/runtime/runtime.ts";
 import type { ThisNode } from "../this_node.ts";
 
-/**
- * Opens the flight recorder and subscribes it to the node's events. Returns null if recording is
- * disabled.
- */
+/** Returns null if recording is disabled. */
 export async function openBlackBox(node: ThisNode): Promise<BlackBox | null> {
   const { blackBoxBytes: bytesMax = BLACK_BOX_BYTES_DEFAULT, savesBlackBox } = node.options;
   if (bytesMax === 0) return null;

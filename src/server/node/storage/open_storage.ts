@@ -40,10 +40,6 @@ import { formatMaxOf, timingOf } from "../options/derived_options.ts";
 import type { NodeOptions } from "../options/node_options.ts";
 import { allowPromises } from "./remembered_promises.ts";
 
-/**
- * Opens the data directory, log, hard state and snapshots. On failure, closes the parts that are
- * already open and rethrows the error.
- */
 export async function openStorage(runtime: Runtime, options: NodeOptions): Promise<RaftStorage> {
   const { segmentBytes } = options;
   if (options.witness === true) checkWitnessOptions(options);
@@ -127,44 +123,39 @@ async function openSnapshots(
   return await openSnapshotObjects(clock, store);
 }
 
-/** Closes the storage and the port. Returns the first error, or null if there was none. */
+/** Returns the first error, or null. */
 export async function closeStorage(
   { log, hardState, snapshots, directory }: RaftStorage,
   port: { close(): Promise<void> },
 ): Promise<Error | null> {
   const steps = [port, log, hardState, snapshots].map((part) => part.close());
   const ends = await Promise.allSettled(steps);
-  // Release the directory last, so that the next node to open it cannot overlap with this node's
-  // writes.
+  // Release the directory last, so that the next node cannot overlap with this node's writes.
   ends.push(...await Promise.allSettled([directory.close()]));
   const failed = ends.find((step) => step.status === "rejected");
   return (failed?.reason as Error | undefined) ?? null;
 }
 
-/** Throws if the state machine does not support a version that the log or the snapshot requires. */
 async function checkMachine(
   { dataPath, stateMachine }: NodeOptions,
   { log, meta }: { readonly log: Log; readonly meta: SnapshotMeta | null },
 ): Promise<void> {
   const own = versionsOf(stateMachine) ?? ONE_MACHINE_VERSION;
-  // The exact version at the start of the log matters only if the state machine has dropped support
-  // for old versions.
+  // The exact first version matters only if the state machine has dropped old versions.
   const needed = await neededVersions(log, meta, { isExact: own.oldest > MACHINE_VERSION_MIN });
   if (needed !== null) checkVersions(`use "${dataPath}"`, { needed, own });
 }
 
 /**
- * Lowers the format in the identity file to the highest format that the log and the snapshot use.
- * The directory may have been prepared for a format upgrade that never happened. Lowering the
- * format lets the operator roll back to the older release.
+ * Lowers the format in the identity file to the one that the log and the snapshot use. This allows
+ * a rollback if the directory was prepared for an upgrade that never happened.
  */
 async function lowerFormat(
   directory: DataDirectory,
   configurations: readonly Configuration[],
 ): Promise<void> {
   const { identity } = directory;
-  // Never lower the format of a witness: an older release would mistake its directory for a
-  // server's.
+  // An older release would mistake the directory of a witness for a server's.
   if (identity.formatVersion === FORMAT_MIN || identity.isWitness === true) return;
   const formatVersion = Math.max(FORMAT_MIN, ...configurations.map(({ format }) => format));
   if (formatVersion >= identity.formatVersion) return;
@@ -175,10 +166,7 @@ async function lowerFormat(
   }
 }
 
-/**
- * If the node is about to bootstrap, validates the options and stores the id of the new cluster in
- * the identity file.
- */
+/** Before a bootstrap, validates the options and stores the id of the new cluster. */
 async function chooseCluster(
   runtime: Runtime,
   directory: DataDirectory,
@@ -199,22 +187,16 @@ async function chooseCluster(
     );
   }
   if (identity.isAgreed) return;
-  // A node that bootstraps alone needs no agreement with peers, so it uses a random id. With a
-  // derived id, a cluster on a replacement directory would look the same as the cluster on the lost
-  // one.
+  // A single node uses a random id. With a derived id, a cluster on a replacement directory would
+  // look the same as the cluster on the lost one.
   const clusterId = formation.kind === "peers" && formation.peers.length > 1
     ? deriveClusterId(identity.clusterName, formation.peers)
     : randomHexId(runtime.random);
   if (clusterId === identity.clusterId) return;
-  // The cluster id has changed, so discard the members that were recorded for the previous list of
-  // peers.
+  // Discard the members that were recorded for the previous list of peers.
   await directory.saveIdentity({ ...identity, clusterId, members: [] });
 }
 
-/**
- * Throws if the snapshot belongs to another cluster, or to the wrong kind of node (server or
- * witness).
- */
 function checkSnapshot(directory: DataDirectory, snapshot: SnapshotMeta | null): void {
   const { clusterId, isWitness } = directory.identity;
   if (snapshot !== null && snapshot.isBase !== isWitness) {
@@ -235,10 +217,7 @@ function checkSnapshot(directory: DataDirectory, snapshot: SnapshotMeta | null):
   );
 }
 
-/**
- * Throws if the log and snapshots come from another data directory of the same node. Such a log can
- * look like a valid prefix of this directory's log.
- */
+/** A log from another data directory of the same node can look like a valid prefix. */
 function checkOwner(
   { path, identity }: DataDirectory,
   configurations: readonly Configuration[],

@@ -18,11 +18,9 @@ import type { Running, ThisNode } from "../this_node.ts";
 
 const CHECK_INTERVAL_MS = 500;
 
-/** Periodically checks the free space until no quarantined data is left or the node stops. */
 export async function cleanQuarantine(node: ThisNode): Promise<void> {
   const { clock, directory, logger, runtime, stopping: signal, timing } = node;
-  // Files are quarantined only while the node is not running, so the loop can end as soon as none
-  // are left.
+  // Files are quarantined only while the node is not running, so no new ones can appear.
   let hasMore = true;
   let lastFailure = "";
   let folders: Quarantined[] | null = null;
@@ -48,10 +46,7 @@ export async function cleanQuarantine(node: ThisNode): Promise<void> {
   }
 }
 
-/**
- * Empties one quarantine folder if disk space is low, preferring redundant data. Returns true if
- * data was deleted.
- */
+/** Empties one folder if space is low, preferring redundant data. Returns true if it did. */
 async function deleteOne(
   node: ThisNode,
   { driver }: Running,

@@ -25,18 +25,11 @@ import type { NodeId } from "../../../base/types.ts";
 import type { Members } from "../cluster/members.ts";
 import type { RaftTiming } from "../options/derived_options.ts";
 
-/**
- * Returns how long the node promises not to vote: one election timeout (at most `PROMISE_MS_MAX`)
- * with lease reads, and 0 without.
- */
 export function promiseMsOf({ leaseReads, electionTimeoutMs }: RaftTiming): number {
   return !leaseReads ? 0 : Math.min(PROMISE_MS_MAX, Math.floor(electionTimeoutMs));
 }
 
-/**
- * Stores the configured promise duration if it is longer than the stored one. Must complete before
- * the node responds to a leader.
- */
+/** Must complete before the node responds to a leader. */
 export async function allowPromises(
   directory: Pick<DataDirectory, "identity" | "saveIdentity">,
   timing: RaftTiming,
@@ -54,9 +47,8 @@ export async function allowPromises(
 }
 
 /**
- * Returns how long a node must not vote after it starts, because a promise from its previous run
- * may still be active. Returns 0 if the node made no promises. If no duration is stored, one
- * election timeout is assumed.
+ * Returns how long a node must not vote after it starts. If no duration is stored, one election
+ * timeout is assumed.
  */
 export function owedMsOf(
   { promiseMs }: Pick<DataDirectory["identity"], "promiseMs">,
@@ -65,9 +57,7 @@ export function owedMsOf(
   return promiseMs === 0 ? 0 : Math.max(promiseMs ?? 0, electionTimeoutMs);
 }
 
-/**
- * Stores the promise duration of the current run, after all promises of earlier runs have expired.
- */
+/** Stores this run's promise duration after all promises of earlier runs have expired. */
 export function notePromises(
   { clock, identity, members, stopped, ...timing }: RaftTiming & {
     readonly clock: Clock;
@@ -83,11 +73,7 @@ export function notePromises(
   void stopped.then(() => clock.clearTimer(timer));
 }
 
-/**
- * True if the node has been the only voter since bootstrap. No other node has ever committed an
- * entry as leader of this cluster. The node therefore has no promise to keep, and can become leader
- * without waiting.
- */
+/** True if the node has been the only voter since bootstrap, and so has no promise to keep. */
 export function isAloneFromBirth(nodeId: NodeId, contents: LogContents): boolean {
   const latest = contents.configurations[contents.configurations.length - 1];
   if (latest === undefined || latest.index > 1) return false;

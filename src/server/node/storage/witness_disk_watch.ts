@@ -21,9 +21,8 @@ import type { DataDirectory } from "../../../core/storage/directory/data_directo
 export interface WitnessDiskWatchOptions {
   readonly clock: Clock;
   readonly directory: Pick<DataDirectory, "probeWrites">;
-  /** Aborting this signal stops the checks. */
   readonly signal: AbortSignal;
-  /** Receives the result of each check; null if the disk accepts writes. */
+  /** Receives null if the disk accepts writes. */
   readonly report: (fault: WriteFault | null) => void;
 }
 
@@ -32,12 +31,10 @@ const STALLED: WriteFault = {
   reason: `a test write has not completed within ${WITNESS_PROBE_STALL_MS / 1000} s`,
 };
 
-/** Checks the disk until `signal` is aborted. */
 export function watchWitnessDisk(
   { clock, directory, signal, report }: WitnessDiskWatchOptions,
 ): void {
-  // Both durations are counted in timer ticks, not clock time, so that a paused process does not
-  // report a stalled disk.
+  // Count timer ticks, not clock time, so that a paused process does not report a stalled disk.
   let sinceWriteMs = Infinity;
   let pendingMs: number | null = null;
   let hasFailed = false;
