@@ -26,23 +26,17 @@ export interface BrowserPagesOptions {
   readonly guard: PageGuard;
   readonly clock: Clock;
   /**
-   * Returns the current cluster view, or waits for the next view if the current one has the number
-   * `seen`. `isTrusted` is true if the client may see events and keys. Returns null while the node
-   * is starting.
+   * Waits for the next view if the current one has the number `seen`. `isTrusted` is true if the
+   * client may see events and keys. Returns null while the node is starting.
    */
   readonly view: (isTrusted: boolean, seen: number) => Promise<LiveView | null>;
-  /**
-   * Returns the reason why the node has not started yet, or null if it is not waiting for anything.
-   */
+  /** Returns what the node is waiting for before it can start, or null. */
   readonly waiting?: () => string | null;
-  /**
-   * Returns true if the access rules allow this certificate to read all keys. Default: no
-   * certificate may.
-   */
+  /** Returns true if the certificate may read all keys. Default: no certificate may. */
   readonly mayReadEverything?: (certificate: PeerCertificate) => boolean;
 }
 
-/** Overrides for the view fields that a client may not see, with the reason for hiding them. */
+/** Overrides for the view fields that a client may not see. */
 type Withheld = Partial<Pick<LiveView, "events" | "changes" | "refusal" | "takesToken">>;
 
 const KEYS_REFUSED = "The access rules do not allow this certificate to read all keys";
@@ -63,7 +57,7 @@ export class BrowserPages {
     this.#options = options;
   }
 
-  /** Returns the page at `path`, or null if the path is not a browser page. */
+  /** Returns null if the path is not a browser page. */
   async answer(path: string, request: PageRequest): Promise<Page | null> {
     switch (path) {
       case "/":
@@ -98,7 +92,7 @@ export class BrowserPages {
     return { status: 200, contentType: JSON_TYPE, body, headers: HEADERS, isAskedOften: true };
   }
 
-  /** Serializes a view once for all clients that have the same access, and caches the result. */
+  /** Serializes a view once for all clients that have the same access. */
   #textOf(view: LiveView, withheld: Withheld): string {
     if (view !== this.#view) this.#texts.clear();
     this.#view = view;
@@ -108,10 +102,7 @@ export class BrowserPages {
     return text;
   }
 
-  /**
-   * True if an authorized request may also see key changes. The token grants full access. A
-   * certificate can be accepted for the pages and still lack permission to read all keys.
-   */
+  /** The token grants full access, but an accepted certificate may lack access to all keys. */
   async #mayReadKeys(request: PageRequest): Promise<boolean> {
     const { certificate } = request;
     if (certificate === undefined || "reason" in certificate) return true;
@@ -120,12 +111,10 @@ export class BrowserPages {
   }
 }
 
-/** Wraps an HTML document in a 200 response with the security headers. */
 export function html(body: string): Page {
   return { status: 200, contentType: "text/html; charset=utf-8", body, headers: HEADERS };
 }
 
-/** Returns the placeholder view that is shown until the node knows its cluster. */
 function startingView(atMs: number, note: string): LiveView {
   return {
     look: 0,

@@ -17,25 +17,17 @@ import { PageGuard } from "./page_guard.ts";
 import { servePages } from "./page_server.ts";
 
 export interface ClusterPagesOptions {
-  /** The client for querying the cluster. The caller is responsible for closing it. */
+  /** The caller closes the client. */
   readonly client: RaftClient;
-  /** The listen address as `HOST:PORT`. Port 0 selects a free port. */
+  /** Port 0 selects a free port. */
   readonly listen: Address;
-  /**
-   * The token that grants access to events and key changes. Without a token, both are hidden from
-   * all clients.
-   */
+  /** Without a token, events and key changes are hidden from all clients. */
   readonly token?: string;
 }
 
-/** A running HTTP server for the cluster pages. */
 export interface ClusterPages {
-  /** The address on which the server listens. */
   readonly address: Address;
-  /**
-   * The URL to open in a browser. The token is in the URL fragment, which browsers do not send to
-   * servers.
-   */
+  /** The token is in the URL fragment, which browsers do not send to servers. */
   readonly link: string;
   close(): Promise<void>;
 }

@@ -23,39 +23,32 @@ import { NamedListener } from "../node/port/named_listener.ts";
 import type { ClusterWatcher } from "./feeds/cluster_watcher.ts";
 import type { Page, PageRequest } from "./page_server.ts";
 
-/** The node from which the pages get their data. */
 interface ShownNode {
   readonly nodeId: NodeId;
   readonly address: Address;
   readonly stopped: Promise<unknown>;
-  /** The client for querying the other members. */
   readonly client: RaftClient;
   readings(): NodeReadings;
   eventsSince(after: number): Promise<readonly ToldEvent[]>;
   mayReadEverything(certificate: PeerCertificate): boolean;
 }
 
-/** The HTTP server of a node. It can run before the node has started. */
 export interface HttpPages {
-  /** The listen address, or null if the HTTP server is disabled. */
+  /** Null if the HTTP server is disabled. */
   readonly address: Address | null;
   /**
-   * Detaches the current node, if any, and sets the reason why no node is running. Pass null when a
-   * node begins to start. With `isNewcomer` (an uninitialized node), `/readyz` reports ready during
-   * the wait.
+   * Sets the reason why no node is running. Pass null when a node begins to start. With
+   * `isUninitialized`, `/readyz` reports ready during the wait.
    */
   waits(reason: string | null, options?: { readonly isNewcomer?: boolean }): void;
-  /** Attaches a started node, so that the pages show its data. */
   shows(node: ShownNode): void;
-  /** Stops the HTTP server. */
   close(): Promise<void>;
 }
 
 export interface HttpPagesOptions {
   readonly listen: Address | undefined;
-  /** The path of the file that contains the access token for the protected pages. */
   readonly tokenPath?: string | undefined;
-  /** The TLS credentials. Without them, the server uses plain HTTP. */
+  /** Without credentials, the server uses plain HTTP. */
   readonly tls?: Credentials | undefined;
   /** True to suppress the warning that the token is sent unencrypted. */
   readonly insecure: boolean;
@@ -136,7 +129,7 @@ export async function openHttpPages(
   return {
     address,
     waits(reason, options) {
-      // Reset `hasStopped`, because a new node may be started in place of the stopped one.
+      // A new node may be started in place of the stopped one.
       [waiting, node, hasStopped, isNewcomer] = [reason, null, false, options?.isNewcomer ?? false];
       watcher?.close();
       watcher = null;

@@ -39,30 +39,24 @@ import { PageGuard } from "./page_guard.ts";
 import type { PageRequest } from "./page_server.ts";
 
 export interface NodePagesOptions {
-  /** Authorizes requests for the protected pages. Default: a guard without a token. */
+  /** Default: a guard without a token. */
   readonly guard?: PageGuard;
-  /** Returns the node's recent events. Default: no events. */
   readonly events?: () => Promise<readonly ToldEvent[]>;
-  /** Returns the node's status and metric values, or null while the node is starting. */
+  /** Returns null while the node is starting. */
   readonly readings: () => NodeReadings | null;
-  /**
-   * Returns the reason why the node has not started yet, or null if it is not waiting for anything.
-   */
+  /** Returns what the node is waiting for before it can start, or null. */
   readonly waiting?: () => string | null;
   /**
    * Returns true while the node waits for the first bootstrap or a restore, and knows no existing
    * cluster.
    */
   readonly isNewcomer?: () => boolean;
-  /** Returns true if the node has stopped. Default: always false. */
   readonly hasStopped?: () => boolean;
-  /** Returns the resource usage of the process, or null if it is not available. */
   readonly usage: () => ProcessUsage | null;
 }
 
 const NOBODY: PageRequest = { authorization: "" };
 
-/** The message shown while the node is still starting. */
 export const STARTING = "the node is starting: it is loading its data from disk";
 
 const RESTORING = "the node is restoring a snapshot from the leader";
@@ -79,7 +73,6 @@ export class NodePages {
     this.#metrics = new MetricsPage(options);
   }
 
-  /** Returns the response for `path`, or a 404 response if the path is unknown. */
   async answer(path: string, request: PageRequest = NOBODY): Promise<HttpAnswer> {
     switch (path) {
       case "/metrics":
@@ -139,7 +132,6 @@ export class NodePages {
     return { status: reason === null ? 200 : 503, contentType: TEXT_TYPE, body };
   }
 
-  /** Returns the recent events as JSON, with each event's details merged into its object. */
   async #eventsPage(): Promise<HttpAnswer> {
     const events = await this.#options.events?.() ?? [];
     return json(200, {
@@ -161,16 +153,12 @@ function json(status: number, document: unknown): HttpAnswer {
   return { status, contentType: JSON_TYPE, body: `${JSON.stringify(document)}\n` };
 }
 
-/** True if the node can serve clients. This decides the status code of `/health`. */
 function isServing({ status, raft }: NodeReadings): boolean {
   return raft !== null && heardLeader(status) !== 0 && !isOfWitness(status) && !raft.deviates &&
     !raft.isStuck && !raft.isRestoring;
 }
 
-/**
- * Returns the body of `/health`. Adds this node's own reasons for not serving clients, which the
- * cluster's health does not include.
- */
+/** Adds this node's own reasons for not serving clients to the cluster's health. */
 function healthDocument({ status, raft }: NodeReadings): VerdictFields {
   const fields = verdictFields(assessFromNode(status));
   const own = [...raft?.isRestoring ? [RESTORING] : [], ...isOfWitness(status) ? [WITNESS] : []];
@@ -182,10 +170,7 @@ function healthDocument({ status, raft }: NodeReadings): VerdictFields {
   };
 }
 
-/**
- * Returns this node's status in the format of `raft status -o json`. Unlike that command, it
- * queries no other nodes.
- */
+/** Uses the format of `raft status -o json`, but queries no other nodes. */
 function statusDocument(status: NodeReadings["status"]): Readonly<Record<string, unknown>> {
   const { nodeId, clusterName, clusterId, leaderId, leaderAddress, term, commitIndex } = status;
   const { machine } = status;
@@ -220,10 +205,7 @@ function statusDocument(status: NodeReadings["status"]): Readonly<Record<string,
   };
 }
 
-/**
- * Returns the witness fields of `/status`. Only the leader and the witness know whether the witness
- * is active, so other nodes report "unknown" instead of idle.
- */
+/** Only the leader and the witness know whether the witness is idle. Others report "unknown". */
 function witnessDocument(status: NodeReadings["status"]): JsonObject | null {
   const view = viewWitness([status]);
   const isKnown = view?.state !== "at_rest" || status.role === "leader" || isOfWitness(status);
@@ -247,10 +229,7 @@ interface MemberDocument {
   readonly spare?: true;
 }
 
-/**
- * Returns one member's entry for `/status`. For other members, a node knows only the connection
- * state. The leader also knows their replication progress.
- */
+/** Only the leader knows the replication progress of other members. */
 function memberDocument(
   status: NodeReadings["status"],
   { id, address, voter, reachable, matchIndex, version }: StatusMember,

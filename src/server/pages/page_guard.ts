@@ -28,10 +28,7 @@ export class PageGuard {
     this.#readToken = readToken;
   }
 
-  /**
-   * Returns the reason why the configured token is unusable. Returns null if it is valid or if no
-   * token is configured.
-   */
+  /** Returns the reason why the configured token is unusable, or null. */
   async fault(): Promise<string | null> {
     if (this.#readToken === null) return null;
     const { length } = textOf(await this.#readToken());
@@ -40,15 +37,11 @@ export class PageGuard {
       `${TOKEN_CHARACTERS_MIN}`;
   }
 
-  /** True if a token is configured. */
   get takesToken(): boolean {
     return this.#readToken !== null;
   }
 
-  /**
-   * Returns the 401 or 403 response for an unauthorized request, or null if the request is
-   * authorized.
-   */
+  /** Returns the 401 or 403 response for an unauthorized request, or null. */
   async refusal(request: PageRequest): Promise<HttpAnswer | null> {
     const { certificate } = request;
     const objection = certificate === undefined ? NO_TOKEN : objectionTo(certificate);
@@ -58,7 +51,6 @@ export class PageGuard {
     return { status: 401, contentType: TEXT_TYPE, body: `${reasons.join("\n")}\n` };
   }
 
-  /** True if the request carries the correct token. */
   async hasToken({ authorization }: PageRequest): Promise<boolean> {
     const given = tokenOf(authorization);
     if (this.#readToken === null || given === "") return false;
@@ -67,10 +59,6 @@ export class PageGuard {
   }
 }
 
-/**
- * Wraps `read` so that its result is cached for `durationMs`. Used for pages that clients poll
- * frequently.
- */
 export function rememberFor(
   durationMs: number,
   { read, clock }: {
@@ -102,9 +90,7 @@ function textOf(bytes: Uint8Array): string {
   return new TextDecoder().decode(bytes).trim();
 }
 
-/**
- * Extracts the token from a Bearer or Basic `Authorization` header. Returns "" if there is none.
- */
+/** Returns the token of a Bearer or Basic header, or "". */
 function tokenOf(authorization: string): string {
   const [, scheme = "", value = ""] = /^(\w+) +(\S+)$/.exec(authorization.trim()) ?? [];
   if (scheme.toLowerCase() === "bearer") return value;

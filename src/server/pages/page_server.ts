@@ -35,7 +35,6 @@ import { expiryReason } from "../../core/transport/certificate_expiry.ts";
 import type { Credentials } from "../../core/transport/credentials.ts";
 import { securedNetwork } from "../../core/transport/secured_network.ts";
 
-/** The parts of an HTTP request, other than the path, that a handler needs. */
 export interface PageRequest {
   /** The `Authorization` header, or "" if it is missing. */
   readonly authorization: string;
@@ -47,24 +46,16 @@ export interface PageRequest {
   readonly certificate?: PeerCertificate | { readonly reason: string };
 }
 
-/** The HTTP response to a page request. */
 export interface Page extends HttpAnswer {
-  /** Additional response headers. */
   readonly headers?: Readonly<Record<string, string>>;
-  /**
-   * True if clients poll this page every few seconds, so that a TLS connection should be kept
-   * alive. Plain connections are kept alive regardless of this flag.
-   */
+  /** True if a TLS connection should be kept alive for this page. Plain connections always are. */
   readonly isAskedOften?: boolean;
 }
 
 export interface PageServerOptions {
   readonly network: Network;
   readonly clock: Clock;
-  /**
-   * Handles a GET or HEAD request. `path` excludes the query string. The server rejects other
-   * methods.
-   */
+  /** Handles a GET or HEAD request. `path` excludes the query string. */
   readonly answer: (path: string, request: PageRequest) => Promise<Page>;
   /** The TLS credentials, reloaded for each connection. Default: plain HTTP. */
   readonly tls?: Credentials | undefined;
@@ -122,27 +113,17 @@ function firstToMakeRoom(connections: ReadonlySet<PageConnection>): PageConnecti
 }
 
 interface PageConnectionOptions extends PageServerOptions {
-  /**
-   * All connections of the listener, least recently served first. Each connection adds and removes
-   * itself.
-   */
+  /** Least recently served first. Each connection adds and removes itself. */
   readonly connections: Set<PageConnection>;
 }
 
-/**
- * One client connection. It is closed after a timeout if the client sends no request or stops
- * reading the response.
- */
 class PageConnection implements ByteStreamHandler {
-  /** True if at least one response has been sent. */
   isAnswered = false;
   /** True while a response is being prepared. */
   isWaiting = false;
   readonly #stream: ByteStream;
   readonly #options: PageConnectionOptions;
-  /**
-   * Created when the first bytes arrive, because the client certificate is not known before then.
-   */
+  /** Created when the first bytes arrive, because the client certificate is unknown until then. */
   #http: Http1Connection | null = null;
   /** The idle timer, which runs until the next request arrives. */
   #timer: TimerHandle | null = null;
@@ -165,7 +146,6 @@ class PageConnection implements ByteStreamHandler {
     this.#http?.closed(error);
   }
 
-  /** Closes the connection immediately. */
   cut(): void {
     this.#leave();
     this.#stream.destroy();
@@ -177,8 +157,7 @@ class PageConnection implements ByteStreamHandler {
       clock,
       handler: { http: (exchange) => void this.#answer(exchange) },
       headBytesMax: HTTP_REQUEST_BYTES_MAX,
-      // Nothing to do here. The connection counts towards the limit until its stream closes,
-      // because it holds a file descriptor until then.
+      // The connection counts towards the limit until its stream releases the file descriptor.
       closed: () => {},
     });
     const { certificate } = this.#stream;
@@ -200,8 +179,7 @@ class PageConnection implements ByteStreamHandler {
     connections.add(this);
     this.isWaiting = false;
     this.isAnswered = true;
-    // Start the idle timer before responding, because the response immediately lets a pipelined
-    // request proceed.
+    // Start the idle timer first, because the response lets a pipelined request proceed at once.
     this.#awaitRequest();
     if (!this.#isKept(exchange, page)) this.#http!.dismissSoon();
     exchange.addHeaders(this.#headersOf(page));
@@ -252,10 +230,7 @@ class PageConnection implements ByteStreamHandler {
     };
   }
 
-  /**
-   * Starts the timer that closes the connection if no request arrives. The deadline is extended
-   * while the client is still reading a buffered response.
-   */
+  /** Starts the idle timer, which is extended while the client is still reading a response. */
   #awaitRequest(): void {
     const { clock } = this.#options;
     let unsentBytes = Infinity;

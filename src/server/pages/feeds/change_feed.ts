@@ -32,7 +32,6 @@ const READ_BYTES_MAX = 256 * 1024;
 /** Keys and values are truncated to this length for display. */
 const SHOWN_BYTES = 120;
 
-/** The timeout for each request of a poll. */
 const TIMEOUT_MS = 1_000;
 
 export class ChangeFeed {
@@ -56,7 +55,7 @@ export class ChangeFeed {
     return this.#changes;
   }
 
-  /** Reads new changes, unless a poll is running or the last poll was too recent. Never rejects. */
+  /** Does nothing if a poll is running or the last one was too recent. Never rejects. */
   async look(): Promise<void> {
     const nowMs = this.#clock.nowMs();
     if (this.#isLooking || nowMs - this.#lookedMs < LOOK_MS) return;
@@ -72,16 +71,13 @@ export class ChangeFeed {
         this.#readTo = await this.#read(from, revision);
       }
     } catch {
-      // Ignore the error. The next poll may reach a node that responds.
+      // The next poll may reach a node that responds.
     } finally {
       this.#isLooking = false;
     }
   }
 
-  /**
-   * Reads the revisions `from` to `to`, stopping early at the count or byte limit. Returns the last
-   * revision read.
-   */
+  /** Returns the last revision read, which is below `to` if a limit was reached. */
   async #read(from: Index, to: Index): Promise<Index> {
     const watch = this.#store.watchPrefix("", {
       from,
@@ -89,8 +85,7 @@ export class ChangeFeed {
       timeoutMs: TIMEOUT_MS,
       keepsProcess: false,
     });
-    // Limit the wait, because the watch may be served by a node that does not have revision `to`
-    // yet.
+    // The watch may be served by a node that does not have revision `to` yet.
     const timer = this.#clock.setTimer(() => watch.close(), TIMEOUT_MS);
     const read: LiveChange[] = [];
     let bytes = 0;
@@ -115,16 +110,13 @@ function liveChangeOf({ op, key, value, revision }: KvChange): LiveChange {
   return { revision, operation: op, key: textOf(key), value: op === "put" ? textOf(value) : null };
 }
 
-/**
- * Formats bytes for display as UTF-8, or as base64 if they are not valid UTF-8. Truncates long
- * input.
- */
+/** Formats bytes as UTF-8, or as base64 if they are not valid UTF-8. */
 function textOf(bytes: Uint8Array): string {
   const isCut = bytes.length > SHOWN_BYTES;
   const shown = isCut ? bytes.subarray(0, SHOWN_BYTES) : bytes;
   const end = isCut ? "…" : "";
   try {
-    // Truncation can split a multi-byte character. Stream mode accepts such an incomplete ending.
+    // Stream mode accepts a multi-byte character that the truncation has split.
     return new TextDecoder("utf-8", { fatal: true }).decode(shown, { stream: isCut }) + end;
   } catch {
     return `base64:${toBase64(shown)}${end}`;

@@ -33,16 +33,12 @@ import { ChangeFeed } from "./change_feed.ts";
 import { EventFeed } from "./event_feed.ts";
 import { liveWitnessOf, notesBesideWitness } from "./live_witness.ts";
 
-/** The normal interval between status requests to each member. */
 const LOOK_MS = 250;
 
-/**
- * The poll interval under heavy write load. A viewer cannot follow that many writes anyway, and
- * each poll takes time away from them.
- */
+/** The poll interval under heavy write load, where each poll takes time away from the writes. */
 const BUSY_LOOK_MS = 500;
 
-/** The write load counts as heavy if at least this many entries are appended between two polls. */
+/** The load is heavy if at least this many entries are appended between two polls. */
 const BUSY_ENTRIES_MIN = 250;
 
 /** Polling continues for this long after the last request for a view. */
@@ -54,12 +50,9 @@ const NEWS_MS = 50;
 /** A response is overdue after the poll interval, two round trips and this grace period. */
 const LATE_MS = 250;
 
-/** The timeout of a status request. */
 const ANSWER_MS = 2_000;
 
-/**
- * The failure reported for a node whose connection is open but whose status response is overdue.
- */
+/** The failure of a node that is connected but whose response is overdue. */
 const OVERDUE: ProbeFailure = { code: "no_response", detail: "request timed out" };
 
 export interface ClusterWatcherOptions {
@@ -69,10 +62,8 @@ export interface ClusterWatcherOptions {
   readonly servedBy: NodeId | null;
 }
 
-/** The polling state of one address. */
 interface Answerer {
   isAsked: boolean;
-  /** The last status received, or null before the first response. */
   status: NodeStatus | null;
   answeredMs: number;
   /** The time at which the next response becomes overdue. */
@@ -85,27 +76,22 @@ export class ClusterWatcher {
   readonly #answerers = new Map<Address, Answerer>();
   readonly #events: EventFeed;
   readonly #changes: ChangeFeed;
-  /** The timer for the next poll. Null while there are no viewers. */
+  /** Null while there are no viewers. */
   #timer: TimerHandle | null = null;
   #lookedMs = 0;
-  /** The current poll interval. */
   #pauseMs = LOOK_MS;
   /** The last log index seen at the previous poll. */
   #lastIndex = Infinity;
   #wantedMs = 0;
   /** The time of the last request from a viewer that may see events and keys. */
   #trustedMs = -Infinity;
-  /** Callbacks of the requests that are waiting for the next view. */
+  /** The requests that are waiting for the next view. */
   #waiting: (() => void)[] = [];
   #toldMs = 0;
-  /** The sequence number of the current view. */
   #look = 0;
-  /**
-   * The number of the last view from before polling resumed. That view is stale and must not be
-   * returned.
-   */
+  /** The last view from before polling resumed. It must not be returned. */
   #formerLook = 0;
-  /** The current view. Built lazily on the first request. */
+  /** Built lazily on the first request. */
   #view: LiveView | null = null;
 
   constructor(options: ClusterWatcherOptions) {
@@ -116,13 +102,9 @@ export class ClusterWatcher {
   }
 
   /**
-   * Returns the current view of the cluster. If polling was stopped, waits until every member has
-   * responded or is considered unreachable.
-   *
-   * @param isTrusted True if the viewer may see events and keys. Key changes are polled only for
-   *   such viewers.
-   * @param seen The number of the last view that the viewer received. If that view is still
-   *   current, the call waits for the next one.
+   * Returns the current view, or waits for the next one if the current one has the number `seen`.
+   * If polling was stopped, waits until every member has responded or counts as unreachable. Key
+   * changes are polled only for trusted viewers.
    */
   async view(isTrusted: boolean, seen = 0): Promise<LiveView> {
     const { clock } = this.#options;
@@ -176,10 +158,7 @@ export class ClusterWatcher {
     clock.unref?.(this.#timer);
   }
 
-  /**
-   * Moves the next poll forward after an event from one member, because the other members may have
-   * changed too.
-   */
+  /** After an event from one member, the other members may have changed too. */
   #lookSoon(): void {
     const { clock } = this.#options;
     if (this.#timer === null) return;
@@ -187,7 +166,6 @@ export class ClusterWatcher {
     this.#lookIn(Math.max(0, this.#lookedMs + NEWS_MS - clock.nowMs()));
   }
 
-  /** Sends a status request to each address that has no request in flight. */
   #askAll(): void {
     const addresses = this.#addresses;
     for (const address of this.#answerers.keys()) {
@@ -214,19 +192,17 @@ export class ClusterWatcher {
       answerer.answeredMs = answeredMs;
       answerer.dueMs = answeredMs + this.#pauseMs + LATE_MS + 2 * (answeredMs - askedMs);
     } catch {
-      // Ignore the error. The member will be shown as unreachable, and the client records the
-      // cause.
+      // The client records the cause, and the member will be shown as unreachable.
     }
     answerer.isAsked = false;
     if (this.#timer === null) return;
-    // The response may list new members. Poll them too, so that the view waits for their responses.
+    // The response may list new members, and the view should wait for them.
     for (const address of this.#addresses) {
       if (!this.#answerers.has(address)) void this.#ask(address);
     }
     if (!this.#isAwaited) this.#tell();
   }
 
-  /** Invalidates the cached view, and wakes the requests that are waiting for a new one. */
   #tell(): void {
     this.#toldMs = this.#options.clock.nowMs();
     this.#look += 1;
@@ -236,10 +212,7 @@ export class ClusterWatcher {
     for (const resolve of waiting) resolve();
   }
 
-  /**
-   * True if a response from a reachable member is pending. For the first view, this also includes
-   * members that have never responded.
-   */
+  /** True if a reachable member has yet to respond. The first view waits for every member. */
   get #isAwaited(): boolean {
     return [...this.#addresses].some((address) => {
       const answerer = this.#answerers.get(address);
@@ -249,9 +222,8 @@ export class ClusterWatcher {
   }
 
   /**
-   * The addresses to poll: all members, plus some of the client's seed addresses. A seed is
-   * included if it is not known to lead to a member, or if that member is unreachable at its
-   * registered address.
+   * The members' addresses, plus each seed address that is not known to lead to a member that is
+   * reachable at its registered address.
    */
   get #addresses(): ReadonlySet<Address> {
     const members = this.#newest?.members ?? [];
@@ -264,9 +236,6 @@ export class ClusterWatcher {
     return addresses;
   }
 
-  /**
-   * True if the address is connected, has responded before, and its next response is not overdue.
-   */
   #isThere(address: Address): boolean {
     const { client, clock } = this.#options;
     const answerer = this.#answerers.get(address);
@@ -281,9 +250,7 @@ export class ClusterWatcher {
     return this.#newestOf(() => true);
   }
 
-  /**
-   * Like `#newest`, but ignores the witness, whose log and version do not represent the servers.
-   */
+  /** Ignores the witness, whose log and version do not represent the servers. */
   get #newestServer(): NodeStatus | null {
     return this.#newestOf((status) => !isOfWitness(status));
   }
@@ -298,10 +265,7 @@ export class ClusterWatcher {
     return newest;
   }
 
-  /**
-   * True if the nodes run the key-value store. Any other state machine adds `+` and its name to the
-   * version string.
-   */
+  /** Any state machine other than the key-value store adds `+` and its name to the version. */
   get #hasStore(): boolean {
     return this.#newestServer?.version.includes("+") === false;
   }
@@ -360,8 +324,7 @@ export class ClusterWatcher {
     { id, address, voter: isVoter }: StatusMember,
     nowMs: number,
   ): Omit<LiveMember, "lag"> {
-    // A replacement member can reuse this member's address. Do not show the replacement's status
-    // for this member.
+    // Do not show the status of a replacement that has reused this member's address.
     const isHeir = (nodeId = id): boolean =>
       nodeId !== id &&
       this.#newest!.members.some((one) => one.id === nodeId && one.address === address);
@@ -383,10 +346,7 @@ export class ClusterWatcher {
   }
 }
 
-/**
- * Returns by how many entries a member is behind, according to the leader's status. Returns null if
- * the lag is unknown.
- */
+/** Returns by how many entries a member is behind the leader, or null if that is unknown. */
 function lagOf(id: NodeId, { nodeId, lastIndex, members, witness }: NodeStatus): number | null {
   if (id === nodeId) return 0;
   const member = members.find((member) => member.id === id);

@@ -35,15 +35,13 @@ export class EventFeed {
   get events(): readonly LiveEvent[] {
     const told = this.#follower.take(this.#clock.wallMs() - EVENT_HOLD_MS);
     if (told.length > 0) {
-      // Sort again, because an event that arrives late can be older than events already in the
-      // list.
+      // An event that arrives late can be older than events already in the list.
       const all = [...this.#events, ...told.map(liveEventOf)].sort((a, b) => a.atMs - b.atMs);
       this.#events = all.slice(-EVENTS_MAX);
     }
     return this.#events;
   }
 
-  /** Subscribes to the events of the nodes at these addresses. */
   follow(nodes: readonly Address[]): void {
     this.#stop ??= new AbortController();
     for (const address of nodes) void this.#follower.follow(address, this.#stop.signal);

@@ -8,10 +8,6 @@ import { viewWitness } from "../../../client/administration/witness_view.ts";
 import type { LiveView } from "../../../core/wire/messages/live_view.ts";
 import type { NodeStatus } from "../../../core/wire/messages/node_status.ts";
 
-/**
- * Returns the witness state and its alarms, derived from the node statuses. The result is empty if
- * the cluster has no witness.
- */
 export function liveWitnessOf(
   statuses: readonly NodeStatus[],
 ): Pick<LiveView, "witness" | "alarms"> {
