@@ -11,10 +11,7 @@ import type { StartupFacts } from "./startup_facts.ts";
 /** The initial data of a new cluster. */
 export type Origin = "empty" | "backup";
 
-/**
- * Returns the origin, or the reason why the state of the backup destination prevents creating a
- * cluster.
- */
+/** Returns the origin, or the reason why the backup destination prevents creating a cluster. */
 export function chooseOrigin(
   { options, backups }: Pick<StartupFacts, "options" | "backups">,
 ): Origin | StartupReason {
@@ -23,8 +20,7 @@ export function chooseOrigin(
   const { formation, clusterName } = options;
   if (listing.kind === "pending") return { code: "destination_pending" };
   if (mayBeNew && !wantsLatest) {
-    // A cluster id can repeat an earlier one only if it is derived from a list of several peers.
-    // Other ids are unique.
+    // Only an id that is derived from a list of several peers can repeat an earlier one.
     if (formation.kind !== "peers" || formation.peers.length === 1) return "empty";
     if (listing.kind === "unreadable") return { code: "destination_unreadable" };
     const listedId = deriveClusterId(clusterName, formation.peers);

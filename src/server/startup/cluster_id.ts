@@ -10,10 +10,7 @@ const FNV_OFFSET = 0x6c62272e07bb014262b821756295c58dn;
 const FNV_PRIME = 0x0000000001000000000000000000013bn;
 const MASK = (1n << 128n) - 1n;
 
-/**
- * Derives the cluster id from the cluster name, which may be empty, and all initial members. The
- * order of `members` does not matter.
- */
+/** The order of `members` does not matter. */
 export function deriveClusterId(
   clusterName: string,
   members: readonly { readonly id: NodeId; readonly address: Address }[],

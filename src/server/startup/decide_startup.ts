@@ -135,8 +135,7 @@ function findForeignCluster(facts: EmptyNodeFacts): StartupReason | null {
 
 /**
  * True if the operator has chosen to ignore a member address that is recorded at the backup
- * destination. The operator does so with `--new` without `--restore`, or with a `--restore-after`
- * of zero.
+ * destination.
  */
 function isWaived({ source }: Probe, { backups }: EmptyNodeFacts): boolean {
   if (source !== "recorded" || backups === null) return false;
@@ -176,10 +175,7 @@ function findLostCluster(facts: EmptyNodeFacts, origin: Origin): StartupReason |
   return lost === undefined ? null : { code: "cluster_lost", ...lost };
 }
 
-/**
- * Returns a reason to wait if an address does not respond, because it may belong to a member that
- * has data.
- */
+/** An address that does not respond may belong to a member that has data. */
 function findUnreachable(facts: EmptyNodeFacts, origin: Origin): StartupReason | null {
   const { probes, backups } = facts;
   const isListed = formsFromList(facts, origin);
@@ -218,7 +214,6 @@ function formsFromList({ options, probes, backups }: EmptyNodeFacts, origin: Ori
     probes.some(({ result }) => result.kind === "forming" && result.clusterId === listedId);
 }
 
-/** Decides between waiting and refusing after `chooseOrigin` has ruled out a new cluster. */
 function stopForOrigin(facts: EmptyNodeFacts, reason: StartupReason): StartupDecision {
   if (reason.code === "destination_pending") return wait(reason);
   // A directory with an unfinished bootstrap may be an initial member of the cluster that wrote the

@@ -27,7 +27,6 @@ interface Peer extends Newcomer {
   readonly isConfigured: boolean;
 }
 
-/** The results of the earlier steps of the startup decision. */
 interface Plan {
   readonly origin: Origin;
   readonly address: Address;
@@ -54,8 +53,7 @@ export function agreeOnMembers(facts: EmptyNodeFacts, plan: Plan): StartupDecisi
 }
 
 /**
- * Returns the next step for a node that has committed to a list. The node waits until the other
- * listed nodes have committed too.
+ * Returns the next step for a committed node, which waits until all listed nodes have committed.
  */
 export function completeAgreement(facts: EmptyNodeFacts): StartupDecision {
   const { own } = facts.directory;
@@ -105,8 +103,8 @@ function propose(facts: EmptyNodeFacts, plan: Plan): StartupDecision {
   if (new Set(addresses).size < members.length) {
     return wait({ code: "duplicate_address", addresses });
   }
-  // A rival is a node that proposes a disjoint list of members. It has connected to this node, but
-  // this node's discovery does not return it yet.
+  // A rival proposes a disjoint list of members. It has connected to this node, but this node's
+  // discovery does not return it yet.
   const rival = peers.find(({ isConfigured, founders }) =>
     !isConfigured && founders.length > 0 &&
     !founders.some(({ instanceId }) => includes(members, instanceId))
@@ -138,9 +136,8 @@ function chooseMembers(
   const configured = probes.filter(({ source, result }) =>
     source === "configured" && result.kind !== "self"
   );
-  // A node that is known only from an inbound connection may belong to another installation. Such a
-  // node is a candidate only if there are too few configured addresses, for example if all nodes
-  // use a single seed address.
+  // A node that is known only from an inbound connection may belong to another installation. It is
+  // a candidate only if too few addresses are configured, as with a single seed address.
   const needsInbound = configured.length + 1 < expect;
   const candidates = [
     { instanceId: own.instanceId, address },

@@ -15,8 +15,8 @@ import { type StartupDecision, wait } from "./startup_decision.ts";
 import type { EmptyNodeFacts } from "./startup_facts.ts";
 
 /**
- * Decides whether this node creates the cluster or waits for another node. The caller must have
- * checked that no cluster is running and that there is no other reason to wait.
+ * The caller must have checked that no cluster is running and that there is no other reason to
+ * wait.
  */
 export function chooseCreator(
   facts: EmptyNodeFacts,
@@ -50,9 +50,8 @@ export function chooseCreator(
 }
 
 /**
- * Returns a decision to wait if this node does not have the lowest id and cannot reach a majority
- * of the listed peers. Without this rule, every side of a network partition would restore its own
- * cluster.
+ * Makes this node wait unless it has the lowest id or reaches a majority of the listed peers.
+ * Otherwise every side of a network partition would restore its own cluster.
  */
 function findShortfall(
   { options: { nodeId }, probes }: EmptyNodeFacts,

@@ -13,7 +13,6 @@ export interface Prober extends Pick<StartupOptions, "clusterName" | "address"> 
   readonly instanceId: InstanceId;
 }
 
-/** `status` is null if the node did not return one. */
 export function classifyReply(
   { reply, status }: { readonly reply: HelloReply; readonly status: StatusAnswer | null },
   prober: Prober,
@@ -22,8 +21,8 @@ export function classifyReply(
   if (refusal === "wrongCertificate" && clusterId === "") {
     return { kind: "untrusted", detail: reply.reason };
   }
-  // A reply without any identity comes from a port that has reached its connection limit, or from a
-  // port that is shared with other clusters.
+  // A reply without an identity comes from a port that is at its connection limit or is shared with
+  // other clusters.
   if (instanceId === "" && nodeId === ANY_ID && clusterId === "") {
     return { kind: "unreachable", detail: reply.reason };
   }

@@ -9,16 +9,13 @@ import { formatDuration } from "../../core/config/units.ts";
 import { counted } from "../../base/counted.ts";
 import type { SeenCluster, StartupReason } from "./startup_decision.ts";
 
-/** Advice for a node whose own address is not among the results of discovery. */
 const ADVERTISE_FIX = "set --advertise to the address at which other nodes reach this machine";
 
-/** A description of a startup problem, and the steps that the operator can take to fix it. */
 export interface StartupAdvice {
   readonly message: string;
   readonly fix: readonly string[];
 }
 
-/** The settings that are inserted into the messages. */
 export interface AdviceContext {
   readonly clusterName: string;
   /** The argument of `--find`. */
@@ -28,7 +25,6 @@ export interface AdviceContext {
   readonly restoreAfterMs: number;
 }
 
-/** The flag that skips the wait for unreachable members. */
 export const SKIP_WAIT_FLAG = "--restore-after 0s";
 
 export function adviseOn(reason: StartupReason, context: AdviceContext): StartupAdvice {
@@ -36,10 +32,7 @@ export function adviseOn(reason: StartupReason, context: AdviceContext): Startup
     adviseOnPeers(reason, context) ?? advice(reason.code);
 }
 
-/**
- * Returns the advice for `two_clusters`. Exported because a node started through the library also
- * reports this reason.
- */
+/** Exported because a node started through the library also reports this reason. */
 export function adviseOnTwoClusters(clusters: readonly SeenCluster[]): StartupAdvice {
   const seen = clusters.map(({ clusterId, address }) => `${clusterId} at ${address}`);
   return advice(

@@ -14,9 +14,7 @@ export type StartupReason =
   /** The node can only join an existing cluster, and no member has responded. */
   | { readonly code: "no_member" }
   | { readonly code: "two_clusters"; readonly clusters: readonly SeenCluster[] }
-  /**
-   * A cluster with the same name responds, but this node's configured addresses do not lead to it.
-   */
+  /** A cluster with the same name responds, but the configured addresses do not lead to it. */
   | ({ readonly code: "foreign_cluster" } & SeenCluster)
   /** `--new` was given, but the cluster recorded at the backup destination is running. */
   | ({ readonly code: "cluster_alive" } & SeenCluster)
@@ -31,15 +29,9 @@ export type StartupReason =
   | { readonly code: "backups_exist" }
   /** The cluster id derived from the list of peers already has backups at the destination. */
   | { readonly code: "cluster_id_reused" }
-  /**
-   * A configured address is unreachable. All of them must respond before an empty cluster is
-   * created.
-   */
+  /** Every configured address must respond before an empty cluster is created. */
   | { readonly code: "unreachable"; readonly address: Address; readonly detail: string }
-  /**
-   * These addresses do not respond, but may belong to members that have data. The wait ends after
-   * `--restore-after`.
-   */
+  /** These unreachable addresses may be members with data. `--restore-after` ends the wait. */
   | { readonly code: "may_be_alive"; readonly addresses: readonly Address[] }
   | { readonly code: "untrusted"; readonly address: Address; readonly detail: string }
   | { readonly code: "other_name"; readonly address: Address; readonly clusterName: string }
@@ -51,33 +43,28 @@ export type StartupReason =
   | { readonly code: "too_few_nodes"; readonly found: readonly Address[]; readonly needed: number }
   | { readonly code: "expect_differs"; readonly addresses: readonly Address[] }
   | { readonly code: "duplicate_address"; readonly addresses: readonly Address[] }
-  /** Other nodes create the cluster, and this node joins it afterwards. */
   | { readonly code: "others_create"; readonly addresses: readonly Address[] }
-  /**
-   * This node has committed to a list of initial members, but the nodes at `addresses` have not.
-   */
+  /** This node has committed to the initial members, but the nodes at `addresses` have not. */
   | { readonly code: "members_not_agreed"; readonly addresses: readonly Address[] };
 
-/** A cluster, and an address at which it was seen. */
 export interface SeenCluster {
   readonly clusterId: ClusterId;
   readonly address: Address;
 }
 
-/** The action that a starting node takes next. */
 export type StartupDecision =
   | { readonly action: "resume" }
   /** `clusterId` is null if no cluster has responded yet. The node then keeps trying to join. */
   | { readonly action: "join"; readonly clusterId: ClusterId | null }
   /**
-   * Create an empty cluster. `members` selects the initial members: this node `alone` (with a
-   * random cluster id), the `listed` peers, or the members `agreed` on through discovery.
+   * Create an empty cluster whose initial members are this node `alone` (with a random cluster id),
+   * the `listed` peers, or the members `agreed` on through discovery.
    */
   | { readonly action: "bootstrap"; readonly members: "alone" | "listed" | "agreed" }
   | { readonly action: "restore" }
   /**
-   * Announce to other starting nodes that this node intends to create the cluster with `members`,
-   * then probe again. `lacking` lists the members that have not made the same proposal yet.
+   * Announce the intent to create the cluster with `members`, then probe again. `lacking` lists the
+   * members that have not made the same proposal yet.
    */
   | {
     readonly action: "propose";
@@ -85,10 +72,7 @@ export type StartupDecision =
     readonly lacking: readonly Member[];
     readonly restores: boolean;
   }
-  /**
-   * Cancel this node's commitment to a list of initial members, for example because the data
-   * directory of a listed node was replaced before a restore.
-   */
+  /** Cancel this node's commitment to a list of initial members. */
   | { readonly action: "withdraw" }
   | { readonly action: "wait"; readonly reason: StartupReason }
   | { readonly action: "refuse"; readonly reason: StartupReason };

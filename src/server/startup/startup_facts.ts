@@ -6,7 +6,7 @@
 import type { Address, ClusterId, NodeId } from "../../base/types.ts";
 import type { Newcomer } from "../../core/wire/messages/newcomer.ts";
 
-/** The configured way for a node with an empty data directory to create or join a cluster. */
+/** How a node with an empty data directory creates or joins a cluster. */
 export type StartupFormation =
   | { readonly kind: "existing" }
   | { readonly kind: "bootstrap" }
@@ -18,17 +18,15 @@ export type StartupFormation =
   /** `expect` is the number of initial members, or null for a learner or witness. */
   | { readonly kind: "find"; readonly expect: number | null };
 
-/** The node options that affect the startup decision. */
 export interface StartupOptions {
   readonly clusterName: string;
-  /** `ANY_ID` if the node uses discovery (`find`), because the cluster then assigns the id. */
+  /** `ANY_ID` with discovery (`find`), because the cluster then assigns the id. */
   readonly nodeId: NodeId;
   /** The advertised address; null while discovery has not returned it. */
   readonly address: Address | null;
   readonly formation: StartupFormation;
 }
 
-/** The state of the data directory at startup. */
 export type DirectoryState =
   /** The directory has an identity that the node must start with. */
   | { readonly kind: "member" }
@@ -37,24 +35,17 @@ export type DirectoryState =
     readonly kind: "empty";
     /** The state that this node reports to other starting nodes. */
     readonly own: Newcomer;
-    /**
-     * The id of the cluster that an earlier run began to bootstrap from a list of peers, or null.
-     */
+    /** The cluster that an earlier run began to bootstrap from a list of peers. */
     readonly formingClusterId: ClusterId | null;
   };
 
-/**
- * The reason why an address is probed. If several reasons apply, the first one in this list is
- * used.
- */
+/** Why an address is probed. If several reasons apply, the first one listed here is used. */
 export type ProbeSource =
   /** The address comes from the node's own flags, directly or through discovery. */
   | "configured"
   /** The backup destination records a member at the address. */
   | "recorded"
-  /**
-   * A node at the address connected to this node, or another starting node reported the address.
-   */
+  /** A node at the address connected to this node, or another starting node reported it. */
   | "inbound";
 
 export type ProbeResult =
@@ -69,13 +60,9 @@ export type ProbeResult =
   | { readonly kind: "stateless"; readonly clusterId: ClusterId }
   /** A node that waits for the other initial members of a cluster. */
   | { readonly kind: "forming"; readonly clusterId: ClusterId }
-  /**
-   * An empty node that can only join a cluster. `nodeId` is `ANY_ID` if the node uses discovery.
-   */
+  /** An empty node that can only join a cluster. With discovery, `nodeId` is `ANY_ID`. */
   | { readonly kind: "joining"; readonly nodeId: NodeId }
-  /**
-   * An empty node that may create a cluster. `address` is "" until that node knows its own address.
-   */
+  /** An empty node that may create a cluster. `address` is "" until it knows its address. */
   | {
     readonly kind: "empty";
     readonly nodeId: NodeId;
@@ -87,7 +74,7 @@ export interface Probe {
   readonly address: Address;
   readonly source: ProbeSource;
   readonly result: ProbeResult;
-  /** How long all probes of this address have been inconclusive, in milliseconds. */
+  /** How long all probes of this address have been inconclusive. */
   readonly inconclusiveMs: number;
 }
 
@@ -106,25 +93,22 @@ export type BackupListing =
   | { readonly kind: "unreadable" }
   | {
     readonly kind: "listed";
-    /** The result of searching for the backup that `--restore latest` would use. */
+    /** The result of the search for the backup that `--restore latest` would use. */
     readonly latest: "none" | "backup" | "unusable" | "ambiguous";
     /** The cluster id of each backup, including those of retired clusters. */
     readonly backupClusterIds: readonly ClusterId[];
     readonly clusters: readonly RecordedCluster[];
   };
 
-/** The restore options, and the listing that they apply to. */
 export interface BackupFacts {
   /** True if `--restore latest` was given. */
   readonly wantsLatest: boolean;
   /** True if `--new` was given. */
   readonly mayBeNew: boolean;
-  /** `--restore-after`, in milliseconds. */
   readonly restoreAfterMs: number;
   readonly listing: BackupListing;
 }
 
-/** The complete input of `decideStartup`. */
 export interface StartupFacts {
   readonly options: StartupOptions;
   readonly directory: DirectoryState;
@@ -135,14 +119,10 @@ export interface StartupFacts {
   readonly backups: BackupFacts | null;
 }
 
-/** The startup input for a node whose data directory is empty. */
 export type EmptyNodeFacts = StartupFacts & {
   readonly directory: DirectoryState & { readonly kind: "empty" };
 };
 
-/**
- * Returns the state of an uninitialized node that has proposed no members and remembers no cluster.
- */
 export function blankState(instanceId: Newcomer["instanceId"]): Newcomer {
   return { instanceId, knownClusterId: "", founders: [], isWritten: false, restores: false };
 }
