@@ -1,16 +1,15 @@
 /**
- * The time axis on which an incident is drawn and played back. Long gaps without recorded data are
- * compressed. Positions on the axis are measured in milliseconds, but differ from the real time
- * after a compressed gap.
+ * The time axis of an incident. Long gaps without recorded data are compressed, so positions on the
+ * axis (in milliseconds) differ from the real time after such a gap.
  *
  * @module
  */
 import type { Span } from "../../incident/story/story.ts";
 
-/** The maximum length of a gap on the axis. Longer gaps are compressed to this length. */
+/** Longer gaps are compressed to this length. */
 const GAP_MS = 2_000;
 
-/** Returns the number of items whose time is at most `atMs`. The items must be sorted by time. */
+/** Counts the items whose time is at most `atMs`. The items must be sorted by time. */
 export function countUntil<Thing>(
   things: readonly Thing[],
   atMs: number,
@@ -25,14 +24,13 @@ export function countUntil<Thing>(
   return low;
 }
 
-/** A time and the corresponding position on the axis. */
 type Point = readonly [atMs: number, place: number];
 
 export class Axis {
   /** The time ranges of the compressed gaps. */
   readonly gaps: Span[] = [];
   readonly length: number;
-  /** The mapping between time and position is linear between two consecutive points. */
+  /** The mapping from time to position is linear between consecutive points. */
   readonly #points: Point[] = [[0, 0]];
 
   constructor(recorded: readonly Span[]) {

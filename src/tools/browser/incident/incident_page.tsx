@@ -1,6 +1,5 @@
 /**
- * The incident page. It shows the summary, the timeline and the cluster animation, followed by the
- * details.
+ * The incident page: the summary, the timeline, the cluster animation and the details.
  *
  * @module
  */
@@ -23,7 +22,7 @@ import { Contents, Moments, Summary } from "./texts.tsx";
 import { Slider, Timeline } from "./timeline.tsx";
 import { type Player, speeds, usePlayer } from "./use_player.ts";
 
-/** The minimum real time for which a message is shown in flight, so that the viewer can see it. */
+/** The minimum real time for which a message is shown in flight. */
 const SEEN_MS = 300;
 
 const keys: KeyListProps["keys"] = [

@@ -16,13 +16,10 @@ import { countUntil } from "./axis.ts";
 /** The maximum number of entries drawn from the end of each log. */
 export const ENTRIES_MAX = 24;
 
-/**
- * The maximum number of messages drawn at once (votes are exempt), and the maximum number of recent
- * messages searched to find them.
- */
+/** The limits on messages drawn at once (votes are exempt) and on messages searched for them. */
 const [MESSAGES_MAX, LOOKED_AT_MAX] = [48, 2_000];
 
-/** The short label shown on a node while a fault of each kind lasts. */
+/** The label shown on a node while a fault of each kind lasts. */
 export const AILMENTS: Readonly<Partial<Record<MomentKind, string>>> = {
   "ended": "down",
   "stopped": "stopped",
@@ -49,7 +46,7 @@ const ROLES: Readonly<Record<NodeState["role"], DrawnRole>> = {
   unknown: "silent",
 };
 
-/** The time to draw. Each message stays in flight for at least `shownMs`, so that it is visible. */
+/** The time to draw. Each message stays in flight for at least `shownMs`. */
 interface Look {
   readonly nowMs: number;
   readonly shownMs: number;
@@ -131,7 +128,6 @@ function messagesOf({ messages }: Story, { nowMs, shownMs }: Look): DrawnMessage
     const [sentMs, from, to, kind, fate] = messages[place]!;
     const arrivesMs = sentMs + Math.max(shownMs, typeof fate === "number" ? fate : 0);
     if (arrivesMs < nowMs || (drawn.length >= MESSAGES_MAX && kind !== "vote")) continue;
-    // A message with no recorded arrival is drawn as lost too.
     const isLost = typeof fate !== "number";
     drawn.push({ key: `${place}`, from, to, kind, text: kind, sentMs, arrivesMs, isLost });
   }

@@ -1,6 +1,5 @@
 /**
- * The text panels of the incident page: the summary, the event list, and the description of the
- * file's contents.
+ * The text panels of the incident page.
  *
  * @module
  */
@@ -12,10 +11,7 @@ import { Panel } from "../parts/panel.tsx";
 import { countUntil } from "./axis.ts";
 import type { Player } from "./use_player.ts";
 
-/**
- * Shows the impact and its cause, followed by the episodes (groups of related events). The list is
- * scrolled to the main episode.
- */
+/** Shows the impact and its cause, followed by the episodes (groups of related events). */
 export function Summary({ story, play }: Player): JSX.Element {
   const { startsAtMs, headline, verdict, episodes } = story;
   const list = useRef<HTMLDivElement>(null);
@@ -59,7 +55,7 @@ export function Summary({ story, play }: Player): JSX.Element {
   ), [story]);
 }
 
-/** Lists all events. The latest event before the current time is highlighted and kept in view. */
+/** Lists all events, and keeps the current one in view. */
 export function Moments({ story: { moments, startsAtMs }, nowMs, seek }: Player): JSX.Element {
   const list = useRef<HTMLOListElement>(null);
   const count = countUntil(moments, nowMs, ({ atMs }) => atMs);
@@ -93,10 +89,7 @@ export function Moments({ story: { moments, startsAtMs }, nowMs, seek }: Player)
   ), [moments, count]);
 }
 
-/**
- * Explains what the file contains and how accurate it is, so that the user can decide whether to
- * share it and how far to trust it.
- */
+/** Helps the user decide whether to share the file and how far to trust it. */
 export function Contents({ story }: { readonly story: Story }): JSX.Element {
   const { nodes, limits, messages, messagesCount } = story;
   const named = nodes.filter(({ name }) => name !== "");

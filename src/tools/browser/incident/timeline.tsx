@@ -1,6 +1,6 @@
 /**
- * The incident timeline. Each node has a lane that shows its role in each term and its faults. The
- * rows above the lanes show the events and the periods in which writes were unavailable.
+ * The incident timeline. Each node has a lane with its roles and faults. The rows above the lanes
+ * show the events and the periods in which writes were unavailable.
  *
  * @module
  */
@@ -17,18 +17,14 @@ import type { Player } from "./use_player.ts";
 const [LABEL_PX, TOP_PX, ROLE_PX, AILMENT_PX, FOOT_PX] = [58, 40, 17, 14, 18];
 /** The approximate width of one character, and the width reserved for one time label. */
 const [LETTER_PX, TICK_PX] = [6.6, 120];
-/** The number of steps of the slider. */
 const STEPS = 1_000;
 
-/**
- * Returns the y coordinate of the top of a lane. A large cluster has narrower lanes, so that it
- * fits on the first screen.
- */
+/** Returns the top of a lane. Large clusters get narrower lanes to fit on the first screen. */
 function laneY({ nodes }: Story, lane: number): number {
   return TOP_PX + lane * (nodes.length > 5 ? 34 : 40);
 }
 
-/** Maps a time to an x coordinate. The result is outside the drawing if the time is not in view. */
+/** Maps a time to an x coordinate, which may be outside the drawing. */
 type Scale = (atMs: number) => number;
 
 interface BarProps {
@@ -36,7 +32,7 @@ interface BarProps {
   readonly y: number;
   readonly height: number;
   readonly look: string;
-  /** Alternative labels, longest first. The first label that fits is drawn in the bar. */
+  /** Alternative labels, longest first. The first one that fits is drawn. */
   readonly words: readonly string[];
 }
 
@@ -89,7 +85,7 @@ function barsOfNode({ id, states, runs }: StoryNode, { story }: Player, y: numbe
   ];
 }
 
-/** Renders the static part of the timeline, which does not change during playback. */
+/** Renders the part of the timeline that does not change during playback. */
 function lanes(player: Player, { x, width }: { x: Scale; width: number }): JSX.Element {
   const { story, axis, view } = player;
   const footY = laneY(story, story.nodes.length);
@@ -193,7 +189,6 @@ export function Timeline(player: Player): JSX.Element {
   );
 }
 
-/** A slider that seeks within the visible range of the timeline. */
 export function Slider({ story, axis, view: [from, until], nowMs, seek }: Player): JSX.Element {
   const stepMs = (until - from) / STEPS;
   return (

@@ -1,6 +1,5 @@
 /**
- * The playback state of an incident: the current time, the speed and direction, and the visible
- * range of the axis. The URL fragment `#t=MILLISECONDS` links to a time.
+ * The playback state of an incident. The URL fragment `#t=MILLISECONDS` links to a time.
  *
  * @module
  */
@@ -9,9 +8,7 @@ import type { Episode, Span, Story } from "../../incident/story/story.ts";
 import { usePlaying } from "../parts/use_playing.ts";
 import { Axis } from "./axis.ts";
 
-/**
- * The playback speeds. At the slowest speed, a message that took 0.2 ms is shown for one second.
- */
+/** At the slowest speed, a message that took 0.2 ms is shown for one second. */
 export const speeds: readonly number[] = [0.0002, 0.001, 0.01, 0.1, 0.25, 1, 10, 60];
 
 /** The minimum visible length of the axis, and the minimum margin shown around an episode. */
@@ -26,12 +23,10 @@ interface Position {
   readonly speed: number;
 }
 
-/** The playback state and controls that are passed to the page's components. */
 export interface Player extends Position {
   readonly story: Story;
   readonly axis: Axis;
   readonly seek: (atMs: number) => void;
-  /** Jumps to the next event (1) or the previous event (-1). */
   readonly step: (direction: -1 | 1) => void;
   readonly toggle: () => void;
   readonly turn: () => void;
@@ -44,7 +39,6 @@ export interface Player extends Position {
   readonly share: () => string;
 }
 
-/** Adjusts a range so that it has at least the minimum length and lies within the axis. */
 function viewFrom(axis: Axis, [from, until]: Span): Span {
   const length = Math.min(axis.length, Math.max(VIEW_MS_MIN, until - from));
   const first = Math.max(0, Math.min(from, axis.length - length));
@@ -59,7 +53,7 @@ function viewOf(axis: Axis, { span }: Episode): Span {
   return viewFrom(axis, [from - margin, from + length + margin]);
 }
 
-/** Returns the state after moving to `atMs`. Recenters the view if that time is outside it. */
+/** Moves to `atMs`, and recenters the view if that time is outside it. */
 function moved(
   { story, axis }: Pick<Player, "story" | "axis">,
   at: Position,
@@ -73,10 +67,7 @@ function moved(
   return { ...at, nowMs, view: isInView ? at.view : viewFrom(axis, [place - half, place + half]) };
 }
 
-/**
- * Returns the initial state: at the time in the URL fragment if there is one, otherwise at the
- * episode that the headline describes.
- */
+/** Starts at the time in the URL fragment, or otherwise at the main episode. */
 function opened(story: Story, axis: Axis): Position {
   const linkedMs = Number(/^#t=([\d.]+)$/.exec(location.hash)?.[1]);
   const episode = Number.isFinite(linkedMs)

@@ -20,7 +20,7 @@ function DeedButton(
     <button
       type="button"
       aria-keyshortcuts={deed.key}
-      // Use `aria-disabled` instead of `disabled`, so that the button keeps the keyboard focus.
+      // Unlike `disabled`, `aria-disabled` lets the button keep the keyboard focus.
       aria-disabled={deed.actionOf(session) === null}
       onClick={() => change((session) => perform(deed, session))}
     >

@@ -8,19 +8,14 @@ import type { DrawnNode } from "../parts/picture.ts";
 import type { LearnSession } from "./learn_session.ts";
 import type { Action } from "./world.ts";
 
-/** The factor by which the message latency of a slow node is multiplied. */
 const SLOW_FACTOR = 5;
 
-/** An action that the user triggers with a button or a keyboard shortcut. */
 export interface Deed {
   readonly key: string;
-  /** The description in the list of keyboard shortcuts. It does not depend on the node's state. */
+  /** The description in the list of keyboard shortcuts. */
   readonly summary: string;
-  /** Returns the button label for the current state. */
   readonly labelOf: (session: LearnSession) => string;
-  /**
-   * Returns the simulation action for the current state, or null if the action is not available.
-   */
+  /** Returns null if the action is not available in the current state. */
   readonly actionOf: (session: LearnSession) => Action | null;
 }
 
@@ -28,10 +23,6 @@ function nodeOf({ facts, node }: LearnSession): DrawnNode {
   return facts.picture.nodes.find(({ id }) => id === node) ?? facts.picture.nodes[0]!;
 }
 
-/**
- * Returns the most recent action of the given types on the selected node, or undefined if there was
- * none.
- */
 function lastOf<T extends Action["type"]>(
   { facts, tape, node }: LearnSession,
   ...types: readonly T[]
@@ -54,7 +45,6 @@ function isMember({ facts, node }: LearnSession): boolean {
   return facts.voters.includes(node);
 }
 
-/** True if all running nodes can reach each other. */
 function isWhole({ facts }: LearnSession): boolean {
   const living = facts.picture.nodes.filter(({ role }) => role !== "silent");
   return living.every(({ id, reaches }) =>
@@ -62,7 +52,6 @@ function isWhole({ facts }: LearnSession): boolean {
   );
 }
 
-/** The actions that apply to the selected node. */
 export const nodeDeeds: readonly Deed[] = [
   {
     key: "K",
@@ -103,7 +92,6 @@ export const nodeDeeds: readonly Deed[] = [
   },
 ];
 
-/** Removes all network partitions. */
 export const healing: Deed = {
   key: "H",
   summary: "Heal the network",
@@ -111,7 +99,6 @@ export const healing: Deed = {
   actionOf: (session) => isWhole(session) ? null : { type: "heal" },
 };
 
-/** Sends the typed or suggested command to the selected node. */
 export const proposing: Deed = {
   key: "C",
   summary: "Send the node a command",
@@ -122,7 +109,6 @@ export const proposing: Deed = {
   },
 };
 
-/** Performs the action if it is currently available. */
 export function perform({ actionOf }: Deed, session: LearnSession): void {
   const action = actionOf(session);
   if (action !== null) session.act(action);

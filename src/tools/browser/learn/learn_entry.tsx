@@ -1,6 +1,5 @@
 /**
- * The entry point of the interactive tutorial, which runs this project's Raft core in a simulated
- * cluster.
+ * The entry point of the tutorial, which runs the real Raft core in a simulated cluster.
  *
  * @module
  */

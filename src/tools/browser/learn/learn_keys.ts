@@ -10,10 +10,6 @@ import type { OpenSession } from "./use_session.ts";
 
 const deeds: readonly Deed[] = [...nodeDeeds, healing, proposing];
 
-/**
- * Returns the function that a key applies to the session, or undefined if the key is not a
- * shortcut.
- */
 function effectOf(key: string): ((session: LearnSession) => void) | undefined {
   const deed = deeds.find((deed) => deed.key === key.toUpperCase());
   if (deed !== undefined) return (session) => perform(deed, session);
@@ -31,7 +27,6 @@ function effectOf(key: string): ((session: LearnSession) => void) | undefined {
   return undefined;
 }
 
-/** Binds the keyboard shortcuts to the open session. */
 export function keyEffectsOf({ change }: OpenSession): KeyEffects {
   return (key) => {
     const effect = effectOf(key);
@@ -39,7 +34,6 @@ export function keyEffectsOf({ change }: OpenSession): KeyEffects {
   };
 }
 
-/** All shortcuts with their descriptions, for display on the page. */
 export const learnKeys: KeyListProps["keys"] = [
   ["1 to 9", "Select a node"],
   ["P or space", "Play, pause"],

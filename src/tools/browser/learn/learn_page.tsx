@@ -21,7 +21,6 @@ import { LessonText } from "./lesson_text.tsx";
 import { secondsOf, TimeControls } from "./time_controls.tsx";
 import { type OpenSession, useSession } from "./use_session.ts";
 
-/** The maximum number of events shown in the "What happened" list. */
 const HAPPENINGS_MAX = 30;
 
 function Happenings({ session, change }: OpenSession): JSX.Element {
@@ -49,10 +48,7 @@ function Happenings({ session, change }: OpenSession): JSX.Element {
   );
 }
 
-/**
- * The lesson's question as a heading. It receives the focus when the user switches to another
- * lesson.
- */
+/** The heading receives the focus when the user switches to another lesson. */
 function Question({ lesson }: { readonly lesson: Lesson }): JSX.Element {
   const heading = useRef<HTMLHeadingElement>(null);
   const isFirst = useRef(true);

@@ -1,6 +1,6 @@
 /**
- * A user's session in the tutorial: the lesson, its simulation, and the time that is displayed. The
- * session uses no browser APIs, so lessons can be played without a browser.
+ * A user's session in the tutorial: the lesson, its simulation and the displayed time. It uses no
+ * browser APIs, so lessons can be played without a browser.
  *
  * @module
  */
@@ -15,9 +15,7 @@ export class LearnSession {
   isSolved = false;
   /** The lesson paragraphs whose display condition has been met. */
   readonly notes = new Set<Note>();
-  /**
-   * The events and user actions of the whole recording, including those after the displayed time.
-   */
+  /** These lists cover the whole recording, including the part after the displayed time. */
   happenings: readonly Happening[];
   actions: readonly TimedAction[];
   /** The node that the user selected. If null, the controls apply to the leader. */
@@ -25,16 +23,12 @@ export class LearnSession {
   /** The command that the user has typed. If null, a suggested command is used. */
   draft: string | null = null;
 
-  /**
-   * Elapsed time below one millisecond, carried over because the simulation counts whole
-   * milliseconds.
-   */
+  /** The elapsed time below one millisecond, which the simulation cannot represent. */
   #fractionMs = 0;
 
   constructor(readonly lesson: Lesson, readonly tape: Tape) {
     const { nowMs } = tape;
-    // A shared link can point to the middle of a recording. Read the events up to the end, so that
-    // the time bar marks all of them.
+    // A shared link can point to the middle of a recording, but the time bar marks all events.
     tape.seek(tape.endMs);
     ({ happenings: this.happenings, actions: this.actions } = tape.facts());
     tape.seek(nowMs);
@@ -42,18 +36,15 @@ export class LearnSession {
     this.#look();
   }
 
-  /** The id of the node to which the controls apply. */
   get node(): number {
     return this.chosen ?? leaderOf(this.facts.picture)?.id ?? 1;
   }
 
-  /** The text of the next command to send. */
   get command(): string {
     const sent = this.facts.actions.filter(({ action }) => action.type === "propose").length;
     return this.draft ?? `x=${sent + 1}`;
   }
 
-  /** Advances the simulation by `elapsedMs`. */
   pass(elapsedMs: number): void {
     const wantedMs = this.tape.nowMs + this.#fractionMs + elapsedMs;
     this.seek(Math.floor(wantedMs));
@@ -67,7 +58,6 @@ export class LearnSession {
     this.#look();
   }
 
-  /** Pauses playback, and moves to the next (1) or previous (-1) simulation step. */
   step(direction: 1 | -1): void {
     this.isPlaying = false;
     this.tape.step(direction);
@@ -85,7 +75,7 @@ export class LearnSession {
       this.draft = isTaken ? null : action.text;
     } else if ("node" in action) {
       // Keep the node selected. Otherwise the selection would move to the new leader after the user
-      // kills the old leader and wants to restart it.
+      // kills the old one.
       this.chosen = action.node;
     }
   }

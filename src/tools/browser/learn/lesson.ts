@@ -17,12 +17,11 @@ export interface Note {
   readonly when?: (facts: WorldFacts) => boolean;
 }
 
-/** The task that the user must complete to solve a lesson. */
 export interface Goal {
   readonly task: Words;
   readonly hint: Words;
   readonly isReached: (facts: WorldFacts) => boolean;
-  /** The text shown after the task is solved: what it demonstrated, and what to try next. */
+  /** The text shown after the task is solved. */
   readonly conclusion: Words;
 }
 
@@ -34,21 +33,13 @@ export interface Lesson {
   /** May be a getter that simulates the scenario again on each access. */
   readonly scenario: Scenario;
   readonly notes: readonly Note[];
-  /**
-   * True if the text refers to the logs. The logs are then placed near the text on every screen
-   * size.
-   */
+  /** If true, the logs are placed near the text on every screen size. */
   readonly isAboutLogs?: boolean;
-  /** Null if the lesson has no task. */
   readonly goal: Goal | null;
-  /** The section of the Raft paper that covers the topic. */
   readonly paper: { readonly section: string; readonly title: string };
 }
 
-/**
- * Returns the nodes that are down or partitioned from the leader with the highest term. Returns no
- * nodes if there is no leader.
- */
+/** Returns the nodes that are down or partitioned from the leader, if there is a leader. */
 export function awayFromLeader(picture: Picture): DrawnNode[] {
   const leader = leaderOf(picture);
   if (leader === undefined) return [];
@@ -66,7 +57,6 @@ export function haveSameLog(nodes: readonly DrawnNode[]): boolean {
     );
 }
 
-/** Returns the term of the entry at `index`, or undefined if the node has no such entry. */
 export function termAt({ entries }: DrawnNode, index: number): number | undefined {
   return entries.find((entry) => entry.index === index)?.term;
 }

@@ -12,7 +12,6 @@ import type { OpenSession } from "./use_session.ts";
 
 const PAPER = "https://raft.github.io/raft.pdf";
 
-/** Renders text, wrapping each `*term*` in a `dfn` element. */
 function Text({ words }: { readonly words: Words }): JSX.Element {
   return <>{words.split("*").map((part, at) => at % 2 === 0 ? part : <dfn key={at}>{part}</dfn>)}
   </>;

@@ -1,6 +1,5 @@
 /**
- * The tutorial lessons, ordered so that each builds on the previous ones. The last one is free
- * play, without a task.
+ * The tutorial lessons, ordered so that each builds on the previous ones.
  *
  * @module
  */
@@ -9,18 +8,12 @@ import { awayFromLeader, haveSameLog, type Lesson, termAt } from "./lesson.ts";
 import type { WorldFacts } from "./world.ts";
 import { type Cast, Director, figure8 } from "./world_scenarios.ts";
 
-/**
- * Starts a scenario in which node 1 is already the leader, so that the lesson text can refer to it
- * by id.
- */
+/** Makes node 1 the leader, so that the lesson text can refer to the leader by id. */
 function ledByNodeOne(cast: Cast): Director {
   return new Director(cast).elect(1).until(({ picture }) => isSettled(picture, cast.voters));
 }
 
-/**
- * True if there are exactly `voters` voters, and all of them have the same non-empty, committed
- * log.
- */
+/** True if there are exactly `voters` voters, all with the same non-empty, committed log. */
 function isSettled({ nodes }: Picture, voters: number): boolean {
   const members = nodes.filter(({ isVoter }) => isVoter);
   return members.length === voters && haveSameLog(members) && members[0]!.lastIndex > 0;
@@ -115,7 +108,6 @@ const minority: Lesson = {
   paper: { section: "5.3", title: "Log replication" },
 };
 
-/** True if all nodes are running and can reach each other. */
 function isWhole(picture: Picture): boolean {
   return sidesOf(picture)[0]?.length === picture.nodes.length;
 }

@@ -5,14 +5,10 @@
  * @module
  */
 
-/** The parsed contents of a URL fragment. */
 export interface LinkTarget {
   /** The lesson id. An empty string selects the first lesson. */
   readonly lesson: string;
-  /**
-   * The serialized recording (see `Tape.toText`). An empty string starts the lesson from the
-   * beginning.
-   */
+  /** The output of `Tape.toText`. An empty string starts the lesson from the beginning. */
   readonly world: string;
 }
 
@@ -21,7 +17,6 @@ export function toFragment({ lesson, world }: LinkTarget): string {
   return `${lesson}/${world}`;
 }
 
-/** Parses the output of {@linkcode toFragment}. A leading `#` is optional. */
 export function parseFragment(fragment: string): LinkTarget {
   const [lesson = "", world = ""] = fragment.replace(/^#/, "").split("/");
   return { lesson, world };

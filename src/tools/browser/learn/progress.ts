@@ -7,7 +7,6 @@
 
 const NAME = "raft-learn-solved";
 
-/** Returns the ids of the lessons that were solved in this browser. */
 export function loadSolved(): ReadonlySet<string> {
   try {
     return new Set((localStorage.getItem(NAME) ?? "").split(" ").filter((id) => id !== ""));

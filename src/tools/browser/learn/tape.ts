@@ -8,14 +8,13 @@ import type { Action, Scenario, Tape, TimedAction, WorldFacts } from "./world.ts
 import { WorldRun } from "./world_run.ts";
 import { worldSettings } from "./world_settings.ts";
 
-/** Starts a simulation, positioned at the start time of the scenario. */
 export function openTape(scenario: Scenario): Tape {
   return new WorldTape(scenario, []);
 }
 
 /**
- * Restores a simulation from the output of {@linkcode Tape.toText}. Throws a `LinkError` if the
- * text is invalid or the replay gives a different result.
+ * Parses the output of {@linkcode Tape.toText}. Throws a `LinkError` if the text is invalid or the
+ * replay gives a different result.
  */
 export function tapeFromText(text: string): Tape {
   const end = text.lastIndexOf("-");
@@ -78,15 +77,14 @@ class WorldTape implements Tape {
     return `${words}-${digestOf(words + essenceOf(this.facts()))}`;
   }
 
-  /** The user's actions, excluding the setup actions of the scenario. */
   get #done(): TimedAction[] {
     return this.#run.actions.slice(this.scenario.before.length);
   }
 }
 
 /**
- * Serializes the state that must be reproduced when a link is opened. Display text is excluded, so
- * that rewording it does not break links.
+ * Serializes the state that a link must reproduce. Display text is excluded, so that rewording it
+ * does not break links.
  */
 function essenceOf({ picture: { nodes }, committed, voters }: WorldFacts): string {
   const states = nodes.map(({ role, term, votedFor, commitIndex, entries }) => [

@@ -1,25 +1,24 @@
 /**
- * Serializes a simulation for use in a URL. The text contains the scenario, the user's actions with
- * their times, and the displayed time. Everything else is reproduced by replaying the simulation. A
- * digest of the resulting state detects a truncated link, or a Raft core that behaves differently.
+ * Serializes a simulation for a URL: the scenario, the user's actions and the displayed time. A
+ * replay reproduces the rest. A digest of the resulting state detects a truncated link, or a Raft
+ * core that behaves differently.
  *
  * The text uses only letters, digits and `-._~`, which all applications recognize as part of a
- * link. Sections are separated by `-`, actions by `.`, and the fields of an action by `_`. Numbers
- * are in base 36. The time of an action is relative to the previous action.
+ * link. Sections are separated by `-`, actions by `.`, and fields by `_`. Numbers are in base 36.
+ * The time of an action is relative to the previous action.
  *
  * @module
  */
 import type { Action, Scenario, TimedAction } from "./world.ts";
 import { worldSettings } from "./world_settings.ts";
 
-/** The data that a link contains. */
 export interface TapeWords {
   readonly scenario: Scenario;
   readonly actions: readonly TimedAction[];
   readonly nowMs: number;
 }
 
-/** Thrown if a shared link cannot be opened. The message is shown to the user. */
+/** The message of this error is shown to the user. */
 export class LinkError extends Error {
   /** The class name, stable under minification. */
   override readonly name = "LinkError";
@@ -30,10 +29,10 @@ export class LinkError extends Error {
   }
 }
 
-/** The format version, which is the first section of the text. Change it if the format changes. */
+/** Change this version if the format changes. */
 const VERSION = "1";
 
-/** The letter that encodes each action type. Never reuse a letter for a different action. */
+/** Never reuse a letter for a different action. */
 const letters: Readonly<Record<Action["type"], string>> = {
   kill: "k",
   restart: "r",
@@ -47,14 +46,14 @@ const letters: Readonly<Record<Action["type"], string>> = {
   remove: "d",
 };
 
-/** Serializes a recording. The caller appends the digest. */
+/** The caller appends the digest. */
 export function writeTape({ scenario, actions, nowMs }: TapeWords): string {
   const { seed, voters, spares, before, startMs } = scenario;
   const numbers = [seed, voters, spares, startMs, nowMs].map((one) => one.toString(36));
   return [VERSION, ...numbers, writeActions(before, 0), writeActions(actions, startMs)].join("-");
 }
 
-/** Parses the output of `writeTape`. Throws a {@linkcode LinkError} if the text is invalid. */
+/** Throws a {@linkcode LinkError} if the text is invalid. */
 export function readTape(text: string): TapeWords {
   const [version, seed, voters, spares, start, now, before, actions, ...rest] = text.split("-");
   if (version !== VERSION || actions === undefined || rest.length > 0) throw new LinkError();
@@ -110,7 +109,6 @@ function fieldsOf(action: Action): string[] {
   }
 }
 
-/** Parses lists of actions, and validates node ids against the cluster size. */
 class ActionReader {
   readonly #nodes: number;
 
@@ -157,10 +155,7 @@ function readNumber(
   return number;
 }
 
-/**
- * Percent-encodes text, but with `~` instead of `%`, because some applications would encode `%` a
- * second time.
- */
+/** Percent-encodes with `~` instead of `%`, which some applications would encode again. */
 function writeText(text: string): string {
   return encodeURIComponent(text).replaceAll(
     /[-._~!*'()]/g,

@@ -1,6 +1,5 @@
 /**
- * The tutorial's playback controls: play and pause, step, speed, and a time bar with a mark for
- * each event.
+ * The tutorial's playback controls, and a time bar with a mark for each event.
  *
  * @module
  */
@@ -16,7 +15,6 @@ const LINE_MS_MIN = 30_000;
 /** Marks are rounded to this many positions, because the bar cannot display more. */
 const MARKS_MAX = 400;
 
-/** Formats a simulation time in seconds for display. */
 export function secondsOf(atMs: number): string {
   return `${(atMs / 1_000).toFixed(1)} s`;
 }

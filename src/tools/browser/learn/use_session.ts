@@ -12,27 +12,20 @@ import { loadSolved, saveSolved } from "./progress.ts";
 import { LearnSession } from "./learn_session.ts";
 import { openTape, tapeFromText } from "./tape.ts";
 
-/** The session and its controls, as passed to the page's components. */
 export interface OpenSession {
   readonly session: LearnSession;
-  /** The lessons that were solved in this browser. */
   readonly solved: ReadonlySet<string>;
   readonly speed: number;
   readonly setSpeed: (speed: number) => void;
-  /** The reason why a shared link could not be opened, or null if there was no error. */
   readonly complaint: string | null;
   /** Applies a change to the session and redraws the page. */
   readonly change: (what: (session: LearnSession) => void) => void;
-  /** Restarts the lesson from the beginning. */
   readonly restart: () => void;
   /** Stores the recording and the current time in the page's URL, and returns that URL. */
   readonly share: () => string;
 }
 
-/**
- * Opens the session for a URL fragment. If the shared recording is invalid, starts the lesson from
- * the beginning and returns the error message too.
- */
+/** If the shared recording is invalid, starts the lesson from the beginning with an error. */
 function sessionFor(fragment: string): { session: LearnSession; complaint: string | null } {
   const { lesson: wanted, world } = parseFragment(fragment);
   const lesson = lessons.find(({ id }) => id === wanted) ?? lessons[0]!;

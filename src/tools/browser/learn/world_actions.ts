@@ -10,7 +10,6 @@ import { listOf } from "../parts/sentences.ts";
 import type { Action, Happening } from "./world.ts";
 import type { WorldCluster } from "./world_cluster.ts";
 
-/** Applies an action, and returns an event that describes the outcome. */
 export function perform(cluster: WorldCluster, action: Action): Omit<Happening, "atMs"> {
   const told = carryOut(cluster, action);
   cluster.armTimers();
@@ -94,8 +93,8 @@ function cutBetween(cluster: WorldCluster, some: readonly NodeId[], others: read
 }
 
 /**
- * Removes all partitions. Each restored link is a new connection, so both nodes are notified that
- * earlier messages may have been lost.
+ * Each restored link is a new connection, so both nodes are notified that earlier messages may have
+ * been lost.
  */
 function heal(cluster: WorldCluster): void {
   const pairs = [...cluster.cuts].map((cut) => cut.split(">").map(Number));

@@ -17,43 +17,32 @@ import type { NodeId } from "../../../base/types.ts";
 import type { Scenario } from "./world.ts";
 import { timerMs, worldSettings } from "./world_settings.ts";
 
-/** A message in flight, with its timing. */
 export interface Journey extends InFlight {
   readonly number: number;
-  /**
-   * The displayed departure time. It can be later than the real send, because messages on one link
-   * are queued.
-   */
+  /** The displayed departure time. Queueing on the link can make it later than the real send. */
   readonly sentMs: number;
   readonly arrivesMs: number;
-  /** The time at which the message was lost, or Infinity if it was not lost. */
+  /** Infinity if the message was not lost. */
   lostMs: number;
 }
 
-/** The expiry time of an armed timer. */
 export interface Deadline {
-  /**
-   * Identifies the arming of the timer to which this deadline belongs. It changes when the timer is
-   * reset.
-   */
+  /** Identifies one arming of the timer. It changes when the timer is reset. */
   readonly arming: number;
   readonly atMs: number;
   readonly durationMs: number;
 }
 
-/** The next simulation step: a message arrives or a timer expires. */
 type Due =
   & { readonly atMs: number }
   & ({ readonly journey: Journey } | { readonly id: NodeId; readonly timer: Timer });
 
 export class WorldCluster extends CoreCluster {
-  /** The current virtual time. */
   nowMs = 0;
   /** The nodes that have processed an input since `WorldRun` last recorded a frame. */
   readonly touched = new Set<NodeId>();
-  /** The latency factor of each node that has been slowed down. */
   readonly slowness = new Map<NodeId, number>();
-  /** The nodes that have stopped after learning that they were removed from the cluster. */
+  /** The nodes that stopped after learning that they were removed. */
   readonly dismissed = new Set<NodeId>();
   /** Lost messages, kept for drawing until the time at which they would have arrived. */
   #lost: Journey[] = [];
@@ -63,7 +52,6 @@ export class WorldCluster extends CoreCluster {
   /** The cached next step. Null if there is none, and undefined if it must be recomputed. */
   #due: Due | null | undefined;
 
-  /** Starts all nodes as followers. */
   constructor({ seed, voters, spares }: Scenario) {
     super({
       nodes: voters + spares,
@@ -77,7 +65,6 @@ export class WorldCluster extends CoreCluster {
     this.armTimers();
   }
 
-  /** Returns the deadline of a node's election timer, or undefined if the timer is not running. */
   electionDeadline(id: NodeId): Deadline | undefined {
     return this.#deadlines.get(id)!.get("election");
   }
@@ -90,17 +77,14 @@ export class WorldCluster extends CoreCluster {
   /** The time of the next step, or Infinity if no step is pending. */
   get nextMs(): number {
     this.#due ??= this.#next();
-    // Run at most one step per millisecond.
     return Math.max(this.#due?.atMs ?? Infinity, this.nowMs + 1);
   }
 
-  /** Runs all steps up to `atMs`, and sets the clock to that time. */
   goTo(atMs: number): void {
     while (this.nextMs <= atMs) this.advance();
     this.nowMs = atMs;
   }
 
-  /** Runs the next step. */
   advance(): void {
     this.nowMs = this.nextMs;
     const due = this.#due;
@@ -117,10 +101,7 @@ export class WorldCluster extends CoreCluster {
     this.armTimers();
   }
 
-  /**
-   * Updates the deadlines for the timers that the cores have armed or cancelled since the last
-   * call.
-   */
+  /** Updates the deadlines after the cores have armed or cancelled timers. */
   armTimers(): void {
     this.#due = undefined;
     for (const node of this.nodes.values()) {
@@ -137,16 +118,12 @@ export class WorldCluster extends CoreCluster {
     }
   }
 
-  /** Returns the running nodes that are not partitioned from the given node. */
   reachedFrom(id: NodeId): NodeId[] {
     return this.nodesUp.map((other) => other.id)
       .filter((other) => other !== id && !this.cuts.has(`${id}>${other}`));
   }
 
-  /**
-   * Schedules the delivery of a message. The message is lost if the link is cut or the receiver is
-   * down.
-   */
+  /** The message is lost if the link is cut or the receiver is down. */
   override sent(node: CoreNode, to: NodeId, message: Message): void {
     const from = node.id;
     const factor = Math.max(this.slowness.get(from) ?? 1, this.slowness.get(to) ?? 1);
@@ -165,7 +142,7 @@ export class WorldCluster extends CoreCluster {
     else this.inFlight[before] = journey;
   }
 
-  /** Drops the matching messages in flight, and keeps them for drawing as lost. */
+  /** Keeps the dropped messages, to draw them as lost. */
   override drop(which: (one: InFlight) => boolean = () => true): void {
     for (const one of this.inFlight as Journey[]) {
       if (!which(one)) continue;
@@ -188,10 +165,7 @@ export class WorldCluster extends CoreCluster {
     super.stepped(node, input);
   }
 
-  /**
-   * True if the sender has been removed from the cluster, and the receiver knows this but the
-   * sender does not.
-   */
+  /** True if the sender has been removed, and only the receiver knows this. */
   #isOfStranger({ from, to }: Journey): boolean {
     const [sender, receiver] = [this.node(from), this.node(to)];
     const isMember = (node: CoreNode) =>

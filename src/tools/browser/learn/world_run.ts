@@ -12,7 +12,6 @@ import { type Journey, WorldCluster } from "./world_cluster.ts";
 import { type NodeShot, takeShot } from "./world_shot.ts";
 import { kindOf, membersStory, storyOf, wordsOf } from "./world_story.ts";
 
-/** The displayed state of the simulation at one point in time. */
 interface Frame {
   readonly atMs: number;
   readonly shots: readonly NodeShot[];
@@ -27,18 +26,13 @@ interface Frame {
 export class WorldRun {
   /** The time up to which the simulation has run. */
   nowMs = 0;
-  /** All actions so far, including the scenario's setup actions, in order. */
   readonly actions: TimedAction[] = [];
   readonly happenings: Happening[] = [];
-  /**
-   * The description of a violated Raft safety property, or null. A violation stops the simulation.
-   */
   violation: string | null = null;
   readonly #scenario: Scenario;
   #cluster: WorldCluster;
   readonly #frames: Frame[] = [];
 
-  /** Starts the nodes, and runs the scenario's setup up to `startMs`. */
   constructor(scenario: Scenario) {
     this.#scenario = scenario;
     this.#cluster = new WorldCluster(scenario);
@@ -47,7 +41,6 @@ export class WorldRun {
     this.goTo(scenario.startMs);
   }
 
-  /** Runs the simulation, performing each action at its time. */
   play(actions: readonly TimedAction[]): void {
     for (const { atMs, action } of actions) {
       this.goTo(atMs);
@@ -55,7 +48,6 @@ export class WorldRun {
     }
   }
 
-  /** Runs the simulation up to `atMs`. */
   goTo(atMs: number): void {
     while (this.violation === null && this.#cluster.nextMs <= atMs) {
       this.#guard(() => {
@@ -67,15 +59,13 @@ export class WorldRun {
     if (this.violation === null) this.nowMs = Math.max(this.nowMs, atMs);
   }
 
-  /** Runs the next simulation step. */
   goOn(): void {
     this.goTo(this.#cluster.nextMs);
   }
 
   /**
-   * Rewinds to `atMs` and discards everything after that time. A Raft core cannot be rewound, so a
-   * new cluster replays the actions up to that time. The replay is fast because it records no
-   * frames.
+   * Rewinds to `atMs` and discards everything after it. A Raft core cannot be rewound, so a new
+   * cluster replays the actions, without recording frames.
    */
   goBack(atMs: number): void {
     const later = this.actions.findIndex((one) => one.atMs > atMs);
@@ -92,7 +82,6 @@ export class WorldRun {
     this.nowMs = atMs;
   }
 
-  /** Performs an action at the current time. */
   act(action: Action): void {
     if (this.violation !== null) return;
     if ("node" in action) this.#cluster.node(action.node);
@@ -118,7 +107,6 @@ export class WorldRun {
     return this.#frames[this.#positionAt(atMs) + 1]?.atMs;
   }
 
-  /** Returns the recorded state at `atMs`. */
   factsAt(atMs: number): Omit<WorldFacts, "actions"> {
     const frame = this.#frames[this.#positionAt(atMs)]!;
     const { committed } = this.#cluster.checker;
@@ -134,10 +122,7 @@ export class WorldRun {
     };
   }
 
-  /**
-   * Runs a step. If the checker throws because the core violated a safety property, records the
-   * violation for display, which also stops the simulation.
-   */
+  /** Runs a step, and records a safety violation if the checker throws. */
   #guard(step: () => void): void {
     try {
       step();
@@ -153,10 +138,7 @@ export class WorldRun {
     this.happenings.push({ atMs: this.nowMs, node, text });
   }
 
-  /**
-   * Records a frame for the current time. After a user action, all nodes are captured again,
-   * because an action can affect any node.
-   */
+  /** A user action can affect any node, so all nodes are captured again after one. */
   #record(isAction = false): void {
     const cluster = this.#cluster;
     const last = this.#frames[this.#frames.length - 1];

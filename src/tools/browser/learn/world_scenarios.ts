@@ -1,7 +1,6 @@
 /**
- * Builds the scenarios with which lessons start. A scenario script performs an action, waits for
- * its effect, and then continues. The initial logs of a lesson therefore come from real elections
- * and crashes, and do not depend on the exact timing of the Raft core.
+ * Builds the scenarios with which lessons start. A script waits for the effect of each action, so
+ * the initial logs come from real elections and crashes, and do not depend on exact timing.
  *
  * @module
  */
@@ -11,16 +10,11 @@ import { openTape } from "./tape.ts";
 import type { Action, Scenario, Tape, WorldFacts } from "./world.ts";
 import { worldSettings } from "./world_settings.ts";
 
-/** The cluster size and random seed of a scenario. */
 export type Cast = Pick<Scenario, "seed" | "voters" | "spares">;
 
-/**
- * The maximum simulated time to wait for a condition. An assertion then fails, to alert the
- * scenario's author.
- */
+/** The maximum simulated time to wait for a condition. */
 const PATIENCE_MS = 60_000;
 
-/** Builds a scenario by running the simulation up to the point at which the lesson starts. */
 export class Director {
   readonly #tape: Tape;
 
@@ -38,7 +32,6 @@ export class Director {
     return this;
   }
 
-  /** Runs the simulation until the condition is true. */
   until(what: (facts: WorldFacts) => boolean): this {
     const startMs = this.#tape.nowMs;
     while (!what(this.#tape.facts())) {
@@ -61,7 +54,6 @@ export class Director {
     return this;
   }
 
-  /** Returns a scenario whose lesson starts at the current time. */
   scenario(): Scenario {
     const { scenario, nowMs } = this.#tape;
     return { ...scenario, before: this.#tape.facts().actions, startMs: nowMs };
@@ -90,8 +82,7 @@ export function figure8(): Scenario {
     .act({ type: "propose", node: 1, text: "blue" })
     .until(has(2, 2))
     .act({ type: "kill", node: 1 })
-    // Wait one election timeout, because followers reject candidates for that long after contact
-    // with the leader.
+    // Followers reject candidates for one election timeout after contact with the leader.
     .wait(worldSettings.electionTimeoutMs)
     .elect(5)
     .act({ type: "propose", node: 5, text: "red" })

@@ -13,7 +13,6 @@ import type { DrawnEntry, DrawnNode, DrawnRole } from "../parts/picture.ts";
 import type { Deadline, WorldCluster } from "./world_cluster.ts";
 import { worldSettings } from "./world_settings.ts";
 
-/** The state of a node at one point in time. */
 export interface NodeShot {
   readonly drawn: Omit<DrawnNode, "timer">;
   readonly deadline: Deadline | null;
@@ -26,7 +25,6 @@ export interface NodeShot {
   readonly hasStood: boolean;
 }
 
-/** Captures the node's current state. `before` is the previous capture of the same node. */
 export function takeShot(
   cluster: WorldCluster,
   node: CoreNode,
@@ -45,15 +43,13 @@ export function takeShot(
       id,
       role: roleOf(role, { isMember, isVoter }),
       note: noteOf(cluster, node, isMember),
-      // Read the term and the vote from storage. Both are persisted before any other node can
-      // observe them.
+      // The term and the vote are persisted before any other node can observe them.
       term: storage.currentTerm,
       votedFor: storage.votedFor || null,
       isVoter,
       firstIndex: node.baseIndex + 1,
       lastIndex: log.length,
-      // A node that is down is drawn with its last commit index, although it forgets that index on
-      // restart.
+      // A node that is down is drawn with its last commit index, which a restart resets.
       commitIndex: core?.commitIndex ?? before!.drawn.commitIndex,
       entries: entriesOf(log, before?.drawn),
       reaches: isUp && isMember ? cluster.reachedFrom(id) : [],
@@ -90,8 +86,7 @@ function entriesOf(
   log: readonly CoreEntry[],
   before: NodeShot["drawn"] | undefined,
 ): readonly DrawnEntry[] {
-  // Reuse the previous entries if the last index and term are unchanged, because the logs are then
-  // identical (Log Matching, §5.3).
+  // Two logs with the same last index and term are identical (Log Matching, §5.3).
   const isSame = before?.lastIndex === log.length &&
     before.entries[before.entries.length - 1]?.term === log[log.length - 1]?.term;
   if (isSame) return before.entries;
@@ -103,7 +98,6 @@ function entriesOf(
   }));
 }
 
-/** Returns a short label for a log entry. */
 export function textOf({ configuration, isNoop, payload }: CoreEntry): string {
   if (configuration === undefined) return isNoop === true ? "new term" : payload;
   if (configuration.votersOld.length > 0) return "joint";

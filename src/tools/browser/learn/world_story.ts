@@ -11,12 +11,12 @@ import type { DrawnMessageKind } from "../parts/picture.ts";
 import { listOf } from "../parts/sentences.ts";
 import { type NodeShot, textOf } from "./world_shot.ts";
 
-/** Describes the change between two states of a node. Returns null if nothing notable changed. */
+/** Returns null if nothing notable changed. */
 export function storyOf(before: NodeShot, after: NodeShot, nowMs: number): string | null {
   const { role, drawn: { id, term, isVoter, note } } = after;
   const name = `Node ${id}`;
   if (before.role === null) return null;
-  // A kill needs no description here, because the kill action adds its own event.
+  // The kill action adds its own event.
   if (role === null) return note === "removed" ? `${name} learns that it was removed` : null;
   if (role === "leader" && before.role !== "leader") {
     return `${name} wins a majority and becomes the leader in term ${term}`;
@@ -37,12 +37,10 @@ export function storyOf(before: NodeShot, after: NodeShot, nowMs: number): strin
   return lossOf(before.drawn, after.drawn);
 }
 
-/** Describes a committed membership change. Returns null for a joint configuration. */
 export function membersStory(before: Configuration, after: Configuration): string | null {
   const idsOf = (members: Configuration["voters"]) =>
     members.map(({ id }) => id).sort((a, b) => a - b);
-  // A joint configuration is only an intermediate step, in which old and new voters decide together
-  // (§6).
+  // A joint configuration is only an intermediate step (§6).
   if (after.votersOld.length > 0) return null;
   const known = idsOf([...before.voters, ...before.learners]);
   const learners = idsOf(after.learners).filter((id) => !known.includes(id));
@@ -53,10 +51,6 @@ export function membersStory(before: Configuration, after: Configuration): strin
   return `The voters are now ${listOf(idsOf(after.voters))}`;
 }
 
-/**
- * Describes the entries that another leader's entries have overwritten. Returns null if there are
- * none.
- */
 function lossOf(before: NodeShot["drawn"], after: NodeShot["drawn"]): string | null {
   if (before.entries === after.entries) return null;
   const first = after.entries[0]?.index ?? 1;
@@ -68,7 +62,6 @@ function lossOf(before: NodeShot["drawn"], after: NodeShot["drawn"]): string | n
     `${lost.map(({ text }) => text).join(", ")}`;
 }
 
-/** Returns the category that determines how a message is drawn. */
 export function kindOf(message: Message): DrawnMessageKind {
   switch (message.type) {
     case "appendEntriesRequest":
@@ -85,7 +78,6 @@ export function kindOf(message: Message): DrawnMessageKind {
   }
 }
 
-/** Returns the label of a message in the drawing. */
 export function wordsOf(message: Message): string {
   const { term } = message;
   switch (message.type) {

@@ -8,7 +8,6 @@ import { useState } from "preact/hooks";
 import { type Sample, WINDOW_MS } from "./measures.ts";
 import "./chart.css";
 
-/** One data series of a chart. */
 export interface Line {
   readonly name: string;
   readonly isMarked: boolean;
@@ -21,17 +20,14 @@ export interface ChartProps {
   readonly lines: readonly Line[];
   /** The minimum upper bound of the y axis, so that small values look small. */
   readonly scaleMin: number;
-  /** Formats the value of a sample for the caption, such as "12 entries". */
+  /** Formats a sample for the caption, such as "12 entries". */
   readonly say: (sample: Sample | undefined) => string;
   /** Formats the upper bound of the y axis. */
   readonly format: (value: number) => string;
 }
 
 const [WIDTH, HEIGHT] = [120, 30];
-/**
- * The minimum time span of the x axis. The span grows with the data, so that a newly opened page
- * does not show two mostly empty minutes.
- */
+/** The x axis grows with the data from this span, so that a new chart is not mostly empty. */
 const WINDOW_MS_MIN = 15_000;
 
 export function Chart({ title, samples, lines, scaleMin, say, format }: ChartProps): JSX.Element {

@@ -7,27 +7,19 @@ import { useEffect, useState } from "preact/hooks";
 import type { LiveView } from "../../../core/wire/messages/live_view.ts";
 import { followView } from "./follow_view.ts";
 
-/** The current result of the polling. */
 export interface Feed<T> {
-  /** The value derived from the latest response, or null before the first response. */
   readonly newest: T | null;
   /** True if the last request to the server failed. */
   readonly isSilent: boolean;
 }
 
-/**
- * Polls `/live` and returns the latest result.
- *
- * @param token The access token for events and keys, or "" if there is none.
- * @param take Converts each response to the value that is rendered.
- */
+/** Polls `/live`. `take` converts each response to the value that is rendered. */
 export function useFeed<T>(token: string, take: (view: LiveView) => T): Feed<T> {
   const [feed, setFeed] = useState<Feed<T>>({ newest: null, isSilent: false });
   useEffect(() => {
     const end = new AbortController();
     void followView({
-      // Use a relative URL, so that the page works behind a proxy that serves it under another
-      // path.
+      // A relative URL also works behind a proxy that serves the page under another path.
       address: "live",
       token,
       signal: end.signal,
@@ -42,7 +34,6 @@ export function useFeed<T>(token: string, take: (view: LiveView) => T): Feed<T> 
   return feed;
 }
 
-/** Resolves when the browser tab is visible. */
 async function untilSeen(): Promise<void> {
   while (document.hidden) {
     await new Promise((resolve) =>

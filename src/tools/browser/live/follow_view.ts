@@ -8,9 +8,8 @@ import type { LiveView } from "../../../core/wire/messages/live_view.ts";
 
 /** The delay before the next request after a failure or an unchanged view. */
 const PAUSE_MS = 250;
-/** The minimum interval between requests. Faster updates would not be visible to the user. */
+/** Faster updates would not be visible to the user. */
 const PAUSE_MS_MIN = 50;
-/** The request timeout. The request is retried after it expires. */
 const ANSWER_MS_MAX = 3_000;
 
 export interface FollowViewOptions {
@@ -18,20 +17,13 @@ export interface FollowViewOptions {
   readonly address: string;
   /** The access token for events and keys, or "" if there is none. */
   readonly token: string;
-  /** Aborting this signal stops the polling. */
   readonly signal: AbortSignal;
-  /**
-   * Awaited before each request, and resolves when the page is visible. A background tab therefore
-   * adds no load to the cluster.
-   */
+  /** Awaited before each request, so that a background tab adds no load to the cluster. */
   readonly untilSeen: () => Promise<void>;
-  /** Called with each response. */
   readonly answered: (view: LiveView) => void;
-  /** Called when a request fails or times out. */
   readonly failed: () => void;
 }
 
-/** Polls the server until `signal` is aborted. */
 export async function followView(options: FollowViewOptions): Promise<void> {
   const { signal, untilSeen, answered, failed } = options;
   let look = 0;

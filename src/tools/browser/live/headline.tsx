@@ -1,6 +1,5 @@
 /**
- * The headline of the live page, which summarizes the cluster's health, and the panels that list
- * problems with their fixes.
+ * The health headline of the live page, and the panels that list problems with their fixes.
  *
  * @module
  */
@@ -11,10 +10,7 @@ import { SteadyText } from "../parts/steady_text.tsx";
 import { commandsIn, type Remedy, type Situation, type Tone } from "./situation.ts";
 import "./headline.css";
 
-/**
- * Shows the cluster's health in a few words. The height is the same in every state, so that the
- * drawing below does not move.
- */
+/** The height is the same in every state, so that the drawing below does not move. */
 export function Headline({ tone, headline, meaning }: Omit<Situation, "troubles">): JSX.Element {
   return (
     <div class={`headline ${tone}`}>
@@ -37,7 +33,7 @@ function keepTogether(headline: string): string {
   return headline.replace(/(nodes?) (?=\d)/gi, "$1\u00a0");
 }
 
-/** The SVG paths of the icons: a check mark, an exclamation mark, three dots and a cross. */
+/** A check mark, an exclamation mark, three dots and a cross. */
 const signs: Readonly<Record<Tone, string>> = {
   well: "M7 12.5l3.5 3.5L17 8.5",
   warning: "M12 6v7.5M12 17v.5",
@@ -45,7 +41,6 @@ const signs: Readonly<Record<Tone, string>> = {
   alarm: "M8 8l8 8M16 8l-8 8",
 };
 
-/** Lists the cluster's problems, each with its suggested fixes. */
 export function Troubles(
   { troubles, tone }: Pick<Situation, "troubles" | "tone">,
 ): JSX.Element | null {
@@ -64,7 +59,6 @@ export function Troubles(
   );
 }
 
-/** Lists the notes that the members report in their status. */
 export function Notes({ notes }: { readonly notes: readonly string[] }): JSX.Element | null {
   if (notes.length === 0) return null;
   return (

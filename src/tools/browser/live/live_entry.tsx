@@ -112,10 +112,7 @@ function Cluster({ seen, isSilent, token, setToken }: ClusterProps): JSX.Element
   );
 }
 
-/**
- * Describes the current term, with the time of the election if the events include it. Returns "" if
- * there is no leader.
- */
+/** Describes the current term, with the time of the election if the events include it. */
 function sayLeadership(view: LiveView): string {
   const leader = leaderOf(view);
   const elected = view.events?.findLast(({ name }) => name === "leader");

@@ -14,16 +14,13 @@ import { leaderOf } from "./situation.ts";
 
 /** How long a message is shown in flight. */
 const FLIGHT_MS = 500;
-/**
- * The delay before a message is drawn. The next update from the server arrives within this time.
- */
+/** The delay before a message is drawn. The next update arrives within this time. */
 const LATER_MS = 600;
 /** The minimum interval between two drawn messages of the same kind on the same link. */
 const GAP_MS = 220;
-/** The maximum number of entries drawn for each log. */
 const ENTRIES_MAX = 60;
 
-/** The last known state of a node, which is kept after the node becomes unreachable. */
+/** The last known state of a node, kept while the node is unreachable. */
 type Known = Pick<LiveMember, "status" | "activity">;
 
 export class LivePicture {
@@ -32,12 +29,7 @@ export class LivePicture {
   readonly #drawnMs = new Map<string, number>();
   #messages: readonly DrawnMessage[] = [];
 
-  /**
-   * Merges a new view, and returns the picture at `nowMs`.
-   *
-   * @param entriesPerBox The number of entries drawn as one box. It is above 1 if entries arrive
-   *   too fast to follow.
-   */
+  /** Merges a new view, and returns the picture at `nowMs`. */
   take(view: LiveView, nowMs: number, entriesPerBox: number): Picture {
     for (const { id, status, activity } of view.members) {
       if (status !== null) this.#known.set(id, { status, activity });
@@ -91,10 +83,7 @@ function sayMessage({ kind, entries, firstIndex, agrees }: ShownMessage): string
   return entries === 1 ? `entry ${firstIndex}` : `${entries} entries, starting at ${firstIndex}`;
 }
 
-/**
- * Adapts the drawing of a node for a witness. It shows only the entries that the witness stores,
- * which are those after its base snapshot.
- */
+/** A witness shows only the entries after its base snapshot, because it stores no others. */
 function asWitness(node: DrawnNode, { isCalled }: LiveWitness, { status }: Known): DrawnNode {
   const stores = status !== null && status.lastIndex >= status.firstIndex;
   return {
@@ -113,8 +102,8 @@ function drawNode(
   },
 ): DrawnNode {
   const { status: last, activity } = known;
-  // Prefer the leader's view of this node's progress. Nodes are polled at different times, but the
-  // leader's values for all nodes are from the same instant.
+  // Prefer the leader's view of this node's progress, because the leader's values for all nodes are
+  // from the same instant.
   const led = lag === null || leader === null ? null : leader.status!;
   const lastIndex = led === null ? last?.lastIndex ?? 0 : led.lastIndex - lag!;
   const commitIndex = led === null ? last?.commitIndex ?? 0 : Math.min(lastIndex, led.commitIndex);

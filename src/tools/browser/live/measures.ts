@@ -1,6 +1,5 @@
 /**
- * Samples the cluster's activity once per second and keeps the last two minutes for the charts. The
- * page collects the samples itself, so the charts start when the page is opened.
+ * Samples the cluster's activity once per second, and keeps the last two minutes for the charts.
  *
  * @module
  */
@@ -8,10 +7,8 @@ import { wordFor } from "../../../base/counted.ts";
 import type { LiveView } from "../../../core/wire/messages/live_view.ts";
 import { leaderOf } from "./situation.ts";
 
-/** The cluster's metrics for an interval of about one second. */
 export interface Sample {
   readonly atMs: number;
-  /** Entries committed per second. Null if the rate is unknown. */
   readonly entriesPerSecond: number | null;
   /** Median commit latency. Null if no entry was committed in the interval. */
   readonly commitMs: number | null;
@@ -19,23 +16,16 @@ export interface Sample {
   readonly lags: ReadonlyMap<number, number | null>;
 }
 
-/** The time span that the charts show. */
 export const WINDOW_MS = 120_000;
 const SAMPLE_MS = 1_000;
-/**
- * A jump in the commit index of this size or more is not counted as throughput. It means that the
- * cluster was restored, because a restored cluster continues from a much higher index.
- */
+/** A jump in the commit index of this size is not throughput. It comes from a restore. */
 const ENTRIES_MAX = 1e9;
 
 export class Measures {
   #last: { readonly atMs: number; readonly commitIndex: number } | null = null;
   #samples: readonly Sample[] = [];
 
-  /**
-   * Records a server response received at `nowMs`, and returns the samples. Adds at most one sample
-   * per second.
-   */
+  /** Adds at most one sample per second, and returns all samples. */
   take(view: LiveView, nowMs: number): readonly Sample[] {
     const last = this.#last;
     if (last !== null && nowMs - last.atMs < SAMPLE_MS) return this.#samples;
@@ -68,7 +58,6 @@ export function countOf(count: number | null | undefined): string {
   return count < 1e6 ? `${(count / 1e3).toFixed(0)}k` : `${(count / 1e6).toFixed(1)}M`;
 }
 
-/** Formats a rate, such as "1 entry/s" or "12 entries/s". */
 export function sayRate(entriesPerSecond: number | null | undefined): string {
   return `${countOf(entriesPerSecond)} ${wordFor(Math.round(entriesPerSecond ?? 0), "entry")}/s`;
 }

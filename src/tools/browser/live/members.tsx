@@ -42,7 +42,7 @@ export function Members({ view: { members, witness }, command }: MembersProps): 
 
 interface RowProps {
   readonly member: LiveMember;
-  /** The witness status if this member is the witness, otherwise null. */
+  /** Null unless this member is the witness. */
   readonly witness: LiveWitness | null;
 }
 

@@ -31,10 +31,6 @@ const reasons: readonly Reason[] = [
   { holds: () => true, words: ["has no entries yet", "have no entries yet"] },
 ];
 
-/**
- * Returns a sentence that describes the state of the witness, or null if the cluster has no
- * witness.
- */
 export function sayWitness({ witness }: LiveView): string | null {
   return witness === undefined ? null : `Node ${witness.id}, the witness: ${witness.doing}.`;
 }
@@ -42,7 +38,7 @@ export function sayWitness({ witness }: LiveView): string | null {
 /** Returns one sentence for each reason why a member's log is not shown. */
 export function sayMissing(view: LiveView, { nodes }: Pick<Picture, "nodes">): string[] {
   const empty = nodes.filter(({ entries }) => entries.length === 0).map(({ id }) => id);
-  // Skip the witness, because its log is empty in a healthy cluster. `sayWitness` describes it.
+  // The log of the witness is empty in a healthy cluster.
   const missing = view.members.filter(({ id }) => empty.includes(id) && id !== view.witness?.id);
   return reasons.flatMap((reason) => {
     const ids = missing.filter((member) => reasons.find(({ holds }) => holds(member)) === reason)

@@ -50,15 +50,12 @@ export function NodeDetails({ view, id }: NodeDetailsProps): JSX.Element | null 
   );
 }
 
-/**
- * Returns the operator commands that apply to a member, as pairs of description and command line.
- */
+/** Returns pairs of a description and a command line. */
 function commandsFor(
   { id, isVoter, status }: LiveMember,
   { members, witness }: LiveView,
 ): [string, string][] {
-  // Offer no commands for an unreachable member or a witness. A witness cannot be made leader,
-  // promoted or drained.
+  // A witness cannot be made leader, promoted or drained.
   if (status === null || id === witness?.id) return [];
   if (!isVoter) return [["Promote this node to a voter", `raft member promote ${id}`]];
   if (members.filter((member) => member.isVoter).length === 1) return [];

@@ -1,5 +1,5 @@
 /**
- * Converts the sequence of responses from the server into the state that the live page displays.
+ * Converts the server's responses into the state that the live page displays.
  *
  * @module
  */
@@ -9,10 +9,9 @@ import { LivePicture } from "./live_picture.ts";
 import { Measures, type Sample } from "./measures.ts";
 import { type Situation, situationOf } from "./situation.ts";
 
-/** The page state, derived from the latest response and the responses before it. */
 export interface Seen {
   readonly view: LiveView;
-  /** The data for the drawings. Its timestamps use the `performance.now()` clock. */
+  /** Its timestamps use the `performance.now()` clock. */
   readonly picture: Picture;
   readonly situation: Situation;
   readonly samples: readonly Sample[];
@@ -20,7 +19,7 @@ export interface Seen {
   readonly entriesPerBox: number;
 }
 
-/** Limit on new boxes per second in the log drawing. A viewer cannot follow a higher rate. */
+/** A viewer cannot follow a higher rate of new boxes in the log drawing. */
 const BOXES_PER_SECOND_MAX = 20;
 
 export class Observer {
@@ -28,10 +27,8 @@ export class Observer {
   readonly #measures = new Measures();
   #entriesPerBox = 1;
 
-  /** Processes a new response from the server and returns the updated page state. */
   take(view: LiveView): Seen {
-    // Use the monotonic clock. If the wall clock were set back, the charts would freeze until it
-    // caught up.
+    // Use the monotonic clock, because the charts would freeze if the wall clock were set back.
     const nowMs = performance.now();
     const samples = this.#measures.take(view, nowMs);
     const entriesPerBox = this.#fitBox(samples.at(-1)?.entriesPerSecond ?? 0);
@@ -41,8 +38,7 @@ export class Observer {
 
   #fitBox(entriesPerSecond: number): number {
     const fitting = boxOf(entriesPerSecond);
-    // Reduce the entries per box only if the smaller value would also suit twice the current rate.
-    // This hysteresis prevents flicker.
+    // Shrink the box only if it would also suit twice the rate. This prevents flicker.
     const hasRoom = boxOf(2 * entriesPerSecond) < this.#entriesPerBox;
     if (fitting > this.#entriesPerBox || hasRoom) this.#entriesPerBox = fitting;
     return this.#entriesPerBox;

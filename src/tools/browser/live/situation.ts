@@ -1,6 +1,6 @@
 /**
- * Converts the health report from `/live` into a headline and a list of suggested actions. This
- * module only selects text and commands. The server has already evaluated the cluster's health.
+ * Converts the health report from `/live` into a headline and a list of suggested actions. The
+ * server has already evaluated the cluster's health.
  *
  * @module
  */
@@ -13,20 +13,16 @@ import type { LiveMember, LiveView } from "../../../core/wire/messages/live_view
 import { capital, nodesOf } from "../parts/sentences.ts";
 
 /**
- * The severity of the headline. `waiting` means that writes are paused briefly. `alarm` means that
- * writes fail or data is at risk.
+ * `waiting` means that writes are paused briefly, and `alarm` that they fail or data is at risk.
  */
 export type Tone = "well" | "warning" | "waiting" | "alarm";
 
-/** A suggested action, with its command line if it has one. */
 export interface Remedy {
   readonly text: string;
   readonly command: string | null;
 }
 
-/** A problem shown on the page, with suggested actions. */
 export interface Trouble {
-  /** Unique key for list rendering. */
   readonly key: string;
   readonly what: string;
   readonly remedies: readonly Remedy[];
@@ -42,13 +38,12 @@ export interface Situation {
 
 type Summary = Omit<Situation, "troubles">;
 
-/** The maximum number of nodes that a headline lists by id. For more nodes it shows a count. */
+/** For more nodes than this, a headline shows a count instead of ids. */
 const NAMED_MAX = 2;
 
 /** The headline already reports these findings, and they need no action. */
 const IN_HEADLINE: readonly FindingCode[] = ["no_response", "no_leader", "witness_leading"];
 
-/** Returns the headline and the list of problems for a view of the cluster. */
 export function situationOf(view: LiveView): Situation {
   if (isForming(view)) return forming(view);
   const troubles = view.health.findings
@@ -66,10 +61,7 @@ export function notesBesideTroubles({ notes, health }: LiveView): string[] {
   return [...new Set([...notes, ...messagesOf(true)])].filter((note) => !troubles.includes(note));
 }
 
-/**
- * Returns the situation to show when the page's server stops responding. `view` is the last
- * response, and `time` is the time at which it arrived.
- */
+/** `view` is the last response of the page's server, and `time` is when it arrived. */
 export function serverSilent(view: LiveView, time: string): Situation {
   const server = view.members.find(({ id }) => id === view.servedBy);
   const endpoints = view.endpoints.filter((endpoint) => endpoint !== server?.address);
@@ -92,10 +84,7 @@ export function serverSilent(view: LiveView, time: string): Situation {
   };
 }
 
-/**
- * True if `raft demo` serves the page. A node that is still starting also has no `servedBy`, but it
- * reports no endpoints.
- */
+/** A starting node also has no `servedBy`, but unlike `raft demo` it reports no endpoints. */
 function isDemo({ servedBy, endpoints }: LiveView): boolean {
   return servedBy === null && endpoints.length > 0;
 }
@@ -126,20 +115,14 @@ function forming({ members }: LiveView): Situation {
   };
 }
 
-/**
- * Extracts the `raft …` commands from a sentence. A command is either in double quotes, or extends
- * to the next comma or semicolon.
- */
+/** Extracts the `raft …` commands, which are quoted or end at the next comma or semicolon. */
 export function commandsIn(sentence: string): string[] {
   // In phrases such as "an older raft release", "raft" is the product name and not a command.
   const named = sentence.matchAll(/"(raft [^"]+)"|\b(raft (?!release|itself)[a-z][^;,"]*)/g);
   return [...named].map(([, quoted, plain]) => (quoted ?? plain!).trim());
 }
 
-/**
- * Returns the leader with the highest term, or null. A deposed leader may still report itself as
- * leader in an older term.
- */
+/** Picks the highest term, because a deposed leader may still report itself as leader. */
 export function leaderOf({ members }: Pick<LiveView, "members">): LiveMember | null {
   return members
     .filter(({ status }) => status?.role === "leader")
@@ -197,9 +180,7 @@ const PREDICATES: readonly (readonly [FindingCode, string, string])[] = [
   ["unreachable_from_client", "is unreachable from here", "are unreachable from here"],
 ];
 
-/**
- * Returns a short description of the most severe finding of a cluster that still accepts writes.
- */
+/** Describes the most severe finding of a cluster that still accepts writes. */
 function problemText({ health: { findings }, witness }: LiveView): string {
   const nodesWith = (code: FindingCode): number[] =>
     findings.filter((one) => one.code === code).flatMap(({ nodes }) => nodes);
@@ -223,7 +204,7 @@ function troubleOf(finding: HealthFinding, view: LiveView): Trouble {
   const remedies = isDemo(view)
     ? demoRemedies(finding)
     : [...named, ...actions.map((action) => remedyOf(action, view))];
-  // Include the message in the key, because one node can have several findings with the same code.
+  // One node can have several findings with the same code, so the key includes the message.
   return { key: `${code} ${nodes.join()} ${message}`, what: capital(message), remedies };
 }
 
@@ -236,10 +217,7 @@ function remedyOf({ code, text, command }: HealthAction, view: LiveView): Remedy
   };
 }
 
-/**
- * Returns suggested actions for `raft demo`. Demo nodes fail only through commands typed at the
- * demo prompt, so each action is the command that undoes the fault.
- */
+/** Demo nodes fail only through commands at the demo prompt, so each action undoes one. */
 function demoRemedies({ code, nodes }: HealthFinding): Remedy[] {
   const atPrompt = (text: string, command: string): Remedy => ({
     text: `${text} (type this at the demo prompt)`,
@@ -263,9 +241,8 @@ function demoRemedies({ code, nodes }: HealthFinding): Remedy[] {
 const DEFAULT_ENDPOINT = "127.0.0.1:7238";
 
 /**
- * Adds `-e ENDPOINT` to a command so that it runs against this cluster. Prefers a responding member
- * that is not the witness. One endpoint is enough, because the client learns the other members from
- * it.
+ * Adds `-e ENDPOINT` to a command, preferring a responding server to the witness. One endpoint is
+ * enough, because the client learns the other members from it.
  */
 export function atCluster(command: string, { endpoints, members, witness }: LiveView): string {
   const answers = (address: string) =>

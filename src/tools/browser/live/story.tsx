@@ -14,7 +14,6 @@ import "./story.css";
 const LINES_MAX = 10;
 const DAY_MS = 86_400_000;
 
-/** Lists the most recent events, newest first. */
 export function Events(
   { events, command }: { readonly events: readonly LiveEvent[]; readonly command: string },
 ): JSX.Element {
@@ -32,7 +31,6 @@ export function Events(
   );
 }
 
-/** Lists the most recent key changes, newest first. */
 export function Changes(
   { changes, command }: { readonly changes: readonly LiveChange[]; readonly command: string },
 ): JSX.Element {
@@ -60,21 +58,16 @@ export function Changes(
 const gone = { delete: "deleted", expire: "expired" } as const;
 
 interface TokenFormProps {
-  /** The name of the hidden data. `commands` lists the CLI commands that show the same data. */
+  /** The name of the hidden data, which the CLI `commands` also show. */
   readonly title: string;
   readonly commands: readonly string[];
-  /** The reason why the server withholds the data. */
   readonly refusal: string;
   readonly takesToken: boolean;
-  /** The token that was last tried, or an empty string if there is none. */
+  /** The token that was last tried, or "". */
   readonly token: string;
   readonly onToken: (token: string) => void;
 }
 
-/**
- * Replaces a panel that requires authorization. Prompts for a token if the server accepts tokens,
- * and otherwise shows why access was denied.
- */
 export function TokenForm(props: TokenFormProps): JSX.Element {
   const { title, commands, refusal, takesToken, token, onToken } = props;
   const [typed, setTyped] = useState("");

@@ -1,6 +1,5 @@
 /**
- * Shows the cluster's health in the title and icon of the browser tab, so that it is visible while
- * the tab is in the background.
+ * Shows the cluster's health in the title and icon of the browser tab.
  *
  * @module
  */
@@ -15,7 +14,6 @@ const colors: Readonly<Record<Tone, string>> = {
   alarm: "#d93a30",
 };
 
-/** Sets the tab's title, and sets its icon to a dot in the colour for `tone`. */
 export function useTab(title: string, tone: Tone): void {
   useEffect(() => {
     document.title = `${title} · Raft`;

@@ -6,7 +6,6 @@
  */
 import { useEffect, useState } from "preact/hooks";
 
-/** Returns the current token and a function that sets it. */
 export function useToken(): [string, (token: string) => void] {
   const [token, setToken] = useState(readToken);
   useEffect(() => {

@@ -1,18 +1,14 @@
 /**
- * A polite ARIA live region that announces changes to screen readers. Announcements are throttled:
- * if the text changes quickly, only the latest text is announced.
+ * An ARIA live region for screen readers. If the text changes quickly, only the latest text is
+ * announced.
  *
  * @module
  */
 import type { JSX } from "preact";
 import { useEffect, useState } from "preact/hooks";
 
-/** The minimum interval between two announcements. */
 const PAUSE_MS = 4000;
 
-/**
- * Renders visually hidden text for screen readers. The page shows the same information elsewhere.
- */
 export function Announcement({ text }: { readonly text: string }): JSX.Element {
   const [told, setTold] = useState({ text, atMs: -Infinity });
   useEffect(() => {

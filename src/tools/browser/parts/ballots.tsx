@@ -13,9 +13,7 @@ interface BallotsProps {
   readonly layout: RingLayout;
 }
 
-/**
- * The badges are hidden from screen readers, because each node's label already includes its vote.
- */
+/** Hidden from screen readers, because each node's label already includes its vote. */
 export function Ballots({ nodes, layout }: BallotsProps): JSX.Element {
   const isDecided = (term: number) =>
     nodes.some((other) => other.role === "leader" && other.term === term);

@@ -30,7 +30,7 @@ export function Command({ text, copied = text }: CommandProps): JSX.Element {
   );
 }
 
-/** Copies text to the clipboard. Returns false if the browser does not allow it. */
+/** Returns false if the browser does not allow copying. */
 export async function copyText(text: string): Promise<boolean> {
   try {
     await navigator.clipboard.writeText(text);
@@ -45,8 +45,7 @@ function copySelected(text: string): boolean {
   const focused = document.activeElement;
   const area = document.createElement("textarea");
   area.value = text;
-  // Without a fixed position, some browsers would scroll to the end of the page to show the
-  // textarea.
+  // Without a fixed position, some browsers scroll to the end of the page.
   Object.assign(area.style, { position: "fixed", top: "0" });
   document.body.append(area);
   area.select();

@@ -8,7 +8,6 @@ import type { JSX } from "preact";
 import { type DrawnNode, isConnected } from "./picture.ts";
 import { type Place, radiusOf, type RingLayout, type Side } from "./ring_layout.ts";
 
-/** Draws an outlined area (an "island") around each side of a network partition. */
 export function Sides({ layout }: { readonly layout: RingLayout }): JSX.Element {
   return (
     <g class="sides" aria-hidden="true">
@@ -22,10 +21,7 @@ interface IslandProps {
   readonly layout: RingLayout;
 }
 
-/**
- * Voter counts are hidden if a partition has more sides than this, because the labels would not
- * fit.
- */
+/** With more sides than this, the labels with the voter counts would not fit. */
 const COUNTED_SIDES_MAX = 3;
 
 function Island({ side, layout: { width, places, radius, sides } }: IslandProps): JSX.Element {
@@ -57,7 +53,6 @@ interface ConnectionsProps {
   readonly layout: RingLayout;
 }
 
-/** Draws a line between each pair of connected nodes. The leader's connections are highlighted. */
 export function Connections({ nodes, layout }: ConnectionsProps): JSX.Element {
   const { places, sides } = layout;
   const standing = sides.map((side) => side.nodes.join()).join("|");
@@ -75,8 +70,7 @@ export function Connections({ nodes, layout }: ConnectionsProps): JSX.Element {
         const isMain = one.role === "leader" || other.role === "leader";
         return (
           <line
-            // The key includes the partition, so lines are recreated and fade in when the nodes
-            // move.
+            // The key includes the partition, so that lines fade in again when the nodes move.
             key={`${one.id} ${other.id} ${places.size} ${standing}`}
             class={isMain ? "main" : ""}
             x1={from.x}

@@ -20,16 +20,12 @@ function isTaken({ key, target }: KeyboardEvent): boolean {
 /** Returns the action for a key, or undefined if the key is not a shortcut. */
 export type KeyEffects = (key: string) => (() => void) | undefined;
 
-/**
- * Installs the keyboard shortcuts. Returns whether they are enabled, and a function that enables or
- * disables them.
- */
+/** Returns whether the shortcuts are enabled, and a function that changes this. */
 export function useKeys(effectOf: KeyEffects): [boolean, (isOn: boolean) => void] {
   const [isOn, setOn] = useState(true);
   const newest = useRef(effectOf);
   newest.current = effectOf;
-  // A layout effect attaches the listener before the first paint, so an early key press is not
-  // lost.
+  // A layout effect runs before the first paint, so an early key press is not lost.
   useLayoutEffect(() => {
     if (!isOn) return;
     const listen = (event: KeyboardEvent) => {
@@ -37,7 +33,6 @@ export function useKeys(effectOf: KeyEffects): [boolean, (isOn: boolean) => void
       const effect = isTaken(event) ? undefined : newest.current(event.key);
       if (effect === undefined) return;
       event.preventDefault();
-      // Only arrow keys repeat while held down. Other shortcuts fire once per press.
       if (!event.repeat || event.key.startsWith("Arrow")) effect();
     };
     addEventListener("keydown", listen);
@@ -46,10 +41,7 @@ export function useKeys(effectOf: KeyEffects): [boolean, (isOn: boolean) => void
   return [isOn, setOn];
 }
 
-/**
- * Shows a shortcut hint on a button. It is hidden from screen readers, because the button declares
- * its shortcut itself.
- */
+/** Hidden from screen readers, because the button declares its shortcut itself. */
 export function Key({ name }: { readonly name: string }): JSX.Element {
   return <kbd aria-hidden="true">{name}</kbd>;
 }
@@ -60,7 +52,6 @@ export interface KeyListProps {
   readonly setOn: (isOn: boolean) => void;
 }
 
-/** Lists the keyboard shortcuts, with a checkbox that turns them on or off. */
 export function KeyList({ keys, isOn, setOn }: KeyListProps): JSX.Element {
   return (
     <details class="keys">

@@ -21,7 +21,6 @@ export type CellState = "committed" | "uncommitted" | "different" | "snapshot" |
 export interface Cell {
   readonly index: number;
   readonly state: CellState;
-  /** The log entry at this index, or null if there is none. */
   readonly entry: DrawnEntry | null;
 }
 
@@ -39,18 +38,13 @@ export interface LogGrid {
   readonly rows: readonly LogRow[];
 }
 
-/**
- * Returns the node whose log is the reference for comparisons. This is the leader with the highest
- * term or, without a leader, the node with the most up-to-date log (§5.4.1). Returns undefined if
- * `nodes` is empty.
- */
+/** Returns the leader or, without one, the node with the most up-to-date log (§5.4.1). */
 function logThatCounts(nodes: readonly DrawnNode[]): DrawnNode | undefined {
   const lastTerm = ({ entries }: DrawnNode) => entries.at(-1)?.term ?? 0;
   return leaderOf({ nodes }) ??
     [...nodes].sort((a, b) => lastTerm(b) - lastTerm(a) || b.lastIndex - a.lastIndex)[0];
 }
 
-/** Builds the grid for at most the last `columnsMax` log indexes. */
 export function gridOf(nodes: readonly DrawnNode[], columnsMax: number): LogGrid {
   const last = Math.max(0, ...nodes.map(({ lastIndex }) => lastIndex));
   const told = nodes.flatMap(({ entries }) => entries.slice(0, 1).map(({ index }) => index));

@@ -16,10 +16,7 @@ export interface LogsProps {
   readonly picture: Picture;
   /** The maximum number of recent entries to draw. Default: 40. */
   readonly columnsMax?: number;
-  /**
-   * The number of real log entries that each entry in `picture` represents. The displayed indexes
-   * are multiplied by this factor. Default: 1.
-   */
+  /** The number of real log entries that each entry in `picture` represents. Default: 1. */
   readonly entriesPerBox?: number;
 }
 
@@ -29,7 +26,6 @@ export function Logs(
   const [frame, frameWidth] = useWidth<HTMLDivElement>();
   const [table, tableWidth] = useWidth<HTMLTableElement>();
   const isAtEnd = useRef(true);
-  // Memoize the rows so that unchanged logs are not rendered again.
   const rows = useMemo(() => <Rows {...{ nodes, columnsMax, entriesPerBox }} />, [
     nodes.map(logKey).join(" "),
     columnsMax,
@@ -65,10 +61,7 @@ export function Logs(
   );
 }
 
-/**
- * Returns a key that changes whenever the drawing of a node's log changes. Only the last entry is
- * needed, because two logs with the same last index and term are identical (§5.3).
- */
+/** The last entry identifies the whole log (Log Matching, §5.3). */
 function logKey(node: DrawnNode): string {
   const { id, role, duty, firstIndex, lastIndex, commitIndex, entries } = node;
   return [id, role, duty, firstIndex, lastIndex, commitIndex, entries.length, entries.at(-1)?.term]
@@ -84,8 +77,7 @@ interface RowsProps {
 function Rows({ nodes, columnsMax, entriesPerBox }: RowsProps): JSX.Element {
   const { indexes, commitIndex, rows } = gridOf(nodes, columnsMax);
   const edge = (index: number) => index === commitIndex ? "edge" : "";
-  // With long indexes, label only every fifth column. Each label then overflows into the next
-  // columns.
+  // Long indexes overflow their column, so label only every fifth column.
   const isNamed = (index: number) =>
     (indexes.at(-1) ?? 0) * entriesPerBox < 1000 || index % 5 === 0;
   return (

@@ -19,7 +19,6 @@ interface MessageMarkProps {
   readonly kind: DrawnMessageKind;
 }
 
-/** Draws the shape of a message, centred on the origin. */
 export function MessageMark({ kind }: MessageMarkProps): JSX.Element {
   // The animation sets attributes directly on the DOM, so rendering must not overwrite them.
   return <g class={`message ${kind}`}>{forms[kind]}</g>;

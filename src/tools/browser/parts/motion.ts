@@ -5,7 +5,6 @@
  */
 import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 
-/** Returns true if the media query matches. The component renders again when the result changes. */
 function useMedia(query: string): boolean {
   const [matches, setMatches] = useState(() => matchMedia(query).matches);
   useEffect(() => {
@@ -17,15 +16,11 @@ function useMedia(query: string): boolean {
   return matches;
 }
 
-/** Returns true if the user prefers reduced motion. */
 export function useCalm(): boolean {
   return useMedia("(prefers-reduced-motion: reduce)");
 }
 
-/**
- * Calls `draw` after each render, and also on every animation frame while `isRunning` is true.
- * Browsers deliver no animation frames to a hidden page.
- */
+/** Calls `draw` after each render, and on every animation frame while `isRunning` is true. */
 export function useFrames(draw: () => void, isRunning: boolean): void {
   const newest = useRef(draw);
   newest.current = draw;

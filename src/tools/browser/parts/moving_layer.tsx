@@ -17,7 +17,7 @@ interface MovingLayerProps {
   readonly layout: RingLayout;
   /** The number of screen pixels per layout pixel. */
   readonly scale: number;
-  /** Returns the current time, for animation between two pictures. Undefined if time is paused. */
+  /** The clock for animation between two pictures. Undefined if time is paused. */
   readonly now: (() => number) | undefined;
 }
 

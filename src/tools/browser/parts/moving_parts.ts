@@ -1,16 +1,13 @@
 /**
- * Updates the election timers and message positions on every animation frame. These functions
- * modify the DOM directly instead of rendering again, which keeps each frame cheap.
+ * Updates the election timers and message positions. These functions modify the DOM directly, which
+ * keeps each animation frame cheap.
  *
  * @module
  */
 import type { DrawnMessage, Picture } from "./picture.ts";
 import type { RingLayout } from "./ring_layout.ts";
 
-/**
- * The sideways offset of a message from its line, so that messages in opposite directions do not
- * overlap.
- */
+/** The sideways offset that separates messages in opposite directions. */
 const LANE_PX = 7;
 /** The start and end of a lost message's fade-out, as fractions of its path. */
 const [FADES_FROM, FADES_TO] = [0.3, 0.65];
@@ -21,9 +18,7 @@ const TIMER_STEPS = 60;
 
 type Elements = HTMLCollection;
 
-/**
- * Draws the remaining time of each election timer. If `nowMs` is null, the timers are drawn full.
- */
+/** If `nowMs` is null, the timers are drawn full. */
 export function placeTimers(timers: Elements, picture: Picture, nowMs: number | null): void {
   picture.nodes.forEach(({ timer }, i) => {
     if (timer === null) return;
@@ -37,10 +32,7 @@ export function placeTimers(timers: Elements, picture: Picture, nowMs: number | 
   });
 }
 
-/**
- * The input for positioning messages. If `nowMs` is null, the messages are drawn at a fixed
- * position.
- */
+/** If `nowMs` is null, the messages are drawn at a fixed position. */
 interface Flight {
   readonly messages: readonly DrawnMessage[];
   readonly layout: RingLayout;
@@ -48,7 +40,6 @@ interface Flight {
   readonly nowMs: number | null;
 }
 
-/** Moves each message's element to its position at `nowMs`. */
 export function placeMessages(marks: Elements, { messages, layout, scale, nowMs }: Flight): void {
   const size = scale * Math.max(0.7, Math.min(1, layout.radius / 50));
   messages.forEach((message, i) => {
@@ -72,10 +63,7 @@ export function placeMessages(marks: Elements, { messages, layout, scale, nowMs 
   });
 }
 
-/**
- * Returns the fraction of its path that a message has travelled. The value is between 0 and 1 while
- * the message is in flight.
- */
+/** Returns the fraction of its path that a message has travelled. */
 function shareOf({ sentMs, arrivesMs }: DrawnMessage, nowMs: number): number {
   return (nowMs - sentMs) / Math.max(0.001, arrivesMs - sentMs);
 }

@@ -1,6 +1,5 @@
 /**
- * Draws one node of the ring with its id, role and term. The role is shown by shape, label and
- * colour. A candidate also shows the votes that it has received.
+ * Draws one node of the ring. Its role is shown by shape, label and colour.
  *
  * @module
  */
@@ -13,12 +12,11 @@ import { termClass } from "./term_class.ts";
 
 interface NodeDiscProps {
   readonly node: DrawnNode;
-  /** All nodes of the cluster, used to count the votes for this node. */
+  /** Used to count the votes for this node. */
   readonly nodes: readonly DrawnNode[];
   readonly place: Place;
   readonly radius: number;
   readonly isSelected: boolean;
-  /** True if the Tab key moves the focus to this node. */
   readonly isTabStop: boolean;
 }
 
@@ -37,7 +35,6 @@ export function NodeDisc(
     .map((other) => other.votedFor === id && other.term === term);
   const sentence = nodeSentence(node);
   const isSmall = radius < RADIUS_SMALL_PX;
-  // Memoize the element so that an unchanged node is not rendered again.
   return useMemo(() => {
     const last = lastLineOf(node);
     const sizeMax = duty !== undefined ? 18 : isSmall ? 14.5 : 13;
@@ -76,10 +73,7 @@ export function NodeDisc(
   }, [sentence, x, y, radius, isSelected, isTabStop, votes.join()]);
 }
 
-/**
- * Draws one mark per voter above a candidate. A mark is filled if the voter voted for this
- * candidate.
- */
+/** Draws one mark per voter, filled if the voter voted for this candidate. */
 function Votes({ votes }: { readonly votes: readonly boolean[] }): JSX.Element {
   const step = Math.min(17, 110 / votes.length);
   const sorted = [...votes].sort((a, b) => Number(b) - Number(a));

@@ -9,9 +9,6 @@ import "./notice.css";
 const signs = { alarm: "!", note: "i", good: "✓" } as const;
 
 interface NoticeProps {
-  /**
-   * `alarm` requires action, `note` is informational, and `good` reports that something is solved.
-   */
   readonly kind: keyof typeof signs;
   readonly children: ComponentChildren;
 }

@@ -8,7 +8,6 @@
 const OWN_HOST =
   /^(?:(?:.+\.)?localhost\.?|127(?:\.\d+){3}|0\.0\.0\.0|\[::1?\]|\[::ffff:7f\w\w:\w+\])$/;
 
-/** True if the URL works only on this host, such as a file URL or a loopback address. */
 export function isOnThisMachine({ protocol, hostname }: URL): boolean {
   return !protocol.startsWith("http") || OWN_HOST.test(hostname);
 }

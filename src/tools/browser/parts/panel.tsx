@@ -10,11 +10,9 @@ import "./panel.css";
 
 export interface PanelProps {
   readonly title: string;
-  /** The equivalent CLI command, shown at the bottom of the panel if set. */
   readonly command?: string;
   /** Buttons shown next to the heading. */
   readonly actions?: ComponentChildren;
-  /** Additional CSS classes that position the panel on the page. */
   readonly class?: string;
   readonly children: ComponentChildren;
 }

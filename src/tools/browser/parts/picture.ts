@@ -1,45 +1,35 @@
 /**
  * Defines `Picture`, the state of a cluster at one moment, which is the input for the drawings on
- * all pages. The live page builds it from the status that nodes report. The `raft learn` page
- * builds it from a simulated cluster.
+ * all pages.
  *
  * @module
  */
 
-/** The displayed role of a node. `silent` means that the node is unreachable. */
+/** `silent` means that the node is unreachable. */
 export type DrawnRole = "leader" | "candidate" | "follower" | "learner" | "silent";
 
 export interface DrawnEntry {
   readonly index: number;
   readonly term: number;
-  /** A readable description of the entry. Empty if the content is unknown or hidden. */
+  /** Empty if the content is unknown or hidden. */
   readonly text: string;
 }
 
-/**
- * The state of a witness: `idle` (receives no entries), `active` (stores entries in place of a
- * server) or `no vote`.
- */
+/** An `idle` witness receives no entries. An `active` one stores entries in place of a server. */
 export type DrawnDuty = "idle" | "active" | "no vote";
 
 export interface DrawnNode {
   readonly id: number;
   readonly role: DrawnRole;
-  /** An extra note to display, such as why the node is unreachable. Empty if there is none. */
+  /** An extra note to display, such as why the node is unreachable, or "". */
   readonly note: string;
   readonly term: number;
-  /**
-   * The node that this node voted for in its current term. Null if it has not voted or the vote is
-   * unknown.
-   */
+  /** Null if the node has not voted in its current term, or if the vote is unknown. */
   readonly votedFor: number | null;
-  /** The election timer. Null if the node has none running, for example on a leader. */
+  /** The election timer, or null if it is not running. */
   readonly timer: { readonly leftMs: number; readonly durationMs: number } | null;
   readonly isVoter: boolean;
-  /**
-   * The state of a witness. Undefined for a server. A witness's log contains only the entries that
-   * it stores in place of a server.
-   */
+  /** The state of a witness. Undefined for a server. */
   readonly duty?: DrawnDuty;
   readonly firstIndex: number;
   readonly lastIndex: number;
@@ -52,9 +42,7 @@ export interface DrawnNode {
 
 export type DrawnMessageKind = "heartbeat" | "entries" | "vote" | "answer" | "snapshot" | "other";
 
-/** A message in flight. */
 export interface DrawnMessage {
-  /** Unique key for list rendering. */
   readonly key: string;
   readonly from: number;
   readonly to: number;
@@ -63,11 +51,9 @@ export interface DrawnMessage {
   readonly text: string;
   readonly sentMs: number;
   readonly arrivesMs: number;
-  /** True if the message is dropped before it arrives. */
   readonly isLost: boolean;
 }
 
-/** The state of a cluster at one moment. */
 export interface Picture {
   /** The time of this picture, on the same clock as the timestamps of its messages. */
   readonly nowMs: number;
@@ -76,18 +62,14 @@ export interface Picture {
   readonly messages: readonly DrawnMessage[];
 }
 
-/**
- * Returns the leader with the highest term, or undefined if there is no leader. A deposed leader
- * may still consider itself leader in an older term.
- */
+/** Picks the highest term, because a deposed leader may still consider itself leader. */
 export function leaderOf({ nodes }: Pick<Picture, "nodes">): DrawnNode | undefined {
   return nodes.filter(({ role }) => role === "leader").sort((a, b) => b.term - a.term)[0];
 }
 
 /**
- * Returns the sides of a network partition: the groups of nodes that are connected directly or
- * through other nodes. Unreachable nodes are excluded. A connection counts only if both ends report
- * it.
+ * Returns the sides of a network partition: the groups of reachable nodes that are connected
+ * directly or through other nodes.
  */
 export function sidesOf({ nodes }: Pick<Picture, "nodes">): number[][] {
   const speaking = nodes.filter(({ role }) => role !== "silent");
@@ -109,7 +91,6 @@ export function sidesOf({ nodes }: Pick<Picture, "nodes">): number[][] {
   return sides;
 }
 
-/** True if each of the two nodes reports a connection to the other. */
 export function isConnected(nodes: readonly DrawnNode[], one: number, other: number): boolean {
   const reaches = (from: number, to: number) =>
     nodes.find(({ id }) => id === from)?.reaches.includes(to) ?? false;

@@ -18,21 +18,13 @@ import "./ring.css";
 
 export interface RingProps {
   readonly picture: Picture;
-  /** The id of the selected node, or null if no node is selected. */
   readonly selected: number | null;
-  /** Called when the user selects a node with the mouse or the keyboard. */
   readonly onSelect: (id: number) => void;
-  /**
-   * Returns the current time on the picture's clock. If set, messages and timers are animated until
-   * the next picture arrives. Otherwise they are static.
-   */
+  /** The current time on the picture's clock. If set, messages and timers are animated. */
   readonly now?: () => number;
 }
 
-/**
- * The range of layout widths. Above the maximum, the drawing is scaled up. Below the minimum, it is
- * not drawn.
- */
+/** Above the maximum width, the drawing is scaled up. Below the minimum, it is not drawn. */
 const [EXTENT_MIN_PX, EXTENT_MAX_PX] = [100, 640];
 
 export function Ring({ picture, selected, onSelect, now }: RingProps): JSX.Element {
@@ -79,7 +71,7 @@ export function Ring({ picture, selected, onSelect, now }: RingProps): JSX.Eleme
   );
 }
 
-/** Returns the properties of a node that affect the layout, for use as a memoization key. */
+/** Returns the properties of a node that affect the layout. */
 function shapeOf({ id, role, isVoter, reaches }: DrawnNode): unknown {
   return [id, isVoter, role === "silent" || reaches];
 }
@@ -100,7 +92,6 @@ const steps: Readonly<Record<string, number>> = {
   ArrowUp: -1,
 };
 
-/** Arrow keys move the focus between nodes. Enter and Space select the focused node. */
 function pressKey(event: KeyboardEvent, onSelect: RingProps["onSelect"]): void {
   const [step, node] = [steps[event.key], nodeAt(event.target)];
   if (node === null || event.altKey || event.ctrlKey || event.metaKey) return;

@@ -1,7 +1,6 @@
 /**
- * Computes the positions of the nodes on the ring. During a network partition, connected nodes are
- * grouped together and the sides are moved apart. Each node moves as little as possible, so that
- * the viewer can follow it.
+ * Computes the positions of the nodes on the ring. During a network partition, the sides are moved
+ * apart. Each node moves as little as possible, so that the viewer can follow it.
  *
  * @module
  */
@@ -13,10 +12,9 @@ export interface Place {
   readonly y: number;
 }
 
-/** One side of a network partition: a group of nodes that are connected to each other. */
 export interface Side {
   readonly nodes: readonly number[];
-  /** The number of voters on this side. `allVotes` is the number of voters in the whole cluster. */
+  /** The number of voters on this side. */
   readonly votes: number;
   readonly allVotes: number;
 }
@@ -28,7 +26,7 @@ export interface RingLayout {
   readonly radius: number;
   /** The centre of each node, by node id. */
   readonly places: ReadonlyMap<number, Place>;
-  /** The sides of the network partition. Empty if there is no partition. */
+  /** Empty if there is no partition. */
   readonly sides: readonly Side[];
 }
 
@@ -45,15 +43,9 @@ const spreads: readonly (readonly [along: number, out: number])[] = [
 ];
 /** The minimum gap between the outlines of two sides. */
 const WATER_PX = 26;
-/**
- * The rotations, in degrees, to try for a partitioned ring in order to get more space between
- * nodes.
- */
+/** The rotations to try for a partitioned ring, in degrees. */
 const turns: readonly number[] = [0, 20, -20, 40, -40];
-/**
- * A later candidate layout replaces the best one so far only if its nodes are farther apart by this
- * factor.
- */
+/** A later layout replaces the best one only if its nodes are farther apart by this factor. */
 const WORTH = 1.05;
 const RADIUS_MAX_PX = 58;
 /** The maximum height of a drawing with one or two nodes. */
@@ -64,27 +56,20 @@ const DISTANCE_MAX = 5.5;
 const MARGIN_PX = 20;
 /** The space below a partition side for the label with its voter count. */
 const VOTES_PX = 10;
-/**
- * The normal and the maximum node radius, as fractions of the distance to the nearest node. The
- * remaining distance is used to draw messages.
- */
+/** The normal and the maximum node radius, as fractions of the distance to the nearest node. */
 const [SHARE, SHARE_MAX] = [0.3, 0.4];
-/**
- * A node that would be smaller than this grows up to `SHARE_MAX`, so that its text stays readable.
- */
+/** A smaller node grows up to `SHARE_MAX`, so that its text stays readable. */
 const RADIUS_WANTED_PX = 36;
 
 /** The radius of a witness relative to the radius of a server. */
 const WITNESS_SHARE = 0.72;
 
-/** Returns the radius of a node. A witness is smaller than a server. */
 export function radiusOf({ duty }: DrawnNode, { radius }: Pick<RingLayout, "radius">): number {
   return duty === undefined ? radius : WITNESS_SHARE * radius;
 }
 
 type Points = ReadonlyMap<number, Place>;
 
-/** Lays out a ring that is `width` pixels wide. The height depends on the number of nodes. */
 export function layOutRing(nodes: readonly DrawnNode[], width: number): RingLayout {
   const height = nodes.length < 3 ? Math.min(width / 2, FEW_HEIGHT_PX) : Math.round(0.9 * width);
   const sides = sidesOf({ nodes });
@@ -112,7 +97,6 @@ export function layOutRing(nodes: readonly DrawnNode[], width: number): RingLayo
   };
 }
 
-/** Places all nodes evenly on the unit circle, and returns their positions by node id. */
 function placeAround(nodes: readonly DrawnNode[]): Points {
   return new Map(nodes.map(({ id }, i) => [id, pointAt(angleOf(i, nodes.length))]));
 }
@@ -130,10 +114,7 @@ function pointAt(angle: number, radius = 1): Place {
   return { x: radius * Math.cos(angle), y: radius * Math.sin(angle) };
 }
 
-/**
- * Places each group on its own arc of the circle and shifts it slightly outwards. Returns one
- * layout for each rotation in `turns`.
- */
+/** Places each group on its own arc. Returns one layout for each rotation in `turns`. */
 function placeGroups(
   nodes: readonly DrawnNode[],
   groups: readonly number[][],
@@ -160,10 +141,7 @@ function placeGroups(
   });
 }
 
-/**
- * Returns the rotation of the ring that keeps the nodes closest to their positions without a
- * partition.
- */
+/** Returns the rotation that keeps the nodes closest to their positions without a partition. */
 function leastTurn(nodes: readonly DrawnNode[], angles: ReadonlyMap<number, number>): number {
   let [x, y] = [0, 0];
   nodes.forEach(({ id }, i) => {
@@ -195,10 +173,7 @@ function wayTo(point: Place, from: Place, to: Place): number {
   return Math.hypot(point.x - from.x - share * x, point.y - from.y - share * y);
 }
 
-/**
- * A layout scaled to the drawing area. `nearest` is the smallest distance between the centres of
- * two nodes.
- */
+/** `nearest` is the smallest distance between the centres of two nodes. */
 interface Fitted extends Pick<RingLayout, "radius" | "places"> {
   readonly nearest: number;
 }
@@ -225,7 +200,7 @@ function fit(
     RADIUS_MAX_PX,
     Math.max(radiusFor(SHARE), Math.min(RADIUS_WANTED_PX, radiusFor(SHARE_MAX))),
   );
-  // Avoid dividing by zero: one node has no extent, and two nodes have no vertical extent.
+  // One node has no extent, and two nodes have no vertical extent.
   const scaleFor = (room: number, extent: number) =>
     extent < 0.001 ? Infinity : (room - 2 * radius) / extent;
   const scale = Math.min(

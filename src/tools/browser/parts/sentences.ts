@@ -13,10 +13,6 @@ const roleWords: Readonly<Record<DrawnRole, string>> = {
   silent: "Unreachable",
 };
 
-/**
- * Returns the label for a node's role. A witness is labelled "Witness", except while it is a
- * candidate or the leader.
- */
 export function roleWord({ role, duty }: Pick<DrawnNode, "role" | "duty">): string {
   const isStanding = role === "leader" || role === "candidate";
   return duty === undefined || isStanding ? roleWords[role] : "Witness";
@@ -25,10 +21,7 @@ export function roleWord({ role, duty }: Pick<DrawnNode, "role" | "duty">): stri
 /** The maximum number of characters that fit in the last text line of a drawn node. */
 const CHARACTERS_MAX = 10;
 
-/**
- * Returns the last text line of a drawn node. This is normally the term. A witness shows its state
- * instead, and an unreachable node shows the reason if it is short enough.
- */
+/** Returns the term, the state of a witness, or the reason why the node is unreachable. */
 export function lastLineOf({ role, note, term, duty }: DrawnNode): string {
   if (duty !== undefined && (role === "follower" || role === "learner")) return duty;
   if (role === "silent" && note !== "" && note.length <= CHARACTERS_MAX) return note;
@@ -36,10 +29,7 @@ export function lastLineOf({ role, note, term, duty }: DrawnNode): string {
   return role === "silent" && term === 0 ? "" : `term ${term}`;
 }
 
-/**
- * Describes a node in one sentence. The sentence starts with the node's visible text, so that voice
- * control users can select the node by that text.
- */
+/** Starts with the node's visible text, so that voice control users can select the node by it. */
 export function nodeSentence(node: DrawnNode): string {
   const { id, role, note, votedFor } = node;
   const last = lastLineOf(node);
@@ -66,10 +56,6 @@ export function capital(text: string): string {
   return text.charAt(0).toUpperCase() + text.slice(1);
 }
 
-/**
- * Describes the cluster in one or two sentences: the leader, and the network partition if there is
- * one.
- */
 export function pictureSentence(picture: Pick<Picture, "nodes">): string {
   const leader = leaderOf(picture);
   const leads = leader === undefined

@@ -9,12 +9,9 @@ import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { Command, copyText } from "./command.tsx";
 import { isOnThisMachine } from "./own_machine.ts";
 
-/**
- * The maximum number of characters of the URL fragment to display. The whole fragment is copied.
- */
+/** Limits only the display. The whole URL fragment is copied. */
 const SHOWN_CHARACTERS_MAX = 20;
 
-/** The result of clicking the button. */
 interface Shared {
   readonly link: URL;
   readonly isCopied: boolean;
@@ -30,8 +27,7 @@ interface ShareButtonProps {
 export function ShareButton({ share, command }: ShareButtonProps): JSX.Element {
   const [shared, setShared] = useState<Shared | null>(null);
   const answer = useRef<HTMLDivElement>(null);
-  // Scroll the result into view. It would be off screen if the button is at the bottom of the
-  // window.
+  // The result would be off screen if the button is at the bottom of the window.
   useLayoutEffect(() => {
     answer.current!.firstElementChild?.scrollIntoView({ block: "nearest" });
   }, [shared]);

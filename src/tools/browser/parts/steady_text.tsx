@@ -8,7 +8,7 @@ import { useLayoutEffect } from "preact/hooks";
 import { useWidth } from "./use_width.ts";
 import "./steady_text.css";
 
-/** The font sizes to try. If the text does not fit at the smallest size, the box grows. */
+/** If the text does not fit at the smallest font size, the box grows. */
 const SIZES_PERCENT: readonly number[] = [100, 94, 88, 82, 76, 70];
 
 interface SteadyTextProps {
@@ -18,9 +18,8 @@ interface SteadyTextProps {
 }
 
 /**
- * Reserves the number of lines given by the CSS variable `--lines`, and shrinks the font if the
- * text needs more. The fit is measured at run time, because the user's font and the length of node
- * ids are not known in advance.
+ * Reserves as many lines as the CSS variable `--lines` specifies, and shrinks the font if the text
+ * needs more. The fit is measured, because the user's font is not known in advance.
  */
 export function SteadyText({ text, children }: SteadyTextProps): JSX.Element {
   const [room, width] = useWidth<HTMLSpanElement>();

@@ -10,10 +10,8 @@ interface TimeBarProps {
   readonly isPlaying: boolean;
   readonly toggle: () => void;
   readonly step: (direction: -1 | 1) => void;
-  /** The labels of the step-back and step-forward buttons. */
   readonly stepNames: readonly [string, string];
   readonly isAtStart: boolean;
-  /** The current time, formatted for display. */
   readonly time: string;
   readonly speed: number;
   readonly speeds: readonly number[];

@@ -6,21 +6,13 @@
 import { useEffect, useRef } from "preact/hooks";
 import { useCalm } from "./motion.ts";
 
-/**
- * The update interval in reduced-motion mode. It is long enough to read the page between updates.
- */
+/** The update interval in reduced-motion mode. */
 const CALM_MS = 1_000;
 
-/**
- * The maximum time step per frame. A longer gap means that the tab was hidden or the computer was
- * asleep.
- */
+/** A longer gap between frames means that the tab was hidden or the computer was asleep. */
 const FRAME_MS_MAX = 100;
 
-/**
- * While `isPlaying` is true, calls `pass` for each frame to draw, with the milliseconds since the
- * previous call.
- */
+/** While `isPlaying` is true, calls `tick` for each frame to draw. */
 export function usePlaying(isPlaying: boolean, pass: (elapsedMs: number) => void): void {
   const isCalm = useCalm();
   const newest = useRef({ isPlaying, pass });

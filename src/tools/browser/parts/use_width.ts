@@ -6,10 +6,7 @@
 import type { RefObject } from "preact";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 
-/**
- * Returns a ref to attach to an element, and the element's width in pixels. The component renders
- * again when the width changes.
- */
+/** Returns a ref to attach to an element, and the element's current width in pixels. */
 export function useWidth<T extends Element>(): [RefObject<T | null>, number] {
   const element = useRef<T>(null);
   const [width, setWidth] = useState(0);

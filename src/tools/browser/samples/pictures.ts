@@ -45,7 +45,6 @@ function messages(
   });
 }
 
-/** Builds `count` nodes with identical logs. The node with the id `leader` is the leader. */
 function row(count: number, terms: string, leader: number): DrawnNode[] {
   return Array.from({ length: count }, (_, i) => {
     const role = i + 1 === leader ? "leader" : "follower";
@@ -121,7 +120,6 @@ const traffic: Readonly<Record<string, readonly DrawnMessage[]>> = {
   split: messages([1, 2, "heartbeat"], [1, 4, "heartbeat", true], [4, 3, "entries"]),
 };
 
-/** The sample pictures, by name. */
 export const pictures: Readonly<Record<string, Picture>> = Object.fromEntries(
   Object.entries(nodes).map(([name, drawn]) => [
     name,
