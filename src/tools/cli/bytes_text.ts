@@ -10,7 +10,6 @@ import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from "../../base/limits.ts";
 import { toText, unescapeBytes } from "../../base/runtime/escaped_text.ts";
 import { fromBase64 as decodeBase64, toBase64 } from "../../base/runtime/base64.ts";
 
-/** The maximum number of characters of invalid input to quote in an error message. */
 const SHOWN_MAX = 60;
 
 /** Returns the original bytes of a command-line argument, even if they are not valid UTF-8. */
@@ -22,18 +21,15 @@ export function startsWithBytes(bytes: Uint8Array, prefix: Uint8Array): boolean 
   return prefix.every((byte, position) => bytes[position] === byte);
 }
 
-/** Decodes base64. Throws a {@linkcode UsageError} if the text is not valid base64. */
+/** Throws a {@linkcode UsageError} if the text is not valid base64. */
 export function fromBase64(text: string): Uint8Array {
-  // Remove whitespace, because some tools wrap base64 into lines.
+  // Some tools wrap base64 into lines.
   const bytes = decodeBase64(text.replace(/\s+/g, ""));
   if (typeof bytes !== "number") return bytes;
   throw new UsageError(`Cannot read "${text.slice(0, SHOWN_MAX)}" as base64`);
 }
 
-/**
- * Returns the JSON output fields for a value. A value that is not text is base64-encoded and marked
- * with `encoding`.
- */
+/** Returns the JSON output fields for a value. */
 export function valueFields(
   bytes: Uint8Array,
 ): { readonly value: string; readonly encoding?: "base64" } {
@@ -41,10 +37,7 @@ export function valueFields(
   return text === null ? { value: toBase64(bytes), encoding: "base64" } : { value: text };
 }
 
-/**
- * Returns the JSON output fields for a key. A key that is not text is base64-encoded and marked
- * with `keyEncoding`.
- */
+/** Returns the JSON output fields for a key. */
 export function keyFields(
   bytes: Uint8Array,
 ): { readonly key: string; readonly keyEncoding?: "base64" } {
@@ -58,10 +51,7 @@ export function keyFieldsAs(name: string, bytes: Uint8Array): Readonly<Record<st
   return { [name]: key, ...encoding };
 }
 
-/**
- * Formats bytes for display. Control characters are escaped so that they cannot affect the
- * terminal.
- */
+/** Escapes control characters, so that they cannot affect the terminal. */
 export function printable(bytes: Uint8Array): string {
   const text = toText(bytes);
   if (text === null) return `base64:${toBase64(bytes)}`;
@@ -86,18 +76,12 @@ export function shellWord(bytes: Uint8Array): string {
   return `$'${characters.join("")}'`;
 }
 
-/**
- * Quotes a path as a single shell argument. A path that starts with a dash gets the prefix `./`, so
- * that it is not parsed as a flag.
- */
+/** Quotes a path as a single shell argument that cannot be mistaken for a flag. */
 export function shellPath(path: string): string {
   return shellWord(toBytes(path.startsWith("-") ? `./${path}` : path));
 }
 
-/**
- * Converts a key argument to bytes. Throws if the key is empty or too long, because every node
- * would reject it.
- */
+/** Throws if the key is empty or too long, because every node would reject it. */
 export function keyBytes(text: string): Uint8Array {
   if (text === "") {
     throw new UsageError("Cannot use an empty key", {
@@ -114,7 +98,6 @@ export function keyBytes(text: string): Uint8Array {
   return bytes;
 }
 
-/** Returns the value unchanged, or throws if it exceeds the size limit that nodes enforce. */
 export function checkValue(value: Uint8Array): Uint8Array {
   if (value.length <= VALUE_BYTES_MAX) return value;
   throw new TooLargeError(

@@ -17,17 +17,13 @@
  */
 import type { Catalogue, Command } from "./command.ts";
 
-/** The commonly used commands. By default the help overview lists only these. */
+/** By default, the help overview lists only these commands. */
 const EVERY_DAY: ReadonlySet<string> = new Set([
   ...["start", "demo", "shell", "get", "put", "del", "undelete", "ls", "incr", "txn", "watch"],
   ...["export", "import", "lock", "once", "elect", "wait healthy", "status", "health"],
   ...["member ls", "member add", "member remove", "snapshot save", "snapshot restore", "doctor"],
 ]);
 
-/**
- * Creates the catalogue entries for commands that share one source file and one heading on the help
- * page.
- */
 function entries(
   heading: string,
   file: () => Promise<Readonly<Record<string, Command>>>,

@@ -1,11 +1,9 @@
 /**
  * Handles a local certificate that is expired or not yet valid according to this host's clock.
  *
- * A device without a real-time clock boots with a date in the past. A device that was off for a
- * long time can boot with an expired certificate. Clock synchronization or a certificate renewal
- * fixes these cases without an operator, but supervisors do not restart a node that exited with
- * code 8. A node therefore waits for a valid certificate instead of exiting. A client that cannot
- * reach any node includes the local time in its error message.
+ * A device can boot with a date in the past or with an expired certificate. Clock synchronization
+ * or a renewal fixes this without an operator, but supervisors do not restart a node that exited
+ * with code 8. A node therefore waits for a valid certificate instead of exiting.
  *
  * @module
  */
@@ -32,17 +30,14 @@ export interface CertificateWaitOptions {
   readonly http: Pick<HttpPages, "waits">;
 }
 
-/** The reason why a certificate cannot be used yet, with suggested fixes. */
 interface Obstacle {
   readonly reason: string;
   readonly fix: readonly string[];
 }
 
 /**
- * Waits while the node's certificate is unusable only because of its validity dates. Other
- * certificate problems are left to the normal startup, which rejects them.
- *
- * @returns True if the node should start, or false if it was stopped while waiting.
+ * Waits while the node's certificate is unusable only because of its validity dates. Returns false
+ * if the node was stopped while waiting.
  */
 export async function awaitValidCertificate(
   context: CommandContext,
@@ -78,8 +73,7 @@ export async function awaitValidCertificate(
       waits(`startup is delayed until the node's certificate is valid: ${reason}`);
     }
     await pause(CERTIFICATE_WAIT_LOOK_MS, { clock, signal: stopping.signal });
-    // Keep waiting on errors, because a renewal may replace the certificate first and its key a
-    // minute later.
+    // Keep waiting on errors, because a renewal may replace the certificate before its key.
     obstacle = await look().catch(({ message }: Error) => ({
       reason: message,
       fix: ["install a certificate, key and CA file that match each other"],
@@ -92,10 +86,7 @@ export async function awaitValidCertificate(
   return true;
 }
 
-/**
- * Checks the dates of a client's certificate after the client failed to reach any node. Returns the
- * problem to report, or null if the local clock shows no problem.
- */
+/** Checks the dates of a client's certificate after the client failed to reach any node. */
 export async function doubtClock(runtime: Runtime, files: TlsFiles): Promise<Obstacle | null> {
   const facts = await readFacts(runtime, { files, holder: "client" }).catch(() => null);
   const nowMs = runtime.clock.wallMs();
@@ -124,10 +115,7 @@ async function findObstacle(
   return { reason: objection.reason, fix };
 }
 
-/**
- * Reads the TLS files on every call, because the choice between two CA certificates also depends on
- * the current time.
- */
+/** Reads the files on every call, because the choice of CA certificate depends on the time. */
 async function readFacts(
   { clock, network, files: disk }: Runtime,
   { files, holder }: { readonly files: TlsFiles; readonly holder: "node" | "client" },

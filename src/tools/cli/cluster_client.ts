@@ -12,10 +12,8 @@ import type { Runtime } from "../../base/runtime/runtime.ts";
 import { Credentials, type TlsFiles } from "../../core/transport/credentials.ts";
 import type { Address } from "../../base/types.ts";
 
-/** The key-value operations that CLI commands use. Commands read large key ranges page by page. */
 export type KeyValueAccess = Omit<KeyValueClient, "getText" | "getJson">;
 
-/** The `RaftClient` methods that CLI commands use directly. */
 type ClientOperation =
   | "propose"
   | "query"
@@ -32,39 +30,29 @@ type ClientOperation =
   | "requestCounts"
   | "close";
 
-/**
- * The cluster client for CLI commands. Its methods reject with the errors of the client library.
- */
+/** The methods reject with the errors of the client library. */
 export interface Cluster extends Pick<RaftClient, ClientOperation> {
   readonly keyValue: KeyValueAccess;
 }
 
-/** The settings for connecting to a cluster. */
 export interface Reach {
   readonly endpoints: readonly Address[];
-  /** The cluster name. It selects the cluster if nodes of several clusters share a port. */
+  /** Selects the cluster if nodes of several clusters share a port. */
   readonly clusterName?: string;
   /** True if a connection to a cluster with a different name is rejected. */
   readonly isNameRequired?: boolean;
-  /** The TLS files. Without them, connections are not encrypted. */
+  /** Without TLS files, connections are not encrypted. */
   readonly tls?: TlsFiles | undefined;
 }
 
-/** The connection settings, and the runtime that provides the network and the clock. */
 export interface ConnectOptions extends Reach {
   readonly runtime: Runtime;
 }
 
-/**
- * Implements `Cluster` with the client library, and also exposes all other `RaftClient` methods.
- */
 export class ConnectedCluster extends RaftClient implements Cluster {
   readonly keyValue = new KeyValueClient(this);
 
-  /**
-   * Makes errors describe only this attempt, even with `--request-id`, because the CLI's exit codes
-   * describe the current attempt.
-   */
+  /** Errors describe only this attempt, even with `--request-id`, as the CLI's exit codes do. */
   override propose(command: Uint8Array, options: ProposeOptions = {}): Promise<ProposeOutcome> {
     if (options.commandId === undefined) return super.propose(command, options);
     const attempt = { ...options, [reportsAttemptOnly]: true };
@@ -72,12 +60,11 @@ export class ConnectedCluster extends RaftClient implements Cluster {
   }
 }
 
-/** Creates a client for the cluster. The client connects lazily, on the first request. */
+/** The client connects lazily, on the first request. */
 export async function connectCluster(options: ConnectOptions): Promise<ConnectedCluster> {
   const { runtime, tls, ...where } = options;
   if (tls === undefined) return new ConnectedCluster(runtime, where);
-  // Validate the TLS files before connecting, so that a local problem is not reported as a node
-  // failure.
+  // Validate the TLS files first, so that a local problem is not reported as a node failure.
   await new Credentials(tls, { ...runtime, holder: "client" }).read();
   return new ConnectedCluster(runtime, { ...where, tls });
 }

@@ -6,14 +6,12 @@
  */
 import { tokenAt } from "./errors/json_fault.ts";
 
-/** The source text of a string, number, literal or punctuation mark. */
 export interface JsonToken {
   readonly text: string;
-  /** The line number, starting at 1. */
+  /** Starts at 1. */
   readonly line: number;
 }
 
-/** A key that occurs more than once in the same object. */
 export interface DuplicateKey {
   readonly key: string;
   readonly previousLine: number;
@@ -33,7 +31,7 @@ function* tokensOf(json: string): Generator<JsonToken, void> {
 /** Returns the duplicate keys of a valid JSON text, at any depth. */
 export function findDuplicateKeys(json: string): DuplicateKey[] {
   const duplicates: DuplicateKey[] = [];
-  // A stack with one map per open object. Each map holds the line numbers of that object's keys.
+  // Each open object has a map from its keys to their line numbers.
   const open: Map<string, number>[] = [];
   let previous: JsonToken | undefined;
   for (const token of tokensOf(json)) {
@@ -53,11 +51,8 @@ export function findDuplicateKeys(json: string): DuplicateKey[] {
 }
 
 /**
- * Returns the source text of a member's value in a valid JSON object, without white space. As in
- * `JSON.parse`, the last occurrence of a key wins. Returns undefined if there is no such member.
- *
- * @param path The key in the outermost object, then the keys in nested objects. Case is ignored,
- *   because Consul's HTTP API capitalizes keys.
+ * Returns the source text, without white space, of the value at `path` in a valid JSON object. As
+ * in `JSON.parse`, the last duplicate wins. Case is ignored, because Consul's API capitalizes keys.
  */
 export function sourceOfMember(json: string, path: readonly string[]): string | undefined {
   const [key, ...nested] = path;

@@ -20,7 +20,6 @@ import { typedAgain } from "./line/typed_again.ts";
 /** Characters that commonly separate the segments of a key, as in `jobs/7`. */
 const SEPARATORS = "/:.";
 
-/** Declares the `--request-id ID` flag for write commands. */
 export function requestIdSetting(): Setting<string | undefined> {
   return optional(text({
     placeholder: "ID",
@@ -28,7 +27,6 @@ export function requestIdSetting(): Setting<string | undefined> {
   }));
 }
 
-/** Declares the `--revision N` flag for commands that can read a past revision. */
 export function revisionSetting(): Setting<number | undefined> {
   return optional(integer({
     placeholder: "N",
@@ -37,16 +35,11 @@ export function revisionSetting(): Setting<number | undefined> {
   }));
 }
 
-/**
- * Returns the `lifetime` option of a put, which is a TTL or a lease. Returns an empty object if
- * neither is given.
- */
 export function lifetimeFields(ttlMs?: number, leaseId?: number): { lifetime?: KvLifetime } {
   if (ttlMs !== undefined) return { lifetime: { type: "ttl", ttlMs } };
   return leaseId === undefined ? {} : { lifetime: { type: "lease", leaseId } };
 }
 
-/** Returns the client options for a write: the remaining timeout and, if given, the request id. */
 export async function writeOptions(
   context: CommandContext,
   requestId: string | undefined,
@@ -57,9 +50,8 @@ export async function writeOptions(
 }
 
 /**
- * Returns the client options for one page of a paginated read. The default timeout applies to each
- * page separately, because the result can be of any size. A timeout that the user has set applies
- * to the whole command.
+ * The default timeout applies to each page, because the result can be of any size. A timeout that
+ * the user has set applies to the whole command.
  */
 export function pageOptions(context: CommandContext): QueryOptions {
   const timeout = context.resolved.find(({ field }) => field.key === "timeoutMs");
@@ -68,20 +60,14 @@ export function pageOptions(context: CommandContext): QueryOptions {
   return { ...options, timeoutMs: context.globals.timeoutMs };
 }
 
-/** Returns the client options for a read: the remaining timeout and the consistency level. */
 export function readOptions(context: CommandContext): QueryOptions {
   const { level, maxAgeMs } = context.globals.consistency;
   return { timeoutMs: context.remainingMs(), consistency: level, maxAgeMs };
 }
 
 /**
- * Returns a hint to use `key` as a prefix, if the key does not exist and looks like a directory
- * name. A key looks like a directory name if it ends with a separator such as `/`, or if the first
- * key with this prefix continues with a separator. Returns an empty list otherwise, or if the
- * lookup fails.
- *
- * @param words The suggested command, in the form that {@linkcode typedAgain} accepts.
- * @param isAwaited True to return the hint even if no key has this prefix yet.
+ * Suggests the command `words` if `key` does not exist and looks like a directory name. With
+ * `isAwaited`, the hint is returned even if no key has this prefix yet.
  */
 export async function prefixHint(
   context: CommandContext,
@@ -107,7 +93,6 @@ export async function prefixHint(
   return [`key "${printable(key)}" not found${others}; to use it as a prefix: ${command}`];
 }
 
-/** Describes the expected state of the key, for the error message of a failed condition. */
 function wanted(condition: KvCondition): string {
   switch (condition.type) {
     case "none":
@@ -123,10 +108,6 @@ function wanted(condition: KvCondition): string {
   }
 }
 
-/**
- * Converts a `ConditionFailedError` into a CLI error that shows the expected and the actual state
- * of the key. Rethrows other errors unchanged.
- */
 export function explainCondition(
   error: unknown,
   { context, key, condition }: {
@@ -149,9 +130,6 @@ export function explainCondition(
   });
 }
 
-/**
- * Converts a `LeaseNotFoundError` into a CLI error with advice. Rethrows other errors unchanged.
- */
 export function explainLease(error: unknown): never {
   if (!(error instanceof LeaseNotFoundError)) throw error;
   throw new CommandFailure(`lease ${error.leaseId} does not exist`, {

@@ -1,7 +1,7 @@
 /**
- * Runs command lines: parses the arguments, resolves the settings, runs the command, prints the
- * result and determines the exit code. A session runs either one command line, or all the lines of
- * `raft shell`, which then share their connections.
+ * Runs command lines: parses the arguments, resolves the settings, runs the command and prints the
+ * result. A session runs one command line, or all the lines of `raft shell`, which then share their
+ * connections.
  *
  * @module
  */
@@ -61,31 +61,25 @@ export interface LineSessionOptions {
   readonly host: HostProcess;
   readonly catalogue: Catalogue;
   readonly program: ProgramVersion;
-  /** Detects and loads the JavaScript runtime adapter. Called at most once. */
+  /** Loads the runtime adapter. Called at most once. */
   readonly detect: () => Promise<Runtime>;
-  /** Creates a client for a cluster. The client connects lazily, on its first request. */
+  /** Creates a client, which connects on its first request. */
   readonly connect: (options: ConnectOptions) => Promise<Cluster>;
-  /**
-   * Checks the validity period of the client certificate against this host's clock. Returns the
-   * problem and its fixes, or null if there is no problem.
-   */
+  /** Checks the validity period of the client certificate against this host's clock. */
   readonly doubtClock: typeof doubtClock;
 }
 
 export interface RunOptions {
-  /** True to print the result or the error. If false, they are only returned. */
   readonly print: boolean;
-  /** True if the command line runs inside `raft shell`. */
   readonly isInShell?: boolean;
-  /** Aborted when the user interrupts this command, for example with Ctrl-C. */
+  /** Aborted when the user interrupts the command. */
   readonly signal?: AbortSignal;
   /** The global flags of the enclosing `raft shell`. Flags on this command line override them. */
   readonly inherited?: RawFlags;
-  /** The available commands. Default: the catalogue of the session. */
+  /** Default: the catalogue of the session. */
   readonly catalogue?: Catalogue;
 }
 
-/** The state of a command line while it runs. */
 interface Line {
   readonly parsed: ParsedLine;
   readonly globals: GlobalValues;
@@ -97,14 +91,11 @@ interface Line {
   /** Receives the output that the command prints while it runs. */
   readonly printed: OutputStream | CollectedOutput;
   /**
-   * True if the command was interrupted and the session has stopped waiting for it. Its further
-   * messages are discarded.
+   * True if the session has stopped waiting for the interrupted command. Further messages are
+   * discarded.
    */
   isAbandoned: boolean;
-  /**
-   * Prints a "waiting for …" notice if the command is slow. Null until the command uses the
-   * cluster, and if standard error is not a terminal or `--quiet` is set.
-   */
+  /** Null until the command uses the cluster. Stays null without a terminal or with `--quiet`. */
   notice: WaitingNotice | null;
 }
 
@@ -125,16 +116,14 @@ export function guessFormat(words: readonly string[], fallback: unknown): Output
   return format === "json" ? "json" : "text";
 }
 
-/** An abort signal that never fires, for commands that only a process signal can stop. */
 const NEVER_STOPPED = new AbortController().signal;
 
 /**
- * Time that an interrupted command gets to finish, in milliseconds. It applies once before the
- * connections are closed, and once afterwards.
+ * An interrupted command gets this long to finish before the connections are closed, and again
+ * afterwards.
  */
 const STOPPED_COMMAND_MS = 300;
 
-/** Runs command lines, and holds the runtime and the cluster connections that they share. */
 export class LineSession {
   readonly #options: LineSessionOptions;
   readonly #clusters = new Map<string, Promise<Cluster>>();
@@ -145,7 +134,7 @@ export class LineSession {
     this.#options = options;
   }
 
-  /** Runs one command line, and returns its exit code and its JSON document. Never rejects. */
+  /** Runs one command line. Never rejects. */
   async run(words: readonly string[], options: RunOptions): Promise<LineOutcome> {
     const { host } = this.#options;
     const { catalogue = this.#options.catalogue } = options;
@@ -210,19 +199,16 @@ export class LineSession {
     await Promise.allSettled(clusters.map(async (cluster) => (await cluster).close()));
   }
 
-  /** Closes all connections after the last command line, and lets the process exit. */
   async #end(): Promise<void> {
     const hasConnected = this.#clusters.size > 0;
     await this.close();
-    // Exit as soon as the output is flushed. Do not wait for background work of the client, such as
-    // a DNS lookup.
+    // Do not wait for background work of the client, such as a DNS lookup.
     if (hasConnected) this.#options.host.endOnceWritten();
   }
 
   /**
-   * Adds a clock hint to the report if no node responded and the client certificate is not valid at
-   * the current time. If this host's clock is wrong, a local node may also be waiting for its
-   * certificate to become valid.
+   * Adds a hint if no node responded and the client certificate is not valid now. If this host's
+   * clock is wrong, a local node may also be waiting for its certificate to become valid.
    */
   async #doubtClock(
     report: ErrorReport,
@@ -243,7 +229,6 @@ export class LineSession {
     return { output, errors, style, errorStyle };
   }
 
-  /** Reads the configuration file, and expands the paths that start with `~`. */
   async #readSources(parsed: ParsedLine, flags: RawFlags): Promise<SettingSources> {
     const { environment, files } = this.#options.host;
     const given = flags["config"] ?? readVariable(environment, "RAFT_CONFIG");
@@ -262,7 +247,6 @@ export class LineSession {
     return { flags, environment, file, paths: new Map([...configPaths, ...paths]) };
   }
 
-  /** Expands the settings whose paths start with `~`. Most command lines have none. */
   #findHomePaths(parsed: ParsedLine, sources: SettingSources): Promise<HomePaths> {
     const { command, optionFlags: flags } = parsed;
     // `raft config show` prints the settings that `raft start` would use.
@@ -274,10 +258,6 @@ export class LineSession {
     return findHomePaths(fields, this.#surroundings());
   }
 
-  /**
-   * Returns the dependencies for expanding `~`. The runtime is loaded only if a path starts with
-   * `~`.
-   */
   #surroundings(): Surroundings {
     return {
       files: {
@@ -316,7 +296,7 @@ export class LineSession {
   }
 
   #say(line: string): void {
-    // Ignore write errors, because a closed standard error must not make the command fail.
+    // A closed standard error must not make the command fail.
     const { standardError } = this.#options.host;
     const width = standardError.isTerminal ? standardError.columns : Infinity;
     standardError.write(`${wrapMessage(line, { width, indent: 2 })}\n`).catch(() => {});
@@ -360,10 +340,7 @@ export class LineSession {
     return isSilenced ? { ...result, text: askedText } : result;
   }
 
-  /**
-   * Waits for the result of a command. If `signal` is aborted, gives the command a short time to
-   * finish and then abandons it.
-   */
+  /** If `signal` is aborted, gives the command a short time to finish and then abandons it. */
   async #untilStopped(
     line: Line,
     running: Promise<CommandResult>,
@@ -434,7 +411,6 @@ export class LineSession {
       isJson,
       isInShell: options.isInShell ?? false,
       signal: options.signal ?? NEVER_STOPPED,
-      // Computed lazily, because few commands need it.
       get resolved() {
         return resolvedFields(line, command);
       },
@@ -457,7 +433,7 @@ export class LineSession {
       },
       emit: (document: JsonObject) => printed.write(formatJson(document, false)),
       runLine: (words, { flags, ...given }) => {
-        // Cancel the notice of the enclosing command, because each nested command line has its own.
+        // Each nested command line has its own notice.
         line.notice?.end();
         const { config: _config, help: _help, field: _field, ...own } = sources.flags;
         const inherited = { ...own, ...flags };
@@ -482,7 +458,6 @@ export class LineSession {
   }
 }
 
-/** Returns the settings with which a command connects to its cluster. */
 function reachOf(globals: GlobalValues, { flags }: SettingSources): Reach {
   const { endpoints, cluster: clusterName = "" } = globals;
   // Require a matching cluster name only if it was given as a flag. A name from the environment or
@@ -491,10 +466,7 @@ function reachOf(globals: GlobalValues, { flags }: SettingSources): Reach {
   return { endpoints, clusterName, isNameRequired, tls: tlsFilesOf(globals) };
 }
 
-/**
- * Wraps an output stream so that it behaves like a closed pipe after `signal` is aborted. The
- * command then stops producing output.
- */
+/** Wraps a stream so that it behaves like a closed pipe after `signal` is aborted. */
 function untilStopped(output: OutputStream, signal = NEVER_STOPPED): OutputStream {
   return {
     isTerminal: output.isTerminal,
@@ -507,8 +479,7 @@ function untilStopped(output: OutputStream, signal = NEVER_STOPPED): OutputStrea
 }
 
 /**
- * Prints the result of a command. A write error is reported with `applied: "yes"`, because the
- * command has already taken effect.
+ * A write error is reported with `applied: "yes"`, because the command has already taken effect.
  */
 async function print(
   renderer: Renderer,
@@ -529,7 +500,6 @@ async function print(
   }
 }
 
-/** Returns the global settings and the settings of `raft start`, each with its source. */
 function resolvedFields(line: Line, command: Command): CommandContext["resolved"] {
   const { sources, parsed } = line;
   const globals = resolveFields(globalSettings, sources);
@@ -541,10 +511,7 @@ function resolvedFields(line: Line, command: Command): CommandContext["resolved"
   ];
 }
 
-/**
- * Collects the results that a command prints while it runs, so that `raft shell` can print a single
- * JSON document per command.
- */
+/** Collects streamed output, so that `raft shell` can print one JSON document per command. */
 class CollectedOutput implements OutputStream {
   readonly isTerminal = false;
   readonly columns = Infinity;
@@ -557,17 +524,12 @@ class CollectedOutput implements OutputStream {
     return Promise.resolve();
   }
 
-  /**
-   * Returns `document` with the collected output in the field `results`. If nothing was printed,
-   * returns `document` unchanged.
-   */
   addTo(document: JsonObject): JsonObject {
     const lines = this.#text.split("\n").filter((line) => line !== "");
     return lines.length === 0 ? document : { ...document, results: lines.map(parsePrinted) };
   }
 }
 
-/** Parses a printed line as JSON. A line of plain text is returned unchanged. */
 function parsePrinted(line: string): Json {
   try {
     return JSON.parse(line);

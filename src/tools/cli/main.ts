@@ -10,10 +10,8 @@ import type { ProgramVersion } from "./command.ts";
 import { LineSession } from "./line_session.ts";
 
 /**
- * Runs the command line of this process and sets the exit code. Does not force the process to exit,
- * so that a slow reader still receives all of a large result.
- *
- * @param program The version information of this binary.
+ * Runs the command line and sets the exit code. Does not force the process to exit, so that a slow
+ * reader receives all the output.
  */
 export async function main(host: HostProcess, program: ProgramVersion): Promise<void> {
   if (host.arguments[0] === PARTNER_WORD) {

@@ -11,15 +11,13 @@ import { escapeBytes } from "../../base/runtime/escaped_text.ts";
 import type { HostProcess, SignalName } from "../../base/runtime/process.ts";
 import type { CommandContext } from "./command.ts";
 
-/** The newline byte. */
 export const LINE_END = 10;
 
 /**
- * Installs handlers for SIGINT and SIGTERM. The first signal calls `stop` for a graceful shutdown.
- * A second signal exits the process immediately. Inside `raft shell`, the first Ctrl-C calls `stop`
- * with SIGINT, and does not exit the process.
+ * The first SIGINT or SIGTERM calls `stop`, and a second exits the process immediately. Inside
+ * `raft shell`, Ctrl-C calls `stop` with SIGINT.
  *
- * @param clearAway Called just before the immediate exit.
+ * @param cleanUp Called just before the immediate exit.
  * @returns A function that removes the handlers.
  */
 export function onStopSignals(
@@ -47,15 +45,11 @@ export function onStopSignals(
   };
 }
 
-/**
- * Returns the conventional exit code for a process that a signal has ended: 128 plus the signal
- * number.
- */
+/** Returns 128 plus the signal number, by convention. */
 export function signalExitCode(signal: SignalName): number {
   return signal === "SIGTERM" ? 143 : signal === "SIGHUP" ? 129 : 130;
 }
 
-/** Prompts the user with a yes/no question. Returns true only for "y" or "yes". */
 export async function askPerson(
   { standardInput, standardError }: HostProcess,
   question: string,
@@ -67,9 +61,8 @@ export async function askPerson(
 }
 
 /**
- * Splits a byte stream into lines, each including its newline. A final line without a newline is
- * also yielded. If an unfinished line grows beyond `bytesMax`, yields the part read so far and
- * stops.
+ * Yields lines including their newline, if any. If an unfinished line exceeds `bytesMax`, yields
+ * the part read so far and stops.
  */
 export async function* splitLines(
   chunks: AsyncIterable<Uint8Array>,
@@ -95,10 +88,7 @@ export async function* splitLines(
 /** The byte order marks of UTF-16, which Windows editors call "Unicode". */
 const UTF_16_MARKS = ["\xff\xfe", "\xfe\xff"];
 
-/**
- * Yields lines of text without their line endings. Bytes that are not valid UTF-8 are escaped in
- * the same way as in command-line arguments.
- */
+/** Yields lines without their endings. Invalid UTF-8 is escaped as in command-line arguments. */
 export async function* readLines(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<string, void> {
   let isFirst = true;
   for await (const bytes of splitLines(chunks, IMPORT_LINE_BYTES_MAX)) {
@@ -117,10 +107,7 @@ export async function* readLines(chunks: AsyncIterable<Uint8Array>): AsyncGenera
   }
 }
 
-/**
- * Reads all lines into memory, so that the caller can detect unreadable input before it does any
- * work.
- */
+/** Lets the caller detect unreadable input before it does any work. */
 export async function readAllLines(chunks: AsyncIterable<Uint8Array>): Promise<string[]> {
   const lines: string[] = [];
   for await (const line of readLines(chunks)) lines.push(line);
@@ -128,11 +115,10 @@ export async function readAllLines(chunks: AsyncIterable<Uint8Array>): Promise<s
 }
 
 /**
- * Returns standard input as a stream of chunks. A closed standard input is an error instead of
- * empty input, because the parent process provided no input at all.
+ * Throws a `UsageError` if the process was started with standard input closed, which differs from
+ * empty input.
  *
  * @param instead The alternatives to suggest in the error.
- * @throws {UsageError} If the process was started with standard input closed.
  */
 export function standardInputOf(
   { standardInput }: Pick<HostProcess, "standardInput">,
@@ -142,11 +128,7 @@ export function standardInputOf(
   throw new UsageError("Cannot read standard input: it is closed", { fix: instead });
 }
 
-/**
- * Reads standard input to its end, or until more than `bytesMax` bytes have been read.
- *
- * @throws {UsageError} See {@linkcode standardInputOf}.
- */
+/** Stops early after more than `bytesMax` bytes. Throws like {@linkcode standardInputOf}. */
 export async function readStandardInput(
   host: Pick<HostProcess, "standardInput">,
   instead: readonly string[],
@@ -163,9 +145,8 @@ export async function readStandardInput(
 }
 
 /**
- * Runs `work`, and lets it clean up if it is interrupted. On SIGINT or SIGTERM, calls `stop`, which
- * must make `work` fail soon. After `work` has failed, the process exits with the signal's exit
- * code, except inside `raft shell`. A second signal exits immediately.
+ * Runs `work`. On SIGINT or SIGTERM, calls `stop`, which must make `work` fail soon. The process
+ * then exits with the signal's exit code, except inside `raft shell`.
  */
 export async function interruptible<Result>(
   context: CommandContext,

@@ -6,10 +6,7 @@
 import type { TlsFiles } from "../../core/transport/credentials.ts";
 import type { GlobalValues } from "./command.ts";
 
-/**
- * Returns the TLS files that the flags specify. Returns undefined if no TLS flag is set, which
- * means that connections are not encrypted.
- */
+/** Returns undefined if no TLS flag is set. Connections are then not encrypted. */
 export function tlsFilesOf(
   { tlsDir, tlsCa, tlsCert, tlsKey }: Pick<GlobalValues, "tlsDir" | "tlsCa" | "tlsCert" | "tlsKey">,
 ): TlsFiles | undefined {
@@ -22,7 +19,7 @@ export function tlsFilesOf(
   return Object.keys(files).length === 0 ? undefined : files;
 }
 
-/** Returns the path of the file with the trusted CA certificates, or null if none is configured. */
+/** Returns the path of the trusted CA certificates, or null if none is configured. */
 export function authoritiesFileOf({ directory, caFile }: TlsFiles = {}): string | null {
   return caFile ?? (directory === undefined ? null : `${directory}/ca.crt`);
 }

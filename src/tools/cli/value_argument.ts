@@ -15,21 +15,16 @@ import { expandValueFile } from "./settings/home_paths.ts";
 import { readStandardInput } from "./terminal.ts";
 
 export interface ReadValueOptions {
-  /** The command and the arguments before the value, such as `put KEY`. Used in error messages. */
+  /** The arguments before the value, such as `put KEY`, for error messages. */
   readonly command: string;
   /** True to treat `-` and `@FILE` as literal text (`--literal`). */
   readonly isLiteral: boolean;
-  /**
-   * Size in bytes after which reading from standard input stops, because the value is already too
-   * large. Default: `VALUE_BYTES_MAX`.
-   */
+  /** Reading from standard input stops beyond this size. Default: `VALUE_BYTES_MAX`. */
   readonly bytesMax?: number;
 }
 
-/** Advice for a user whose value starts with `@` but is not a file name. */
 const NO_FILE = "to use the text as the value and not as a file name, add --literal";
 
-/** Reads the value from standard input. Stops early if the value exceeds `bytesMax`. */
 async function readInput(
   context: CommandContext,
   { command, bytesMax = VALUE_BYTES_MAX }: ReadValueOptions,
@@ -71,10 +66,7 @@ async function readFile(context: CommandContext, path: string, command: string) 
   }
 }
 
-/**
- * Returns the bytes of a value argument. The bytes are not modified, so a trailing newline is
- * neither added nor removed.
- */
+/** Returns the bytes unchanged: a trailing newline is neither added nor removed. */
 export async function readValue(
   context: CommandContext,
   value: string,

@@ -7,35 +7,27 @@
 import type { HostProcess, ProcessGroup, SignalName } from "../../../base/runtime/process.ts";
 import { FileError } from "../../../base/runtime/runtime.ts";
 
-/** Options for starting a child process. */
 export interface ChildOptions {
-  /** The executable and its arguments. */
   readonly command: readonly string[];
   /** Variables to add to the inherited environment. A value of undefined removes the variable. */
   readonly environment: Readonly<Record<string, string | undefined>>;
-  /**
-   * The child's standard input: either inherited from this process, or these bytes followed by EOF.
-   */
+  /** Bytes are followed by EOF. */
   readonly input: "inherit" | Uint8Array;
 }
 
 const NOT_EXECUTABLE = 126;
 const NOT_FOUND = 127;
 
-/** Signals that request a process to terminate. */
 export const ENDING_SIGNALS: readonly SignalName[] = ["SIGINT", "SIGTERM", "SIGHUP", "SIGQUIT"];
 
-/** Signals that are always forwarded to the child unchanged. */
 const FORWARDED = ["SIGTERM", "SIGHUP", "SIGUSR1", "SIGUSR2"] as const;
 
 /** Signals that a terminal sends to every process in its foreground process group. */
 const FROM_TERMINAL = ["SIGINT", "SIGQUIT", "SIGWINCH", "SIGCONT"] as const;
 
 /**
- * Forwards this process's signals to the child until the returned function is called.
- *
- * @param isAtTerminal True if the child receives terminal signals directly, so they must not be
- *   forwarded.
+ * Forwards signals to the child until the returned function is called. If `isAtTerminal` is true,
+ * the child receives terminal signals directly.
  */
 export function forwardSignals(
   host: HostProcess,
@@ -47,9 +39,8 @@ export function forwardSignals(
     releases.push(host.onSignal(name, () => isAtTerminal ? undefined : send(name)));
   }
   if (!isAtTerminal) {
-    // Handle Ctrl-Z when standard input is not the terminal. SIGTSTP does not stop a process group
-    // that has no terminal, so send SIGSTOP. The SIGCONT that later resumes this process is
-    // forwarded to the child.
+    // Handle Ctrl-Z. SIGTSTP does not stop a process group that has no terminal, so send SIGSTOP.
+    // The forwarded SIGCONT resumes the child.
     releases.push(host.onSignal("SIGTSTP", () => {
       send("SIGSTOP");
       host.suspend();
@@ -59,15 +50,12 @@ export function forwardSignals(
 }
 
 /**
- * Starts a child process and forwards signals to it while it runs. On a terminal, Ctrl-C and Ctrl-Z
- * work as usual.
- *
- * A failure to start the child does not reject `ended`. As in a shell, `ended` resolves to 126 if
- * the command cannot be executed, and to 127 if it does not exist.
+ * Starts a child process and forwards signals to it. As in a shell, `ended` resolves to 126 if the
+ * command cannot be executed, and to 127 if it does not exist.
  */
 export function startChild(host: HostProcess, options: ChildOptions): ProcessGroup {
-  // Install the signal handlers before starting the child. Otherwise a signal could terminate this
-  // process and leave the child running.
+  // Install the handlers first. Otherwise a signal could terminate this process and leave the child
+  // running.
   const isAtTerminal = options.input === "inherit" && host.isAtTerminal;
   const release = forwardSignals(host, (name) => group.signal(name), isAtTerminal);
   const group = host.startGroup(options);

@@ -1,7 +1,6 @@
 /**
- * The supervisor ("partner") process for a command that runs under a lease. It starts the command
- * and stops it before the lease expires. The main CLI process (the "guard") renews the lease. See
- * guarded_child.ts.
+ * The supervisor process, which starts a command and stops it before its lease expires. The main
+ * CLI process renews the lease. See guarded_child.ts.
  *
  * @module
  */
@@ -23,32 +22,21 @@ import {
   type StartMessage,
 } from "./partner_messages.ts";
 
-/**
- * The child gets SIGTERM when `END_SHARE` of the lease's TTL remains, and SIGKILL when `KILL_SHARE`
- * remains.
- */
+/** The child gets SIGTERM and SIGKILL when these fractions of the lease's TTL remain. */
 const END_SHARE = 1 / 3;
 const KILL_SHARE = 1 / 10;
 
-/**
- * The interval between lease checks, as a fraction of the TTL. `LOOK_MS_MAX` is its upper limit.
- */
+/** The interval between lease checks, as a fraction of the TTL. */
 const LOOK_SHARE = 1 / 50;
 const LOOK_MS_MAX = 250;
 
-/**
- * How long to wait for pending renewal messages to be read before treating the lease as expiring.
- */
+/** The wait for unread renewal messages before the lease is treated as expiring. */
 const NEWS_MS = 5;
 
-/**
- * How long the child's descendants may keep running after the child exits before they are reported.
- */
+/** Descendants that outlive the child by this time are reported. */
 const LEFTOVERS_MS = 1_000;
 
-/**
- * The initial and the maximum interval between scans for child processes that run as another user.
- */
+/** The intervals between scans for child processes that run as another user. */
 const REACH_FIRST_MS = 200;
 const REACH_MS_MAX = 60_000;
 
@@ -65,17 +53,12 @@ class GuardPartner {
   #child: ProcessGroup | null = null;
   #what = "";
   #startedAtMs = 0;
-  /** The time of the next scan for processes that run as another user. */
   #reachAtMs = Infinity;
-  /** The process ids that were already reported as impossible to stop. */
   readonly #unstopped = new Set<number>();
   #isAsked = false;
   /** True if the last check found the lease close to expiry, and a second check must confirm it. */
   #isDoubtful = false;
-  /**
-   * The time at which the child exited, or null if it has not. Its descendants may still be
-   * running.
-   */
+  /** When the child exited. Its descendants may still be running. */
   #endedAtMs: number | null = null;
   #hasTold = false;
   #timer: TimerHandle = null;
@@ -84,8 +67,8 @@ class GuardPartner {
     this.#host = host;
     this.#clock = clock;
     this.#line = host.partnerLine();
-    // After the child has exited, a termination signal applies to its remaining descendants. Before
-    // that, the signal must not terminate the supervisor.
+    // A termination signal must not terminate the supervisor. After the child has exited, the
+    // signal applies to its remaining descendants.
     for (const name of ENDING_SIGNALS) {
       host.onSignal(name, () => this.#endedAtMs === null ? undefined : this.#signal(name));
     }
@@ -93,10 +76,7 @@ class GuardPartner {
     for (const name of ["SIGTSTP", "SIGTTIN", "SIGTTOU"] as const) host.onSignal(name, () => {});
   }
 
-  /**
-   * Processes messages from the main CLI process. If that process exits, the child is told to
-   * terminate.
-   */
+  /** Processes messages from the main CLI process, and stops the child if that process exits. */
   async run(): Promise<void> {
     sendMessage(this.#line, { type: "ready" });
     for await (const message of readMessages(this.#line)) {
@@ -110,15 +90,13 @@ class GuardPartner {
 
   #renewed(message: LeaseMessage): void {
     this.#lease = message;
-    // Require a new confirmation before stopping the child. This message may be stale, with a newer
-    // renewal queued after it.
+    // This message may be stale, with a newer renewal queued after it, so confirm again.
     this.#isDoubtful = false;
     if (this.#child !== null) this.#look();
   }
 
   async #start({ what, command, environment }: StartMessage): Promise<void> {
-    // Do not start the child if the lease is so close to expiry that it would be stopped
-    // immediately.
+    // The child would be stopped immediately.
     if (this.#leftShare() <= END_SHARE) return this.#host.exitNow(0);
     const child = startChild(this.#host, { command, environment, input: "inherit" });
     this.#child = child;
@@ -134,15 +112,11 @@ class GuardPartner {
   }
 
   #signal(name: SignalName): void {
-    // If the child has already exited, a termination signal kills its remaining descendants.
     const isMeantForRest = this.#endedAtMs !== null && ENDING_SIGNALS.includes(name);
     this.#child?.signal(isMeantForRest ? "SIGKILL" : name);
   }
 
-  /**
-   * Prints an error for processes that cannot be signalled. Writes directly to stderr, because the
-   * main CLI process may have exited.
-   */
+  /** Writes directly to stderr, because the main CLI process may have exited. */
   #tellUnstopped(): void {
     const found = this.#child?.outOfReach().filter(({ pid }) => !this.#unstopped.has(pid)) ?? [];
     if (found.length === 0) return;
@@ -159,15 +133,15 @@ class GuardPartner {
   }
 
   /**
-   * Scans for processes that run as another user and therefore cannot be stopped, so that the user
-   * is warned before the lease is lost. The scan is expensive, so its interval doubles each time.
+   * Warns of processes that run as another user, and so cannot be stopped, before the lease is
+   * lost. The scan is expensive, so its interval doubles each time.
    */
   #lookAtReach(): void {
     const nowMs = this.#host.nowMs();
     if (nowMs < this.#reachAtMs) return;
     this.#reachAtMs = nowMs + Math.min(nowMs - this.#startedAtMs, REACH_MS_MAX);
     if (this.#isAsked) {
-      // A script may start many such processes in sequence. Stop after reporting the first few.
+      // A script may start many such processes in sequence. Report only the first few.
       this.#reachAtMs = this.#unstopped.size < 3 ? nowMs + REACH_FIRST_MS : Infinity;
       return this.#tellUnstopped();
     }
@@ -181,8 +155,7 @@ class GuardPartner {
     if (this.#isAsked) return;
     this.#isAsked = true;
     sendMessage(this.#line, { type: "cutShort" });
-    // Scan before sending SIGTERM. Some descendants can be found only through their parent, so they
-    // cannot be found after it exits.
+    // Scan before sending SIGTERM, because some descendants can be found only through their parent.
     this.#reachAtMs = 0;
     this.#lookAtReach();
     this.#child?.signal("SIGTERM");
@@ -195,15 +168,11 @@ class GuardPartner {
     return (this.#lease.endsAtMs - this.#host.uptimeMs()) / this.#lease.ttlMs;
   }
 
-  /**
-   * The periodic check. Stops the child if the lease is about to expire, and exits the supervisor
-   * after the child and all its descendants have exited.
-   */
+  /** Stops the child if the lease is about to expire. Exits after all descendants have exited. */
   #look(): void {
     const leftShare = this.#leftShare();
     let pauseMs = Math.min(LOOK_MS_MAX, this.#lease.ttlMs * LOOK_SHARE);
-    // If this process was paused, renewal messages may still be unread. Check a second time before
-    // stopping the child.
+    // Check twice, because renewal messages may still be unread if this process was paused.
     const isSure = leftShare > END_SHARE || this.#isAsked || this.#isDoubtful;
     this.#isDoubtful = !isSure;
     if (!isSure) pauseMs = NEWS_MS;
@@ -225,10 +194,6 @@ class GuardPartner {
   }
 }
 
-/**
- * Runs the supervisor process. It starts the command that the main CLI process sends, and exits
- * after the command and all its descendants have exited.
- */
 export async function runGuardPartner(
   host: HostProcess,
   clock: Clock = new SystemClock(),

@@ -14,7 +14,6 @@ import { CommandFailure, ExitCode } from "../errors/exit_codes.ts";
 import { onStopSignals } from "../terminal.ts";
 import { type GuardedChildOptions, startGuardedChild } from "./guarded_child.ts";
 
-/** A resource, such as a lock, and the lease that keeps it held. */
 export interface Held {
   /** The name of the resource for messages, such as `lock "backup"`. */
   readonly what: string;
@@ -24,10 +23,7 @@ export interface Held {
 /** The external command given after `--`. */
 export type Program = Pick<GuardedChildOptions, "command" | "environment">;
 
-/**
- * True if the cluster confirmed that the lease no longer exists. False if the cluster is only
- * unreachable.
- */
+/** False if the cluster is only unreachable and has not confirmed that the lease is gone. */
 function isGone({ lost }: KeptLease): boolean {
   return lost.aborted && lost.reason instanceof LeaseNotFoundError;
 }
@@ -52,10 +48,9 @@ function lostFailure({ what, lease }: Held, exit: ExitCode): CommandFailure {
 }
 
 /**
- * Runs a command under the lease. Returns its exit code after the command and all its descendants
- * have exited.
+ * Returns the command's exit code after it and all its descendants have exited.
  *
- * @throws {CommandFailure} If the lease was lost. The command has been stopped in that case.
+ * @throws {CommandFailure} If the lease was lost. The command has then been stopped.
  */
 export async function runWithLease(
   { host, talk, isInShell }: CommandContext,
@@ -78,8 +73,8 @@ export async function runWithLease(
       talk(`the command exited, but its child processes are still running: ${what} is still held`),
   });
   const release = lease.onRenewal(child.renewed);
-  // If the cluster is only unreachable, do nothing here. The lease is still valid, and the
-  // supervisor process stops the command gracefully before it expires.
+  // If the cluster is only unreachable, the lease is still valid. The supervisor then stops the
+  // command gracefully before the lease expires.
   const react = (): void => {
     if (isGone(lease)) child.kill();
     else if (isPermanentRefusal(lost.reason)) child.stop();
@@ -88,8 +83,7 @@ export async function runWithLease(
   react();
   const code = await child.ended;
   release();
-  // If this process was paused, `lost` may not have fired yet although the supervisor has already
-  // stopped the command.
+  // After a pause of this process, the supervisor can stop the command before `lost` fires.
   const isLate = child.isCutShort || lease.remainingMs * 3 <= lease.ttlMs;
   if (lost.aborted || isLate) throw lostFailure(held, ExitCode.lost);
   if (code === null) {

@@ -14,7 +14,6 @@ import { CommandFailure, ExitCode } from "../errors/exit_codes.ts";
 import { type ClusterView, viewCluster } from "./cluster_view.ts";
 import { surveyTimes } from "./survey_times.ts";
 
-/** The exit codes of `raft health`. */
 export const HEALTH_EXITS: Readonly<Record<HealthVerdict["status"], ExitCode>> = {
   "healthy": ExitCode.ok,
   "degraded": ExitCode.condition,
@@ -22,7 +21,6 @@ export const HEALTH_EXITS: Readonly<Record<HealthVerdict["status"], ExitCode>> =
   "unknown": ExitCode.unreachable,
 };
 
-/** The health verdict and the data on which it is based. */
 export interface HealthCheck {
   readonly verdict: HealthVerdict;
   /** Null if no node responded. */
@@ -32,29 +30,22 @@ export interface HealthCheck {
 }
 
 /**
- * An empty query. It works with every state machine, because any response proves that a quorum
- * still confirms the leader.
+ * Any response to this empty query proves that a quorum still confirms the leader, whatever the
+ * state machine.
  */
 const PROBE = new Uint8Array();
 
-/**
- * The fraction of the remaining time that the status requests may use. The rest is reserved for the
- * linearizable read.
- */
+/** The fraction of the remaining time that the status requests may use. */
 const SURVEY_SHARE = 0.75;
 
-/**
- * Shortens the wait for status responses, so that an unresponsive member does not use up the time
- * for the linearizable read.
- */
+/** Keeps an unresponsive member from using up the time for the linearizable read. */
 export function leavingTimeForRead(times: StatusOfAllOptions): StatusOfAllOptions {
   const shareMs = Math.ceil(times.timeoutMs! * SURVEY_SHARE);
   return { ...times, patienceMs: Math.min(times.patienceMs ?? Infinity, shareMs) };
 }
 
 /**
- * Checks the health of the cluster. If no node responds, the status is `unknown`. Throws if no node
- * responds and the client was denied access.
+ * If no node responds, the status is `unknown`. If access was also denied, this function throws.
  */
 export async function checkHealth(
   context: CommandContext,
@@ -73,17 +64,13 @@ export async function checkHealth(
   return { verdict: await confirmVerdict(context, { view, probes, times }), view, failures: [] };
 }
 
-/** The result of requesting every member's status, and the timeouts that were used. */
 interface Survey {
   readonly view: ClusterView;
   readonly probes: readonly MemberStatus[];
   readonly times: StatusOfAllOptions;
 }
 
-/**
- * Returns the health verdict for the members' statuses. If they show a quorum, a linearizable read
- * confirms it.
- */
+/** If the statuses show a quorum, a linearizable read confirms it. */
 export async function confirmVerdict(
   context: CommandContext,
   { view: { state }, probes, times }: Survey,
@@ -98,8 +85,7 @@ export async function confirmVerdict(
     await cluster.query(PROBE, { timeoutMs, consistency: "linearizable" });
   } catch (error) {
     if (!(error instanceof RaftError)) throw error;
-    // A rejection also counts as success, because a node rejects a query only after a quorum has
-    // confirmed the leader.
+    // A node rejects a query only after a quorum has confirmed the leader.
     const isRejected = error instanceof InvalidRequestError || error instanceof DeniedError;
     if (!isRejected) return assessCluster(state, error.message);
   }

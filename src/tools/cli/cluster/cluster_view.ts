@@ -40,10 +40,9 @@ import { CommandFailure, ExitCode } from "../errors/exit_codes.ts";
 import { describeFailure, unanswered } from "../errors/unanswered.ts";
 import { type MachineView, viewMachine } from "./machine_view.ts";
 
-/** The Raft role of a member, or `unknown` if it did not respond. */
+/** `unknown` means that the member did not respond. */
 export type MemberRole = NodeStatus["role"] | "unknown";
 
-/** The state of one member, as the CLI displays it. */
 export interface MemberView {
   readonly id: NodeId;
   readonly address: Address;
@@ -51,92 +50,60 @@ export interface MemberView {
   readonly voter: boolean;
   /** True for a learner that becomes a voter after it has caught up. */
   readonly promotion: boolean;
-  /**
-   * True for a spare: a standby learner that can be promoted automatically if the cluster lacks a
-   * voter.
-   */
+  /** A spare is a standby learner that can be promoted automatically if a voter is missing. */
   readonly isSpare: boolean;
-  /** True if the node is in the configuration. False for a node that is waiting to be added. */
+  /** False for a node that is waiting to be added to the configuration. */
   readonly isMember: boolean;
-  /**
-   * True if the node is configured as a voter but cannot vote until the cluster has admitted or
-   * readmitted it.
-   */
+  /** True for a voter that cannot vote until the cluster has admitted or readmitted it. */
   readonly isWaiting: boolean;
-  /**
-   * True if the member responded to this client and, if there is a leader, the leader is connected
-   * to it.
-   */
+  /** True if the member responded to this client, and the leader (if any) is connected to it. */
   readonly reachable: boolean;
-  /** The evidence that the member is running, such as a response to this client. */
+  /** The evidence that the member is running. */
   readonly presence: Presence;
   /** The last index that is known to be in the member's log. Null if unknown. */
   readonly matchIndex: number | null;
   /** The number of entries by which the member is behind the leader. Null if unknown. */
   readonly lag: number | null;
-  /**
-   * The number of committed entries that the member has not applied. Null if unknown, and for a
-   * witness.
-   */
+  /** The number of committed entries that are not applied. Null if unknown, and for a witness. */
   readonly applyLag: number | null;
-  /**
-   * The last index that the member's latest snapshot covers, or 0 without a snapshot. Null if
-   * unknown, and for a witness.
-   */
+  /** 0 without a snapshot. Null if unknown, and for a witness. */
   readonly snapshotIndex: number | null;
   readonly version: string;
 }
 
-/** The state of the cluster, as the CLI displays it. */
 export interface ClusterView {
-  /** The data from which the health verdict is computed. */
   readonly state: ClusterState;
   readonly cluster: string;
   readonly clusterId: string;
-  /**
-   * The leader, or null if there is none. It is also set if only the leader's followers responded.
-   */
+  /** Also set if only the leader's followers responded. */
   readonly leader: { readonly id: NodeId; readonly address: Address } | null;
   readonly term: number;
   readonly commitIndex: number;
-  /** The log index of the current configuration. */
   readonly configurationIndex: number;
   /** True while a change of the voters is in progress (joint consensus). */
   readonly joint: boolean;
-  /** The target of the leadership transfer in progress, or null if there is none. */
   readonly transferTarget: NodeId | null;
   readonly members: readonly MemberView[];
   /** The alarms of all nodes, without duplicates. */
   readonly alarms: readonly Alarm[];
-  /**
-   * The alarms as readable messages. The list ends with one message for each element of `stuck`.
-   */
+  /** The list ends with one message for each element of `stuck`. */
   readonly alarmMessages: readonly string[];
-  /**
-   * The witness, or null if there is none. Its alarms appear in `alarmMessages` but not in
-   * `alarms`.
-   */
+  /** The alarms of the witness appear in `alarmMessages` but not in `alarms`. */
   readonly witness: WitnessView | null;
   /** The log entries that nodes cannot apply because their state machine threw an exception. */
   readonly stuck: readonly StuckEntry[];
-  /**
-   * Warnings that do not affect the health verdict. Each message names the nodes that report it.
-   */
+  /** Warnings do not affect the health verdict. Each names the nodes that report it. */
   readonly warnings: readonly string[];
   /** The state machine's versions, or null if it declares none. */
   readonly machine: MachineView | null;
   readonly voterCount: number;
-  /**
-   * The cluster's data format version. `formatWaits` lists the members that block the next upgrade,
-   * with reasons.
-   */
+  /** The cluster's data format version. `formatWaits` lists the members that block its upgrade. */
   readonly format: number;
   readonly formatWaits: readonly FormatWait[];
   /** The ids of the drained members, which have temporarily given up their vote. */
   readonly drained: readonly NodeId[];
 }
 
-/** Builds the error for the case that no endpoint returned a status. */
 function nobodyAnswered(statuses: readonly MemberStatus[]): CommandFailure {
   const denied = statuses.some(({ error }) => error instanceof DeniedError);
   const why = statuses.map(({ address, failure }) => `${address}  ${describeFailure(failure)}`);
@@ -152,9 +119,7 @@ function nobodyAnswered(statuses: readonly MemberStatus[]): CommandFailure {
   );
 }
 
-/**
- * Returns the last index in a member's log. Uses the leader's information if the leader responded.
- */
+/** Prefers the leader's information to the member's own. */
 function matchIndexOf(member: MemberState, { leader }: ClusterState): number | null {
   if (leader === null || member.id === leader.nodeId) return member.own?.lastIndex ?? null;
   return knownMatchIndex(member);
@@ -185,7 +150,6 @@ function viewMember(member: MemberState, state: ClusterState): MemberView {
   };
 }
 
-/** Builds the view of a node that responded but is not in the configuration. */
 function viewStranger(status: NodeStatus, address: Address): MemberView {
   return {
     id: status.nodeId,
@@ -206,10 +170,7 @@ function viewStranger(status: NodeStatus, address: Address): MemberView {
   };
 }
 
-/**
- * Builds the cluster view from the members' status responses. Throws a {@linkcode CommandFailure}
- * if no node responded.
- */
+/** Throws a {@linkcode CommandFailure} if no node responded. */
 export function viewCluster(probes: readonly MemberStatus[]): ClusterView {
   const state = readSurvey(probes);
   if (state === null) throw nobodyAnswered(probes);
@@ -258,10 +219,7 @@ function viewAlarms(
   return { alarms, alarmMessages: [...ofWitness, ...alarmMessages(statuses)], stuck, witness };
 }
 
-/**
- * Merges identical warnings from different nodes. If warnings end with the fix `OTHER_CODE_FIX`,
- * that fix is listed only once, at the end.
- */
+/** Merges identical warnings from different nodes, and lists `OTHER_CODE_FIX` once, at the end. */
 function uniqueWarnings(answers: readonly NodeStatus[]): string[] {
   const sorted = [...answers].sort((a, b) => a.nodeId - b.nodeId);
   const all = [...new Set(sorted.flatMap(({ warnings = [] }) => warnings))];
@@ -273,7 +231,6 @@ function uniqueWarnings(answers: readonly NodeStatus[]): string[] {
   return hasFix ? [...told, OTHER_CODE_FIX] : told;
 }
 
-/** True if the node is stuck at a log entry that it cannot apply. */
 export function isStuck({ stuck }: Pick<ClusterView, "stuck">, id: NodeId): boolean {
   return stuck.some(({ nodes }) => nodes.includes(id));
 }
@@ -288,10 +245,7 @@ export function roleOf(
   return `witness, ${role === "leader" ? "transferring leadership" : witness.text}`;
 }
 
-/**
- * Returns the value of the `VOTER` column. `soon` means that the member will vote after it has
- * caught up or has been admitted.
- */
+/** `soon` means that the member will vote after it has caught up or has been admitted. */
 export function voteOf(
   { voter, isWaiting, promotion }: Pick<MemberView, "voter" | "isWaiting" | "promotion">,
 ): string {
@@ -299,10 +253,6 @@ export function voteOf(
   return voter ? "yes" : "no";
 }
 
-/**
- * Returns one sentence for each pending format upgrade, drained member, voter change and leadership
- * transfer.
- */
 export function changesUnderWay(view: ClusterView): string[] {
   const { joint, transferTarget, format, formatWaits, drained } = view;
   return [

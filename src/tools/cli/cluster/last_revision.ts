@@ -10,15 +10,11 @@ import { decodeKvResult, encodeKvQuery } from "../../../core/wire/messages/kv_co
 import type { CommandContext } from "../command.ts";
 import { readOptions } from "../key_value_requests.ts";
 
-/**
- * Returns the store's latest revision and the log index of the read. Both are 0 if the cluster runs
- * a different state machine.
- */
+/** `index` is the log index of the read. Both values are 0 for another state machine. */
 export async function lastRevision(
   context: CommandContext,
 ): Promise<{ readonly revision: Index; readonly index: Index }> {
-  // Query a lease that does not exist. Access rules allow this for every client, and the response
-  // includes the current revision.
+  // Every client may query a nonexistent lease, and the response includes the revision.
   const query = encodeKvQuery({ type: "lease", leaseId: 0, after: new Uint8Array(0), limit: 0 });
   const cluster = await context.cluster();
   try {

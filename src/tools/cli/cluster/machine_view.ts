@@ -11,27 +11,19 @@ import type {
   NodeStatus,
 } from "../../../core/wire/messages/node_status.ts";
 
-/** The state machine versions that one member reports. */
 export type MemberMachine = Omit<MachineStatus, "waits">;
 
 export interface MachineView {
   /** The version that the cluster currently uses. */
   readonly version: MachineVersion;
-  /**
-   * The members that block the upgrade to the next version. Empty if no member supports a newer
-   * version.
-   */
+  /** The members that block the next upgrade. Empty if no member supports a newer version. */
   readonly waits: readonly FormatWait[];
-  /**
-   * The oldest version that any member's log or snapshot still requires. Null if a member did not
-   * respond.
-   */
+  /** The oldest version that any log or snapshot requires. Null if a member did not respond. */
   readonly needed: MachineVersion | null;
   /** The members that are known to require a version older than the current one. */
   readonly neededBy: readonly NodeId[];
   /** The members that did not respond. */
   readonly unknown: readonly NodeId[];
-  /** The versions reported by each member that responded. */
   readonly members: ReadonlyMap<NodeId, MemberMachine>;
 }
 
@@ -43,17 +35,13 @@ const SILENT: MemberMachine = {
   needed: MACHINE_VERSION_MIN,
 };
 
-/**
- * Summarizes the versions of the servers in the configuration of `chosen`. Returns null if no node
- * reports versions.
- */
+/** Covers the servers in the configuration of `chosen`. Returns null if none reports versions. */
 export function viewMachine(chosen: NodeStatus, all: readonly NodeStatus[]): MachineView | null {
   const servers = chosen.members.filter(({ id }) => id !== chosen.witness?.id);
   const answers = all.filter(({ nodeId, configurationIndex }) =>
     configurationIndex > 0 && servers.some(({ id }) => id === nodeId)
   ).sort((a, b) => a.nodeId - b.nodeId);
-  // Fall back to another member, because a leader on an older release does not report state machine
-  // versions.
+  // A leader on an older release does not report state machine versions.
   const teller = [chosen, ...answers].find(({ machine }) => machine !== undefined);
   if (teller?.machine === undefined) return null;
   const members = new Map(answers.map(({ nodeId, machine }): [NodeId, MemberMachine] => {
@@ -73,7 +61,6 @@ export function viewMachine(chosen: NodeStatus, all: readonly NodeStatus[]): Mac
   };
 }
 
-/** Returns one sentence for each member that blocks the upgrade to the next version. */
 export function waitNotes({ version, waits }: MachineView): string[] {
   return waits.map(({ id, reason, code }) => {
     const removal = code === "unreachable"
@@ -85,10 +72,7 @@ export function waitNotes({ version, waits }: MachineView): string[] {
   });
 }
 
-/**
- * Returns notes on which older state machine versions the application must still support. Returns
- * no notes before the first upgrade.
- */
+/** Returns notes on which older state machine versions the application must still support. */
 export function needNotes({ version, neededBy, unknown, members }: MachineView): string[] {
   if (version === MACHINE_VERSION_MIN) return [];
   const notes: string[] = [];
@@ -114,10 +98,7 @@ export function needNotes({ version, neededBy, unknown, members }: MachineView):
   ];
 }
 
-/**
- * Returns the commands that take a new snapshot on these members, after which they no longer
- * require older state machine versions.
- */
+/** After a new snapshot, these members no longer require older state machine versions. */
 export function endNeedFix(ids: readonly NodeId[]): string {
   return ids.map((id) => `raft snapshot trigger ${id}`).join("; ");
 }

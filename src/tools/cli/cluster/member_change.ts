@@ -1,7 +1,6 @@
 /**
  * Membership changes and leadership transfers for the CLI. Invalid requests are rejected before
- * they are sent. If the cluster rejects a request, the error is extended with details and suggested
- * fixes.
+ * they are sent. Rejections by the cluster are extended with details and suggested fixes.
  *
  * @module
  */
@@ -27,16 +26,13 @@ import { ownStatusOf } from "./own_status.ts";
 /** Slightly longer than the leader's maximum delay between attempts to reconnect to a peer. */
 const REDIAL_MS = 1_200;
 
-/** The polling interval for the member list. */
 const LOOK_PAUSE_MS = 100;
 
-/** Fetches the current membership from the leader. */
 export async function membersOf(context: CommandContext): Promise<Membership> {
   const cluster = await context.cluster();
   return await cluster.members({ timeoutMs: context.remainingMs() });
 }
 
-/** Builds a change for one member. Only some actions need `address`. */
 export function memberChange(
   action: MemberAction,
   id: NodeId,
@@ -45,7 +41,6 @@ export function memberChange(
   return { action, id, address, instanceId: "" };
 }
 
-/** Returns the member with this id. Throws an error with exit code 3 if there is no such member. */
 export function requireMember({ members }: Membership, id: NodeId): ClusterMember {
   const member = members.find((other) => other.id === id);
   if (member !== undefined) return member;
@@ -96,7 +91,6 @@ export function checkAddress({ members }: Membership, id: NodeId, address: Addre
   }
 }
 
-/** A node to add to the cluster. */
 export interface NewMember {
   readonly membership: Membership;
   readonly id: NodeId;
@@ -116,7 +110,7 @@ export function checkNewMember(
   if (known !== undefined && known.address !== address) {
     const free = freeId(membership.members.map((other) => other.id));
     // Suggest `replace` only if the member to replace is down. A user who mistyped one id may have
-    // mistyped both, and we must not advise removing a running node.
+    // mistyped both.
     const isDown = membership.members.some((other) => other.id === leaving && !other.reachable);
     const verb = isDown ? `replace ${leaving}` : "add";
     throw new CommandFailure(
@@ -137,25 +131,16 @@ export function checkNewMember(
   checkAddress({ ...membership, members }, id, address);
 }
 
-/** The membership changes to request, with the context needed to explain a rejection. */
 export interface ChangeRequest {
   readonly membership: Membership;
   readonly changes: readonly MemberChange[];
   readonly force?: boolean;
-  /** True if the demoted member should be marked as drained. */
   readonly isDrain?: boolean;
-  /**
-   * The command to suggest for overriding a rejection that protects the quorum. Undefined if it
-   * cannot be overridden.
-   */
+  /** The command to suggest for overriding a quorum check, if it can be overridden. */
   readonly forceCommand?: string;
 }
 
-/**
- * Applies membership changes. If the cluster rejects them, throws an error with an explanation.
- *
- * @returns The log index of the configuration that contains the change.
- */
+/** Returns the log index of the configuration that contains the change. */
 export async function changeMembers(
   context: CommandContext,
   request: ChangeRequest,
@@ -186,10 +171,7 @@ function answerLost(
   });
 }
 
-/**
- * Converts the error of a membership change into an error with an explanation and suggested fixes.
- * Other errors are returned unchanged.
- */
+/** Adds an explanation and suggested fixes to the errors of a membership change. */
 export function explainChange(error: unknown, request: ChangeRequest): unknown {
   if (error instanceof UnknownOutcomeError) {
     return answerLost(error, "the membership change may have been applied", [
@@ -213,10 +195,7 @@ export function explainChange(error: unknown, request: ChangeRequest): unknown {
   });
 }
 
-/**
- * Builds the error for a rejected address change. Either the member is unreachable at the new
- * address, or too few other members are reachable.
- */
+/** Either the member is unreachable at the new address, or too few other members are reachable. */
 function notReached({ message, why, cause }: RefusedError, forceCommand: string): CommandFailure {
   return new CommandFailure(message, {
     exit: ExitCode.refused,
@@ -231,8 +210,8 @@ function notReached({ message, why, cause }: RefusedError, forceCommand: string)
 }
 
 /**
- * Throws if the available voters would not form a quorum without the vote of node `id`. Retries
- * briefly first, because the leader may not have reconnected yet to a node that has just started.
+ * Retries briefly before it throws, because the leader may not have reconnected yet to a node that
+ * has just started.
  */
 export async function requireQuorumWithout(
   context: CommandContext,
@@ -249,10 +228,7 @@ export async function requireQuorumWithout(
   }
 }
 
-/**
- * Adds the witness's disk fault to the membership, because the leader does not know about it.
- * Skipped if `id` is the witness.
- */
+/** Adds the witness's disk fault to the membership, because the leader does not know about it. */
 async function withWitnessDisk(
   context: CommandContext,
   membership: Membership,
@@ -265,9 +241,6 @@ async function withWitnessDisk(
   return { ...membership, witness: { ...witness, diskFault } };
 }
 
-/**
- * Returns an error if removing the vote of node `id` would lose the quorum, or null if it is safe.
- */
 function quorumWithout(membership: Membership, id: NodeId): CommandFailure | null {
   const others = membership.members.filter((member) => member.voter && member.id !== id);
   const { witness } = membership;
@@ -294,10 +267,6 @@ function quorumWithout(membership: Membership, id: NodeId): CommandFailure | nul
   });
 }
 
-/**
- * Builds an error that lists the unavailable voters and, if possible, the command that forces the
- * change.
- */
 function quorumWouldBeLost(
   error: RefusedError,
   down: readonly ClusterMember[],
@@ -333,10 +302,7 @@ function votersDown({ membership, changes }: ChangeRequest): readonly ClusterMem
   );
 }
 
-/**
- * Transfers leadership to `target`, or by default to the most up-to-date voter. Throws an error
- * with an explanation if that fails.
- */
+/** Transfers leadership to `target`, or by default to the most up-to-date voter. */
 export async function moveLeadership(
   context: CommandContext,
   membership: Membership,

@@ -9,9 +9,7 @@ import type { NodeStatus } from "../../../core/wire/messages/node_status.ts";
 import type { CommandContext } from "../command.ts";
 import { PATIENCE_MS } from "./survey_times.ts";
 
-/**
- * Returns the member's own status, or null if the member is down or this client cannot reach it.
- */
+/** Returns null if the member is down or this client cannot reach it. */
 export async function ownStatusOf(
   context: CommandContext,
   { id, address, reachable }: ClusterMember,

@@ -17,7 +17,6 @@ const NAME = {
   summary: "The common name of a certificate; * for all clients",
 };
 
-/** `CLOSED` is printed when the first rule is added. `OPEN` is printed if there are no rules. */
 const CLOSED =
   "access control is now on: clients other than operators can do only what a rule allows";
 const OPEN =
@@ -41,10 +40,7 @@ function resultOf({ rules, revision }: KvAccessResult): CommandResult {
   };
 }
 
-/**
- * Updates the rules with read-modify-write, and retries if another client changed them
- * concurrently.
- */
+/** Retries if another client changed the rules between the read and the write. */
 async function change(
   context: CommandContext,
   edit: (rules: readonly KvAccessRule[]) => readonly KvAccessRule[],

@@ -19,7 +19,6 @@ import {
 import type { JsonObject } from "../format/json.ts";
 import { readStandardInput } from "../terminal.ts";
 
-/** Describes the source of a setting's value, such as the flag or the environment variable. */
 function sourceOf({ field, source }: ResolvedField, path: string | undefined): string {
   switch (source) {
     case "flag":
@@ -37,8 +36,7 @@ function sourceOf({ field, source }: ResolvedField, path: string | undefined): s
 
 function valueOf({ raw, source, field }: ResolvedField): string | null {
   if (source === "unset") return field.isSwitch ? "false" : null;
-  // Mask credentials in a URL. Such a URL is rejected when it is used, but the credentials are
-  // still secret.
+  // A URL with credentials is rejected when it is used, but the credentials are still secret.
   if (field.placeholder?.endsWith("URL")) return String(raw).replace(/:\/\/.*@/s, "://***@");
   return typeof raw === "object" ? JSON.stringify(raw) : String(raw);
 }
@@ -67,8 +65,7 @@ export const configShow = declareCommand({
         source: sourceOf(one, path),
         variable: one.field.environment,
       }));
-    // Remove duplicates. `--cluster` is both a global flag and a flag of `raft start`, but it is a
-    // single setting.
+    // Remove duplicates: `--cluster` is both a global flag and a flag of `raft start`.
     const rows = [...new Map(shown.map((row) => [row.name, row])).values()];
     const width = Math.max(...rows.map(({ name }) => name.length));
     const valueWidth = Math.max(...rows.map(({ value }) => (value ?? "-").length));

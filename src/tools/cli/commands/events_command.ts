@@ -21,16 +21,12 @@ import { timeLeftMs } from "../output/repeated_view.ts";
 /** Interval between checks for new or restarted members during `--follow`. */
 const LOOK_MS = 2_000;
 
-/** Fetches events from the members and prints them. */
 class Reporter {
   readonly #context: CommandContext;
   readonly #cluster: Pick<RaftClient, "events" | "statusOfAll">;
   readonly #clock: Clock;
   readonly #follower: EventFollower;
-  /**
-   * The failed probes, after no member responded and at least one denied access to this client.
-   * Null otherwise.
-   */
+  /** The failed probes, if no member responded and at least one denied access. */
   #refusals: readonly MemberStatus[] | null = null;
 
   constructor(
@@ -43,7 +39,6 @@ class Reporter {
     this.#follower = new EventFollower({ client: cluster, clock });
   }
 
-  /** Fetches the events that the nodes have recorded so far. */
   async hearPast(nodes: readonly Address[]): Promise<void> {
     const { signal } = this.#context;
     const times = { waitMs: 0, timeoutMs: this.#context.remainingMs(), signal };
@@ -58,7 +53,7 @@ class Reporter {
     await this.#print(Infinity);
   }
 
-  /** Subscribes to new events of the nodes. Resolves after the requests have been issued. */
+  /** Subscribes to new events. Resolves after the requests have been issued. */
   async listen(nodes: readonly Address[]): Promise<void> {
     for (const endpoint of nodes) void this.#follower.follow(endpoint, this.#context.signal);
     await nextTurn(this.#clock);
@@ -85,7 +80,7 @@ class Reporter {
     if (this.#refusals !== null) viewCluster(this.#refusals);
   }
 
-  /** Probes the cluster, and subscribes to the events of new or restarted members. */
+  /** Subscribes to the events of new or restarted members. */
   async #look(): Promise<void> {
     const times = { ...lookTimes(this.#context), timeoutMs: LOOK_MS };
     const statuses = await this.#cluster.statusOfAll(times);
@@ -101,10 +96,7 @@ class Reporter {
     this.#context.talk(`note: cannot get events from ${endpoint}: ${error.message}`);
   }
 
-  /**
-   * Prints the buffered events up to the wall clock time `untilMs`. Returns false if the output
-   * pipe is closed.
-   */
+  /** `untilMs` is a wall clock time. Returns false if the output pipe is closed. */
   async #print(untilMs: number): Promise<boolean> {
     const { style } = this.#context;
     const printer = this.#context.items();

@@ -41,7 +41,6 @@ export const help = declareCommand({
 const FIRST_SIGNAL_CODE = 128;
 const CODE_MAX = 255;
 
-/** Parses an exit code, given as a number or as a name such as `no_quorum`. */
 function codeOf(word: string): number {
   const named = namedExitCodes.find(({ name }) => name === word.toLowerCase());
   if (named !== undefined) return named.code;
@@ -57,9 +56,6 @@ function codeOf(word: string): number {
   });
 }
 
-/**
- * Returns the explanation of an exit code, including the codes above 128 that result from signals.
- */
 function meaningOf(code: number): ExitCodeMeaning {
   const named = namedExitCodes.find((one) => one.code === code);
   if (named !== undefined) return named;

@@ -131,7 +131,6 @@ const putOptions = settings({
 
 type PutOptions = SettingValues<(typeof putOptions)["shape"]>;
 
-/** Converts the `--if-…` flags to a condition. Throws if more than one is set. */
 function conditionOf({ ifRevision, ifValue, ifAbsent, ifPresent }: PutOptions): KvCondition {
   const conditions: KvCondition[] = [];
   if (ifRevision !== undefined) conditions.push({ type: "revision", revision: ifRevision });
@@ -146,9 +145,6 @@ function conditionOf({ ifRevision, ifValue, ifAbsent, ifPresent }: PutOptions): 
   return conditions[0] ?? NO_CONDITION;
 }
 
-/**
- * Converts `--ttl` or `--lease` to the key's lifetime. Without either flag, the key never expires.
- */
 function lifetimeOf({ ttl, lease }: PutOptions): { readonly lifetime?: KvLifetime } {
   if (ttl !== undefined && lease !== undefined) {
     throw new UsageError("Cannot use --ttl and --lease together", {
@@ -229,10 +225,7 @@ export const put = declareCommand({
   },
 });
 
-/**
- * Rethrows a rejected increment with the exit code for a failed condition. The store rejects an
- * increment if the value is not an integer or the sum is too large.
- */
+/** The store rejects an increment if the value is not an integer or the sum is too large. */
 function explainSum(error: unknown, key: Uint8Array): never {
   if (!(error instanceof InvalidRequestError)) throw error;
   throw new CommandFailure(`Cannot increment "${printable(key)}": ${error.message}`, {

@@ -116,10 +116,6 @@ export const leaseRevoke = declareCommand({
   },
 });
 
-/**
- * Reads a lease and its keys, page by page. Reads at most `limit` keys, or all keys if `limit` is
- * undefined.
- */
 async function read(
   context: CommandContext,
   id: number,

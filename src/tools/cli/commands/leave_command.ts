@@ -19,10 +19,7 @@ import {
 import { type CommandContext, declareCommand } from "../command.ts";
 import { typedAgain } from "../line/typed_again.ts";
 
-/**
- * Returns the id of the node at the endpoint. Throws if there are several endpoints or the endpoint
- * may route to several nodes, because the wrong node could be removed.
- */
+/** Throws if the endpoints may lead to several nodes, because the wrong node could be removed. */
 async function nodeAtEndpoint(context: CommandContext): Promise<NodeId> {
   const { endpoints } = context.reach;
   const listIds = `list the node ids: ${typedAgain(context, ["member ls"])}`;
@@ -47,8 +44,8 @@ async function nodeAtEndpoint(context: CommandContext): Promise<NodeId> {
 }
 
 /**
- * True if `endpoint` resolves only to loopback, or only to the IP addresses of the member at
- * `address`. False for a load balancer, or for a DNS name that covers several nodes.
+ * True if `endpoint` resolves only to loopback or to the IP addresses of `address`. False for a
+ * load balancer.
  */
 async function leadsOnlyTo(
   context: CommandContext,

@@ -1,9 +1,4 @@
-/**
- * `raft ls`: lists keys in byte order. The keys are fetched page by page with `list` in
- * key_value_client.ts.
- *
- * @module
- */
+/** `raft ls`: lists keys in byte order, page by page. */
 import { data, integer, optional, settings, toggle } from "../../../core/config/settings.ts";
 import type { KvItem } from "../../../core/wire/messages/kv_messages.ts";
 import { keyFields, printable, toBytes, valueFields } from "../bytes_text.ts";
@@ -15,21 +10,17 @@ import type { JsonObject } from "../format/json.ts";
 interface ListFlags {
   readonly prefix: string;
   readonly after: string | undefined;
-  /** The maximum number of keys to list, or undefined for no limit. */
   readonly limit: number | undefined;
   readonly values: boolean;
-  /** The revision to read at, or undefined for the latest revision. */
   readonly revision: number | undefined;
 }
 
-/** The response to one list request. */
 interface Page {
   readonly items: readonly KvItem[];
   readonly more: boolean;
   readonly revision: number;
 }
 
-/** Fetches pages until `limit` items have been read or no keys remain. */
 async function* readPages(context: CommandContext, flags: ListFlags): AsyncGenerator<Page, void> {
   const { keyValue } = await context.cluster();
   const prefix = toBytes(flags.prefix);
@@ -52,22 +43,16 @@ async function* readPages(context: CommandContext, flags: ListFlags): AsyncGener
   }
 }
 
-/**
- * Tracks the state of a listing across pages, and formats its text output. Does not store the
- * items.
- */
+/** Tracks a listing across pages and formats its text output, without storing the items. */
 class Listing {
   readonly #flags: ListFlags;
   more = false;
   last: KvItem | undefined;
   /** The lowest revision of any page. The listing includes every write up to this revision. */
   revision = Infinity;
-  /**
-   * The highest revision of any page. Greater than `revision` if other clients wrote between two
-   * pages. The listing may include only some of those writes.
-   */
+  /** The highest revision of any page. Writes after `revision` may be missing from the listing. */
   revisionEnd = 0;
-  /** The width of the key column. Grows if a later page has a longer key. */
+  /** The width of the key column so far. */
   #width = 0;
 
   constructor(flags: ListFlags) {
@@ -90,10 +75,6 @@ class Listing {
     );
   }
 
-  /**
-   * Returns the notes for stderr: a warning if keys changed during the listing, and the command for
-   * the next page.
-   */
   notes(context: CommandContext): string[] {
     const { prefix, limit, values, revision } = this.#flags;
     const notes: string[] = [];
@@ -143,7 +124,6 @@ async function printLines(context: CommandContext, flags: ListFlags): Promise<Co
   return { document: {}, isPrinted: true };
 }
 
-/** Reads all pages into memory, and returns them as one result. */
 async function collect(context: CommandContext, flags: ListFlags): Promise<CommandResult> {
   const listing = new Listing(flags);
   const items: KvItem[] = [];
@@ -205,8 +185,7 @@ export const ls = declareCommand({
   run(context, { arguments: { prefix }, options }) {
     const flags = { ...options, prefix: prefix ?? "" };
     const { output, field } = context.globals;
-    // In `raft shell`, always collect the items, because the shell may need the JSON document even
-    // if the output is text.
+    // `raft shell` may need the JSON document even if the output is text.
     const isText = !context.isJson && output === "text" && field === undefined &&
       !context.isInShell;
     return isText ? printLines(context, flags) : collect(context, flags);

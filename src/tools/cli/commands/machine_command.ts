@@ -1,8 +1,6 @@
 /**
- * The commands for custom state machines: `raft propose` submits a command, and `raft query` runs a
- * read-only query. Requests and results are opaque bytes.
- *
- * @module
+ * `raft propose` and `raft query`, the commands for custom state machines. Requests and results are
+ * opaque bytes.
  */
 import { data, settings, toggle } from "../../../core/config/settings.ts";
 import { UsageError } from "../../../core/config/usage_error.ts";
@@ -14,16 +12,11 @@ import { declareCommand } from "../command.ts";
 import { readOptions, requestIdSetting, writeOptions } from "../key_value_requests.ts";
 import { readValue } from "../value_argument.ts";
 
-/**
- * Returns the JSON fields for a result of the state machine. A result that is not valid UTF-8 is
- * encoded as base64.
- */
 function resultFields(bytes: Uint8Array) {
   const text = toText(bytes);
   return text === null ? { result: toBase64(bytes), encoding: "base64" } : { result: text };
 }
 
-/** True if the result is the "invalid command" response of the built-in key-value store. */
 function isKeyValueRefusal(answer: Uint8Array): boolean {
   try {
     return decodeKvResult(answer).type === "invalid";
@@ -32,10 +25,7 @@ function isKeyValueRefusal(answer: Uint8Array): boolean {
   }
 }
 
-/**
- * Throws a usage error if the result shows that the cluster runs the key-value store. The raw
- * result would be unreadable to the user.
- */
+/** Throws if the cluster runs the key-value store, whose raw result would be unreadable. */
 function checkMachine(answer: Uint8Array): void {
   if (!isKeyValueRefusal(answer)) return;
   throw new UsageError(

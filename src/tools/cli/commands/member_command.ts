@@ -42,10 +42,6 @@ const theMember = settings({
   id: integer({ placeholder: "ID", summary: "The member id", min: 1 }),
 });
 
-/**
- * Promotes or demotes a member. The returned document contains the log index of the resulting
- * configuration.
- */
 async function changeVote(
   context: CommandContext,
   { action, id, membership }: { action: "promote" | "demote"; id: NodeId; membership: Membership },
@@ -56,10 +52,6 @@ async function changeVote(
   return { wasVoter, document: { id, configurationIndex } };
 }
 
-/**
- * Returns the `raft start` command line for a newly added node. `flags` holds extra flags for that
- * node, such as ` --witness`.
- */
 function startNext(
   { clusterName, members }: Membership,
   { id, address, flags = "" }: { id: NodeId; address: Address; flags?: string },

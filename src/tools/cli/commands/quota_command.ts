@@ -56,8 +56,7 @@ export const quotaSet = declareCommand({
   options: settings({ requestId: requestIdSetting() }),
   async run(context, { arguments: { size }, options: { requestId } }) {
     const { keyValue } = await context.cluster();
-    // Read the quota first. The read fails if the cluster runs a custom state machine, so the
-    // key-value command is never proposed to such a cluster.
+    // This read fails on a custom state machine, which must never receive the key-value command.
     await keyValue.quota({ timeoutMs: context.remainingMs() });
     return resultOf(await keyValue.setQuota(size, await writeOptions(context, requestId)));
   },

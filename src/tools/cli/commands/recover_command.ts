@@ -46,10 +46,6 @@ async function readAll(context: CommandContext, paths: readonly string[]): Promi
   return survivors;
 }
 
-/**
- * Throws unless there is at least one directory, all directories belong to the same cluster, and
- * each belongs to a different node.
- */
 function checkTogether(survivors: readonly Survivor[]): void {
   const [first] = survivors;
   if (first === undefined) {
@@ -92,7 +88,6 @@ function mixedClusters(first: Survivor, { path, identity }: Survivor): UsageErro
   );
 }
 
-/** Returns the reasons against recovering from this directory, as messages for the user. */
 function faultsOf({ problems, excluded, isInUse, identity }: Survivor): string[] {
   return [
     ...problems,
@@ -137,10 +132,6 @@ const SAME_COMMAND = "use the same start command as before";
 
 const COLUMNS = ["ID", "DIR", "TERM", "VOTE", "LAST ENTRY", "SNAPSHOT", "VOTERS", "STATE"];
 
-/**
- * Returns the commands to suggest: `raft recover apply`, or one `raft start` per usable voter if
- * the survivors still form a quorum.
- */
 function nextCommands(survivors: readonly Survivor[], plan: RecoveryPlan): string[] {
   const { keep } = plan;
   if (keep === null) return [];
@@ -281,7 +272,6 @@ export const recoverPlan = declareCommand({
   },
 });
 
-/** Returns the text output of `raft recover apply`: the result and the next steps. */
 function describe(outcome: RecoverOutcome, { id, data }: { id: number; data: string }): string[] {
   const { clusterId, clusterName, formerClusterId, lastIndex, lastTerm } = outcome;
   const { lockedOut, revision, wasDone } = outcome;
@@ -357,10 +347,6 @@ export const recoverApply = declareCommand({
   },
 });
 
-/**
- * Describes which snapshot and log entries were reused from the damaged directory, and where the
- * damage starts.
- */
 function describeKept({ snapshotIndex, lastIndex, damage, reason }: SoundParts): string {
   const parts = [
     ...(snapshotIndex > 0 ? [`snapshot at index ${snapshotIndex}`] : []),

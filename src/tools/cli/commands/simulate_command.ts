@@ -116,7 +116,6 @@ const options = settings({
 
 type SimulateOptions = SettingValues<(typeof options)["shape"]>;
 
-/** The result of running one seed, in any simulation mode. */
 interface SeedOutcome extends FleetOutcome {
   /** The last client operations before a failure, one per line. */
   readonly operations?: readonly string[];
@@ -126,10 +125,6 @@ function conflict(flag: string, mode: string, why: string): UsageError {
   return new UsageError(`Cannot use --${flag} with ${mode}: ${why}`, { fix: [`omit --${flag}`] });
 }
 
-/**
- * Rejects flags that conflict with `--deployments` or `--disasters`. In those modes the seed
- * determines the whole scenario, including its duration.
- */
 function checkDeployments(values: SimulateOptions): void {
   if (values.hasty && !values.deployments) {
     throw new UsageError("Cannot use --hasty without --deployments", {
@@ -148,10 +143,6 @@ function checkDeployments(values: SimulateOptions): void {
   throw conflict(flag, mode, "in this mode the seed determines the whole scenario");
 }
 
-/**
- * Rejects all other `raft simulate` flags together with `--incident`, because the recording
- * determines the whole run.
- */
 function checkIncident({ incident: _, seeds, durationMs, ...others }: SimulateOptions): void {
   const given = { ...others, seeds: seeds !== 1, for: durationMs !== DURATION_MS_DEFAULT };
   const [flag] = Object.entries(given).find(([, value]) => (value ?? false) !== false) ?? [];
@@ -190,7 +181,7 @@ function runOptions(values: SimulateOptions, seed: number): SimulationOptions & 
   };
 }
 
-/** Runs one seed in the selected mode. Returns null if the run was interrupted. */
+/** Returns null if the run was interrupted. */
 async function runOne(
   values: SimulateOptions,
   { seed, ...hooks }: SimulationHooks & { readonly seed: number },
@@ -258,7 +249,7 @@ function resultOf(outcomes: readonly SeedOutcome[], isStopped: boolean): Command
   return { document, text: lines.join("\n"), exit };
 }
 
-/** An open trace file. `close` throws if any write to the file failed. */
+/** `close` throws if any write to the trace file failed. */
 interface Trace {
   readonly tracer: Tracer;
   close(): Promise<void>;

@@ -58,10 +58,6 @@ const COLUMNS = [
   "version",
 ];
 
-/**
- * Returns a member's MACHINE and NEEDS cells: the state machine versions that it supports, and the
- * oldest version that its data requires.
- */
 function machineCells(machine: MemberMachine | undefined): string[] {
   if (machine === undefined) return ["-", "-"];
   const { oldest, newest, needed } = machine;
@@ -98,7 +94,7 @@ function rowOf(member: MemberView, view: ClusterView): string[] {
   ];
 }
 
-/** Returns a member as JSON. The fields that are guaranteed to scripts come first. */
+/** The fields that are guaranteed to scripts come first. */
 function documentOf(member: MemberView, { machine, witness }: ClusterView) {
   const { id, address, role, voter, reachable, matchIndex, lag, version } = member;
   const { promotion, snapshotIndex, applyLag, presence } = member;
@@ -117,7 +113,7 @@ function documentOf(member: MemberView, { machine, witness }: ClusterView) {
   };
 }
 
-/** Returns the status of scheduled backups from the node that reports the most recent backup. */
+/** Uses the node that reports the most recent backup. */
 function backupOf({ state }: ClusterView): BackupStatus | undefined {
   const known = state.statuses.flatMap(({ backup }) => backup ?? []);
   return known.toSorted((a, b) => (a.ageMs ?? Infinity) - (b.ageMs ?? Infinity) || 0)[0];
@@ -128,10 +124,7 @@ function backupText({ ageMs, everyMs }: BackupStatus): string {
   return `last backup: ${age} (every ${formatDuration(everyMs)})`;
 }
 
-/**
- * Returns the advice from nodes that were started with the address of another cluster. This advice
- * is not part of the health findings.
- */
+/** Returns the advice from nodes that were started with the address of another cluster. */
 function otherClusterSteps({ state }: ClusterView): string[] {
   return state.statuses.flatMap((status) =>
     notesOf(status).filter(({ code }) => code === "other_cluster_fix")
@@ -139,9 +132,7 @@ function otherClusterSteps({ state }: ClusterView): string[] {
   );
 }
 
-/**
- * The codes of the health findings that are also listed in the `notes` field of the JSON output.
- */
+/** The health findings that are also listed in the JSON field `notes`. */
 const NOTED: readonly FindingCode[] = [
   "client_denied",
   "unreachable_from_client",
@@ -151,14 +142,9 @@ const NOTED: readonly FindingCode[] = [
   ...NOTE_CODES.filter((code) => code !== "one_copy" && code !== "witness_filling"),
 ];
 
-/**
- * Returns the text output of `raft status`: a cluster summary, the table of members, then the
- * health result and notes.
- */
 function pageOf(view: ClusterView, verdict: HealthVerdict, style: Style): string[] {
   const { cluster, clusterId, leader, term, commitIndex, machine } = view;
-  // Skip findings that are shown elsewhere: a missing leader in the header, alarms on their own
-  // lines, and a membership change by `changesUnderWay`.
+  // Skip findings that are shown elsewhere in the output.
   const findings = verdict.findings.filter(({ code, message }) =>
     code !== "no_leader" && !(code === "membership_change" && view.joint) &&
     !view.alarmMessages.includes(message)
@@ -226,14 +212,12 @@ export const status = declareCommand({
   },
 });
 
-/** Requests the status of all members once, and returns the result of `raft status`. */
 async function lookAtStatus(context: CommandContext, times: StatusOfAllOptions) {
   const cluster = await context.cluster();
   const probes = await cluster.statusOfAll(times);
   const view = viewCluster(probes);
   const { state, stuck, machine, witness } = view;
-  // A voter that is connected to the cluster but did not respond may be paused. In that case,
-  // confirm the quorum with a read.
+  // A voter that is connected but did not respond may be paused, so confirm the quorum with a read.
   const verdict = state.members.some(({ voter, presence }) => voter && presence === "connected")
     ? await confirmVerdict(context, { view, probes, times })
     : assessCluster(state);
@@ -287,8 +271,7 @@ function colored(status: HealthVerdict["status"], style: Style): string {
 }
 
 /**
- * Returns a reason and advice if the client certificate is not valid at the local time. A wrong
- * local clock may then explain why no node responds.
+ * If the client certificate is invalid now, a wrong local clock may explain why no node responds.
  */
 async function clockDoubts({ globals, runtime }: CommandContext): Promise<readonly string[]> {
   const files = tlsFilesOf(globals);

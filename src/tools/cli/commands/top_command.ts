@@ -16,20 +16,14 @@ import { alignColumns, type Style } from "../format/style.ts";
 
 const COLUMNS = ["id", "address", "role", "applied/s", "lag", "round trip", "leader contact", "up"];
 
-/** A node's applied index at one point in time. */
 interface Look {
   readonly atMs: number;
   readonly appliedIndex: number;
 }
 
-/** The measurements of one member, shown as one table row. */
 interface MemberLoad extends Pick<MemberView, "id" | "address" | "role" | "reachable" | "lag"> {
-  /** Present only if the member is a spare (a standby node without a vote). */
   readonly spare?: true;
-  /**
-   * Entries applied per second since the previous sample. Null on the first sample, if the member
-   * did not respond, and for a witness.
-   */
+  /** Null on the first sample, if the member did not respond, and for a witness. */
   readonly appliedPerSecond: number | null;
   readonly roundTripMs: number | null;
   readonly leaderContactAgeMs: number | null;
@@ -59,11 +53,10 @@ function rowOf(member: MemberLoad, view: ClusterView): string[] {
   ];
 }
 
-/** Keeps the previous sample of each member, in order to compute rates between refreshes. */
+/** Keeps the previous sample of each member to compute rates. */
 class Observer {
   #looks = new Map<NodeId, Look>();
 
-  /** Records a new sample from `statuses`, and returns the output for this refresh. */
   see(statuses: readonly MemberStatus[], atMs: number, style: Style): CommandResult {
     const view = viewCluster(statuses);
     const looks = new Map<NodeId, Look>();

@@ -11,7 +11,7 @@ import type { DeniedError } from "../../../base/errors.ts";
 import { isAboutDates, type ReasonCode } from "../../../base/reason_codes.ts";
 import { SystemClock } from "../../../base/runtime/system_clock.ts";
 
-/** The advice for each reason. If endpoints give several reasons, the first listed here wins. */
+/** If endpoints give several reasons, the first one listed here wins. */
 const WAYS_OUT: readonly (readonly [code: ReasonCode, fix: readonly string[]])[] = [
   ["tls_required", [
     "connect with a client certificate: --tls-dir DIR or RAFT_TLS_DIR",
@@ -42,22 +42,15 @@ const WAYS_OUT: readonly (readonly [code: ReasonCode, fix: readonly string[]])[]
   ]],
 ];
 
-/** The fallback advice for a reason code that is not listed above. */
 const CHECK = "check the endpoint, node id, cluster name and certificate (--tls-dir)";
 
-/** Returns the steps that fix a denied connection, given its reason codes. */
 export function denialAdvice(reasons: readonly (ReasonCode | undefined)[]): readonly string[] {
   const known = WAYS_OUT.find(([code]) => reasons.includes(code));
   const fix = known?.[1] ?? [CHECK];
-  // Use the system clock, because the TLS handshake checks certificate dates against it even if the
-  // runtime has a different clock.
+  // The TLS handshake uses the system clock, even if the runtime has a different clock.
   return reasons.some(isAboutDates) ? [...fix, clockFix(new SystemClock().wallMs())] : fix;
 }
 
-/**
- * Returns the advice for a denied request, based on the reason codes of the error and of every
- * endpoint.
- */
 export function denialAdviceFor(error: DeniedError): readonly string[] {
   const observations = requestReportOf(error)?.observations ?? [];
   const reasons = observations.map(({ failure }) => failure?.reasonCode);

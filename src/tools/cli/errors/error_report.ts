@@ -1,8 +1,5 @@
 /**
- * Converts any thrown value into the CLI's error report, which has a message, the causes, the
- * suggested fixes and an exit code. Also formats the report as text or JSON.
- *
- * @module
+ * Converts any thrown value into the CLI's error report, and formats the report as text or JSON.
  */
 import { commandWords } from "../../../base/advice.ts";
 import { AssertionError } from "../../../base/assert.ts";
@@ -54,7 +51,6 @@ import { fileFailureOf } from "./file_failure.ts";
 import { withRetryAdvice } from "./retry_advice.ts";
 import { unanswered } from "./unanswered.ts";
 
-/** The description of a failed command, printed as text or as JSON. */
 export interface ErrorReport {
   readonly exit: ExitCode;
   /** The name of the exit code, such as `no_quorum`. */
@@ -64,41 +60,27 @@ export interface ErrorReport {
   readonly why: readonly string[];
   readonly fix: readonly string[];
   readonly retryable: boolean;
-  /** The id with which the write can be retried safely, if its outcome is unknown. */
+  /** The id with which a write of unknown outcome can be retried safely. */
   readonly requestId?: string;
 }
 
-/** Facts about the failed command that affect its error report. */
 export interface FailedCommand {
-  /** True if the command changes the state of the cluster. */
   readonly isWrite: boolean;
-  /**
-   * True if the command sends several writes, so that it cannot be retried with one `--request-id`.
-   */
+  /** True if the command sends several writes, which one `--request-id` cannot cover. */
   readonly hasManyRequests?: boolean;
-  /** The value of `--request-id`, if the user gave one. */
   readonly requestId?: string;
-  /** The name of the command. Undefined if the error occurred before the command was identified. */
+  /** Undefined if the error occurred before the command was identified. */
   readonly name?: string;
-  /**
-   * True if the command exits with the exit code of a program that it runs. Its own failures then
-   * use code 125, so that scripts can distinguish them.
-   */
+  /** True if the command passes on a program's exit code. Its own failures then use code 125. */
   readonly returnsProgramCode?: boolean;
 }
 
-/**
- * The report fields that are specified for an error class. `complete` fills in the remaining fields
- * from the error.
- */
+/** The report fields for an error class. `complete` fills in the others. */
 type Told = Partial<ErrorReport> & Pick<ErrorReport, "exit">;
 
 type Mapper = (error: Error, command: FailedCommand) => Told;
 
-/**
- * Returns the text for the outcome of a rejected write. If the write has a request id, the text
- * covers only this attempt, because an earlier attempt may have been applied.
- */
+/** With a request id, an earlier attempt may have been applied. */
 function notApplied({ requestId }: FailedCommand): string {
   return requestId === undefined ? "your write was not applied" : "this attempt was not applied";
 }
@@ -114,10 +96,6 @@ export function listIds(ids: readonly number[], word: "and" | "or"): string {
   return others === "" ? `${last}` : `${others} ${word} ${last}`;
 }
 
-/**
- * Suggests checking the network between the nodes if a majority of the voters responded but has no
- * leader. Otherwise returns an empty list.
- */
 function joinMajority(report: RequestReport | null): readonly string[] {
   const ids = leaderlessMajority(report?.observations ?? []).flatMap(({ id }) => id ?? []);
   if (ids.length < 2) return [];
@@ -127,10 +105,7 @@ function joinMajority(report: RequestReport | null): readonly string[] {
   ];
 }
 
-/**
- * Returns advice that names the unreachable nodes to start. Learners are omitted, because they do
- * not count towards the quorum.
- */
+/** Learners are omitted, because they do not count towards the quorum. */
 function startMissing(report: RequestReport | null): string {
   const missing = (report?.observations ?? []).filter(({ reached, voter }) =>
     !reached && voter !== false
@@ -143,10 +118,7 @@ function startMissing(report: RequestReport | null): string {
   return "wait for an election and try again, or connect to another node with -e; see: raft status";
 }
 
-/**
- * True if a leader and all voters responded, which means that the request failed only because it
- * timed out.
- */
+/** True if a leader and all voters responded, so the request only timed out. */
 function isSlow(report: RequestReport | null): boolean {
   if (report === null) return false;
   const { observations } = report;
@@ -154,10 +126,7 @@ function isSlow(report: RequestReport | null): boolean {
     observations.some(({ isLeader }) => isLeader);
 }
 
-/**
- * Builds the report for a cluster whose leader is running but unreachable from this client. The
- * advice is about connectivity, because no node needs to be started.
- */
+/** The leader is running, so the advice is about connectivity. */
 function leaderOutOfReach(
   { id, address }: EndpointObservation,
   report: RequestReport,
@@ -180,10 +149,6 @@ function leaderOutOfReach(
   };
 }
 
-/**
- * Returns advice if none of the nodes that responded has joined a cluster yet. Otherwise returns
- * null.
- */
 function notJoinedAdvice(report: RequestReport | null): readonly string[] | null {
   const observations = report?.observations ?? [];
   const responded = observations.filter(({ reached }) => reached);
@@ -206,8 +171,8 @@ function noQuorum(error: Error, command: FailedCommand): Told {
     return leaderOutOfReach(lostLeader, report, command);
   }
   const isLed = isSlow(report);
-  // Without a request report, the error is the response of a single node, so it does not prove that
-  // the cluster has no leader.
+  // Without a report, the error comes from a single node and does not prove that there is no
+  // leader.
   const what = isLed
     ? "the leader did not respond in time"
     : report === null
@@ -231,10 +196,7 @@ function noQuorum(error: Error, command: FailedCommand): Told {
   };
 }
 
-/**
- * Builds the report for an overloaded node or client. The report lists the nodes only if a voter is
- * unreachable or there is no leader, because either can cause the backlog.
- */
+/** Lists the nodes only if a missing voter or leader may have caused the backlog. */
 function overloaded(error: Error): Told {
   const report = requestReportOf(error);
   const sharedCode = "no_quorum (exit 6) is also the code for a node or client that is too busy";
@@ -248,10 +210,7 @@ function overloaded(error: Error): Told {
   };
 }
 
-/**
- * Returns the cause and the advice if the error reports a stuck node, which is a node whose state
- * machine threw an exception at a log entry. Otherwise returns null.
- */
+/** A node is stuck if its state machine threw an exception at a log entry. */
 function stuckOf(error: Error & CodedReason): { reason: string; advice: string } | null {
   const [reason, advice] = error.reasonCode === "node_stuck" ? error.reasonArgs ?? [] : [];
   return reason === undefined || advice === undefined ? null : { reason, advice };
@@ -281,10 +240,7 @@ function unknownOutcome(error: Error, { hasManyRequests }: FailedCommand): Told 
   };
 }
 
-/**
- * Builds the report for a refused request. If the nodes are stuck at a log entry, the request
- * itself is valid, so the report has the same retryable exit code as a missing quorum.
- */
+/** If the nodes are stuck, the request itself is valid, so the exit code is a retryable one. */
 function refused(error: Error, command: FailedCommand): Told {
   const stuck = stuckOf(error);
   const seeStatus = "check the cluster: raft status";
@@ -316,10 +272,6 @@ function unreachable(error: Error & CodedReason, command: FailedCommand): Told {
   };
 }
 
-/**
- * Builds the report for a retry of a write that was already applied, but whose result is no longer
- * in the deduplication cache.
- */
 function answerForgotten(error: Error): Told {
   return {
     exit: ExitCode.failed,
@@ -329,7 +281,7 @@ function answerForgotten(error: Error): Told {
   };
 }
 
-/** Maps error classes to their report fields. The first matching class is used. */
+/** The first matching class is used. */
 const mappers: readonly (readonly [abstract new (...args: never[]) => Error, Told | Mapper])[] = [
   [UsageError, (_, { name }) => ({ exit: ExitCode.usage, fix: [seeHelp(name)] })],
   [CommandFailure, (error) => {
@@ -434,7 +386,6 @@ const mappers: readonly (readonly [abstract new (...args: never[]) => Error, Tol
 
 const REPORT_IT = "this is a bug: please report it with the output of raft version -o json";
 
-/** Returns the message for an error that has no entry in {@linkcode mappers}. */
 function describeUnexpected(error: Error): string {
   if (error instanceof AssertionError) {
     return `an internal check failed, which is a bug in raft (${error.message})`;
@@ -443,10 +394,7 @@ function describeUnexpected(error: Error): string {
   return `${error.name}: ${error.message}`;
 }
 
-/**
- * Builds the full report from the error and the fields that are specified for its class. If the
- * error has its own advice, that advice replaces the generic advice of the class.
- */
+/** The error's own advice replaces the generic advice of its class. */
 function complete(error: Error, told: Told, { returnsProgramCode }: FailedCommand): ErrorReport {
   const { why } = error as Error & Partial<Pick<ErrorReport, "why">>;
   const { message, fix } = saidOf(error);
@@ -454,8 +402,7 @@ function complete(error: Error, told: Told, { returnsProgramCode }: FailedComman
   return {
     applied: error instanceof RaftError ? error.applied : "no",
     message: commandWords(message),
-    // List the state of the endpoints only for retryable errors. If a node gave a final response,
-    // the other endpoints are irrelevant.
+    // If a node gave a final response, the state of the other endpoints is irrelevant.
     why: why ?? (told.retryable === true ? lines(requestReportOf(error)) : []),
     retryable: false,
     ...told,
@@ -467,7 +414,6 @@ function complete(error: Error, told: Told, { returnsProgramCode }: FailedComman
   };
 }
 
-/** Returns the error report for any value that a command has thrown. */
 export function reportError(
   thrown: unknown,
   command: FailedCommand = { isWrite: false },
@@ -491,7 +437,6 @@ export function reportError(
   }, command);
 }
 
-/** Returns the error document that `-o json` prints. */
 export function errorDocument(report: ErrorReport): { readonly error: JsonObject } {
   const { exit, code, applied, message, why, fix, retryable, requestId } = report;
   return {

@@ -6,13 +6,11 @@
  */
 import type { Applied } from "../../../base/errors.ts";
 
-/** The documentation of one exit code: its name, its meaning, and whether a script may retry. */
 export interface ExitCodeMeaning {
   readonly code: number;
   readonly name: string;
   readonly meaning: string;
   readonly retry: string;
-  /** The suggested actions, one per element. */
   readonly advice: readonly string[];
 }
 
@@ -36,10 +34,7 @@ export const ExitCode = {
 
 export type ExitCode = (typeof ExitCode)[keyof typeof ExitCode];
 
-/**
- * The exit code that a shell reports for a process killed by SIGPIPE (128 + 13). Commands such as
- * `raft export` use it if the output pipe is closed before the output is complete.
- */
+/** What a shell reports for SIGPIPE (128 + 13). Used if the output pipe is closed early. */
 export const BROKEN_PIPE_EXIT = 141;
 
 /** Exit codes 0 to 10, in ascending order. */
@@ -169,7 +164,7 @@ export const exitCodeMeanings: readonly ExitCodeMeaning[] = [
   },
 ];
 
-/** Exit codes that occur only with `-- CMD`. In that case, all other codes come from CMD itself. */
+/** With `-- CMD`, all other exit codes come from CMD itself. */
 const programExitCodes: readonly ExitCodeMeaning[] = [
   { code: ExitCode.lost, name: "lost", meaning: "With -- CMD: the lock or lease was lost" },
   {
@@ -182,7 +177,6 @@ const programExitCodes: readonly ExitCodeMeaning[] = [
   { code: 127, name: "command_not_found", meaning: "With -- CMD: the command does not exist" },
 ].map((code) => ({ ...code, retry: "it depends on the command", advice: [] }));
 
-/** All documented exit codes, including the codes that occur only with `-- CMD`. */
 export const namedExitCodes: readonly ExitCodeMeaning[] = [
   ...exitCodeMeanings,
   ...programExitCodes,
@@ -196,15 +190,12 @@ export interface CommandFailureOptions extends ErrorOptions {
   readonly exit: ExitCode;
   /** Whether the command took effect. Default: `no`. */
   readonly applied?: Applied;
-  /** The causes of the failure, one line per element. */
   readonly why?: readonly string[];
-  /** The suggested actions, one per element. */
   readonly fix?: readonly string[];
-  /** True if the same command may succeed later. Default: false. */
   readonly isRetryable?: boolean;
   /**
-   * True to use `exit` even if the command runs a program with `-- CMD`. By default, such a command
-   * exits with code 125 instead, because the program may use the same codes as the CLI.
+   * True to use `exit` even with `-- CMD`. By default, such a command exits with code 125, because
+   * the program may use the same codes as the CLI.
    */
   readonly keepsExit?: boolean;
 }
@@ -219,7 +210,6 @@ export class CommandFailure extends Error {
   readonly isRetryable: boolean;
   readonly keepsExit: boolean;
 
-  /** `message` describes the failure in one line. */
   constructor(message: string, options: CommandFailureOptions) {
     super(message, options);
     this.exit = options.exit;

@@ -7,18 +7,12 @@ import { BadDataError } from "../../../base/errors.ts";
 import { FileError, NO_WORKING_DIRECTORY, NoInodesError } from "../../../base/runtime/runtime.ts";
 import { ExitCode } from "./exit_codes.ts";
 
-/**
- * The exit code and the advice for a file error. The message, which names the file and the reason,
- * comes from the error itself.
- */
 export interface FileFailure {
   readonly exit: ExitCode;
   readonly fix: readonly string[];
-  /** True if the same operation may succeed later. Default: false. */
   readonly retryable?: boolean;
 }
 
-/** Maximum number of errors to examine in a `cause` chain. */
 const CAUSES_MAX = 8;
 
 const DISK_FULL: FileFailure = {
@@ -104,23 +98,15 @@ const FAILURES: ReadonlyMap<string, FileFailure> = new Map([
   }],
 ]);
 
-/**
- * Returns the exit code and the advice for a system error code such as `ENOENT`, or null for an
- * unknown code.
- */
 export function fileFailureFor(code: string): FileFailure | null {
   return FAILURES.get(code) ?? null;
 }
 
-/**
- * Returns the exit code and the advice for the file error in the `cause` chain of `error`. Returns
- * null if there is no file error or its code is unknown.
- */
+/** Looks for a known file error in the `cause` chain. */
 export function fileFailureOf(error: Error): FileFailure | null {
   let cause: unknown = error;
   for (let depth = 0; depth < CAUSES_MAX && cause instanceof Error; depth += 1) {
-    // The file was read but its contents are invalid. That error is more specific than any file
-    // error that it wraps.
+    // Invalid contents are more specific than any file error that they wrap.
     if (cause instanceof BadDataError) return null;
     if (cause instanceof NoInodesError) return NO_INODES;
     if (cause instanceof FileError) return FAILURES.get(cause.code) ?? null;

@@ -5,37 +5,29 @@
  * @module
  */
 
-/** Matches a token other than a string: a punctuation mark, or unquoted text such as a number. */
+/** Matches any token except a string. */
 const TOKEN = /[{}[\],:]|[^\s{}[\],:"]+/y;
 
-/**
- * Matches the characters that need special handling in a string: the closing quote, a backslash, a
- * line break or a tab.
- */
 const STRING_STOP = /["\\\n\r\t]/g;
 
-/** Maximum number of characters of a token to show in an error message. */
 const SHOWN_SIGNS_MAX = 40;
 
 const SPACE = /[ \t\r\n]*/y;
 
 const WORD = /^(?:true|false|null|-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?)$/;
 
-/** The parser state: the kind of token that is valid next. */
+/** The kind of token that is valid next. */
 type Expected = "value" | "first value" | "key" | "first key" | "colon" | "comma" | "end";
 
-/** A syntax error in a JSON text. */
 interface JsonFault {
-  /** The line number, starting at 1. */
+  /** Starts at 1. */
   readonly line: number;
   readonly reason: string;
 }
 
 /**
- * Returns the token at `position`. For an unterminated string, returns only the opening quote.
- *
- * Strings are scanned in a loop because they can be megabytes long. A single regular expression for
- * a whole string would exceed the runtime's memory limit for a match.
+ * Returns the token at `position`, or only the opening quote of an unterminated string. Strings are
+ * scanned in a loop, because one match of several megabytes would exceed the runtime's limit.
  */
 export function tokenAt(text: string, position: number): string {
   if (text[position] !== '"') {
@@ -51,7 +43,6 @@ export function tokenAt(text: string, position: number): string {
   }
 }
 
-/** Returns the error message for a token that is not valid after the token `previous`. */
 function reasonFor(token: string, expected: Expected, previous: string): string {
   if (/^(?:\/\/|\/\*|#)/.test(token)) return "JSON does not allow comments";
   if (token.startsWith("'")) return 'strings must use double quotes: "…"';
@@ -74,8 +65,7 @@ function reasonFor(token: string, expected: Expected, previous: string): string 
 }
 
 /**
- * Returns the parser state after `token`, or null if the token is not valid here. Updates `open`,
- * the stack of open brackets.
+ * Returns the next parser state, or null if `token` is invalid. Updates the bracket stack `open`.
  */
 function step(token: string, expected: Expected, open: string[]): Expected | null {
   const after = (): Expected => open.length === 0 ? "end" : "comma";
@@ -99,7 +89,6 @@ function step(token: string, expected: Expected, open: string[]): Expected | nul
   return isText || WORD.test(token) ? after() : null;
 }
 
-/** Returns the first syntax error in `text`, or null if none is found. */
 function findJsonFault(text: string): JsonFault | null {
   const open: string[] = [];
   let expected: Expected = "value";
@@ -131,10 +120,7 @@ function findJsonFault(text: string): JsonFault | null {
   return { line: lineAt(text.trimEnd().length), reason };
 }
 
-/**
- * Describes the syntax error in `text`, with its line number. If no syntax error is found, returns
- * the message of `error`, which is the error that `JSON.parse` threw.
- */
+/** `error` is what `JSON.parse` threw. Its message is the fallback. */
 export function describeJsonFault(text: string, error: unknown): string {
   const fault = findJsonFault(text);
   if (fault !== null) return `line ${fault.line}: ${fault.reason}`;

@@ -12,7 +12,6 @@ import { parseRequestId } from "../../../core/state_machine/exactly_once/command
 import { shellWord, toBytes } from "../bytes_text.ts";
 import { ExitCode } from "./exit_codes.ts";
 
-/** The fields of an error report that the advice reads or changes. */
 interface AttemptReport {
   readonly exit: ExitCode;
   readonly applied: Applied;
@@ -21,10 +20,7 @@ interface AttemptReport {
   readonly requestId?: string;
 }
 
-/**
- * The exit codes of failures that reject an attempt before the cluster has looked up its request
- * id.
- */
+/** These failures reject an attempt before the cluster has looked up its request id. */
 const REJECTIONS: readonly ExitCode[] = [
   ExitCode.unreachable,
   ExitCode.noQuorum,
@@ -32,14 +28,12 @@ const REJECTIONS: readonly ExitCode[] = [
   ExitCode.refused,
 ];
 
-/** Adds the retry rule to the report of a rejected attempt. Returns other reports unchanged. */
 export function withRetryAdvice<Report extends AttemptReport>(
   report: Report,
   { error, requestId }: { readonly error: Error; readonly requestId: string | undefined },
 ): Report {
   if (requestId === undefined || !isRejectedAttempt(error, report.exit)) return report;
-  // The CLI prints a generated request id only after an unknown outcome. An id in that format
-  // therefore means that this attempt is a retry.
+  // The CLI prints a generated id only after an unknown outcome, so such an id indicates a retry.
   const isRetry = parseRequestId(requestId) !== null;
   return {
     ...report,
@@ -57,10 +51,6 @@ export function withRetryAdvice<Report extends AttemptReport>(
   };
 }
 
-/**
- * True if this attempt was rejected, but an earlier attempt with the same request id may have been
- * applied.
- */
 function isRejectedAttempt(error: Error, exit: ExitCode): boolean {
   return error instanceof RaftError && error.applied === "no" && REJECTIONS.includes(exit) &&
     error.code !== "too_large" && error.reasonCode !== "request_id_reused";

@@ -1,28 +1,19 @@
-/**
- * Error messages and advice for a request that no node could serve. Either no node responded, or
- * the nodes that responded are not ready or belong to other clusters.
- *
- * @module
- */
+/** Error messages and advice for a request that no node could serve. */
 import type { ProbeFailure, ProbeFailureCode } from "../../../client/pending/probe_failure.ts";
 
-/** A summary of the problem (`what`), which starts the error message, and the suggested fixes. */
+/** `what` starts the error message. */
 export interface Unanswered {
   readonly what: string;
   readonly fix: readonly string[];
 }
 
-/**
- * Describes why a node did not respond. The text omits the node's address, because the caller
- * prints it.
- */
+/** Omits the node's address, because the caller prints it. */
 export function describeFailure(failure: ProbeFailure | null): string {
   if (failure === null) return "no response";
   const { code, detail } = failure;
   return code === "uninitialized" ? `not ready: This node has no id yet: ${detail}` : detail;
 }
 
-/** Returns the summary and the advice that match the failure codes of the endpoints. */
 export function unanswered(codes: readonly (ProbeFailureCode | undefined)[]): Unanswered {
   if (codes.includes("cluster_not_on_port")) {
     return {

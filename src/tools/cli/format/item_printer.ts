@@ -8,27 +8,20 @@ import { formatField, formatJson, type JsonObject, NoSuchFieldError, readField }
 
 export interface ItemOptions {
   readonly format: "text" | "json" | "table";
-  /** The value of `--field`. If set, only this field of each item is printed. */
   readonly field: string | undefined;
 }
 
-/**
- * One item of a result. Both representations are functions, so that only the requested one is
- * computed.
- */
+/** Both members are functions, so that only the requested format is computed. */
 export interface Item {
   readonly document: () => JsonObject;
   readonly line: () => string;
 }
 
-/** Number of buffered characters at which the buffer should be flushed. */
 const ITEMS_TEXT_MAX = 64 * 1024;
 
 /**
- * Prints a result item by item, so that the result may be larger than memory. Each item is printed
- * as a line of text, a JSON document or a single field. The `table` format is the same as `text`.
- *
- * With `--field`, items that lack the field are skipped. It is an error if no item has the field.
+ * Prints a result item by item, so that it may be larger than memory. With `--field`, items that
+ * lack the field are skipped, and it is an error if no item has it.
  */
 export class ItemPrinter {
   readonly #output: OutputStream;
@@ -47,12 +40,11 @@ export class ItemPrinter {
     return this.#text.length >= ITEMS_TEXT_MAX;
   }
 
-  /** True if the reader has closed the output pipe, so that the caller can stop producing items. */
+  /** True if the reader has closed the output pipe. */
   get isAbandoned(): boolean {
     return this.#output.readerIsGone;
   }
 
-  /** Formats an item and appends it to the buffer. */
   add(item: Item): void {
     const { field, format } = this.#options;
     if (field !== undefined) this.#addField(item.document(), field);
@@ -60,7 +52,7 @@ export class ItemPrinter {
     else this.#text += `${item.line()}\n`;
   }
 
-  /** Writes the buffered items. Resolves when the stream can accept more output. */
+  /** Resolves when the stream can accept more output. */
   async flush(): Promise<void> {
     if (this.#missing !== null && !this.#hasField) throw this.#missing;
     const text = this.#text;

@@ -16,7 +16,6 @@ export function isJsonObject(value: Json | undefined): value is JsonObject {
 /** Thrown if `--field` names a field that the result does not have. */
 export class NoSuchFieldError extends Error {
   override readonly name = "NoSuchFieldError";
-  /** Suggestions for the user: the closest field name, and the list of available fields. */
   readonly fix: readonly string[];
 
   /** `part` is the segment of `path` that does not exist. */
@@ -32,28 +31,19 @@ export class NoSuchFieldError extends Error {
   }
 }
 
-/**
- * Returns the keys of an object or the indexes of an array. Returns an empty list for other values.
- */
 function namesIn(value: Json): string[] {
   if (Array.isArray(value)) return value.map((_, position) => String(position));
   return isJsonObject(value) ? Object.keys(value) : [];
 }
 
-/**
- * Maps each field that can hold either text or base64 to the sibling field that specifies its
- * encoding.
- */
+/** Maps each field that may hold base64 to the sibling field that specifies its encoding. */
 const ENCODINGS: ReadonlyMap<string, string> = new Map([
   ["key", "keyEncoding"],
   ["value", "encoding"],
   ["result", "encoding"],
 ]);
 
-/**
- * Returns the decoded bytes of the field at `path` if the field is base64-encoded, which is the
- * case for data that is not valid UTF-8. Otherwise returns null.
- */
+/** Returns the decoded bytes of the field at `path`, or null if it is not base64-encoded. */
 export function readFieldBytes(document: JsonObject, path: string): Uint8Array | null {
   const parts = partsOf(path);
   const encoding = ENCODINGS.get(parts.pop() ?? "");
@@ -83,14 +73,10 @@ export function readField(document: JsonObject, path: string): Json {
   return value;
 }
 
-/** Serializes a document as JSON: indented for a terminal, and otherwise on one line. */
 export function formatJson(document: Json, isTerminal: boolean): string {
   return `${JSON.stringify(document, null, isTerminal ? 2 : undefined)}\n`;
 }
 
-/**
- * Formats the value of `--field`. A string is printed without quotes, and any other value as JSON.
- */
 export function formatField(value: Json): string {
   return typeof value === "string" ? `${value}\n` : `${JSON.stringify(value)}\n`;
 }

@@ -5,7 +5,6 @@
  */
 import type { OutputStream } from "../../../base/runtime/process.ts";
 
-/** The colour functions and the line width for one output stream. */
 export interface Style {
   readonly isColored: boolean;
   /** The terminal width in columns. Infinity for a pipe or a file. */
@@ -37,16 +36,11 @@ export function createStyle(isColored: boolean, width = Infinity): Style {
   };
 }
 
-/** The settings that determine whether the output is coloured. */
 export interface ColorChoice {
   readonly color: "auto" | "always" | "never";
   readonly environment: Readonly<Record<string, string | undefined>>;
 }
 
-/**
- * Returns the style for a stream. Colour is determined by `--color` first, then by NO_COLOR and
- * FORCE_COLOR, and finally by whether the stream is a terminal.
- */
 export function styleFor(stream: OutputStream, choice: ColorChoice): Style {
   return createStyle(isColored(stream, choice), stream.isTerminal ? stream.columns : Infinity);
 }
@@ -58,41 +52,32 @@ function isColored(stream: OutputStream, { color, environment }: ColorChoice): b
   return stream.isTerminal && environment["TERM"] !== "dumb";
 }
 
-// Lines are wrapped between words. A wrapped shell command gets a backslash at each line break, so
-// that it still works after copy and paste.
+// A wrapped shell command gets a backslash at each line break, so that it can still be pasted.
 
 export interface WrapOptions {
-  /** The maximum line width in columns. Infinity disables wrapping. */
+  /** In columns. Infinity disables wrapping. */
   readonly width: number;
-  /** Number of columns already used on the first line. Default: 0. */
+  /** The columns already used on the first line. */
   readonly used?: number;
-  /** Number of spaces at the start of each continuation line. */
   readonly indent: number;
 }
 
-/**
- * Matches the text before a shell command in a message: either indentation, or a sentence that ends
- * with a colon.
- */
+/** Matches the indentation or the sentence that precedes a shell command in a message. */
 const BEFORE_COMMAND = /^(?: {2,}|.*: )(?=(?:chown|export|raft) )/;
 
 /** Matches one shell argument, including any quoted spaces. */
 const SHELL_WORDS = /(?:'[^']*'|"[^"]*"|[^\s'"]|['"])+/g;
 
-/** Wraps a line of prose. A word that is longer than the line width is not split. */
+/** Wraps prose. A word that is longer than the line is not split. */
 export function wrapText(line: string, options: WrapOptions): string {
   return wrap(line, { ...options, commandAt: Infinity });
 }
 
-/** Wraps a shell command, with a backslash at each line break. */
 export function wrapCommand(line: string, options: WrapOptions): string {
   return wrap(line, { ...options, commandAt: 0 });
 }
 
-/**
- * Wraps a line of a message. If the line ends with a shell command, that part is wrapped with
- * backslashes.
- */
+/** Wraps prose that may end with a shell command. */
 export function wrapMessage(line: string, options: WrapOptions): string {
   const commandAt = BEFORE_COMMAND.exec(line)?.[0].length ?? Infinity;
   return wrap(line, { ...options, commandAt });
@@ -108,8 +93,7 @@ function wrap(
   let room = width - used;
   const place = (word: string, isInCommand: boolean, isLast: boolean): void => {
     const isFirst = current.trim() === "";
-    // Count the space before the word. If the command continues, also reserve two columns for a
-    // space and a backslash.
+    // If the command continues, reserve two columns for a space and a backslash.
     const needed = columnsOf(current) + 1 + columnsOf(word) + (isInCommand && !isLast ? 2 : 0);
     if (isFirst || needed <= room) {
       current += isFirst ? word : ` ${word}`;
@@ -126,10 +110,8 @@ function wrap(
   return [...lines, current].join("\n");
 }
 
-/** The column at which the text after a label starts. */
 const LABELED_COLUMN = 10;
 
-/** Formats each row as a label followed by its text. Long texts wrap onto indented lines. */
 export function labeledLines(
   rows: readonly (readonly [label: string, text: string])[],
   { width }: Style,
@@ -140,16 +122,12 @@ export function labeledLines(
     .join("\n");
 }
 
-/**
- * Returns the display width of a text, ignoring colour codes. Assumes that each character is one
- * column wide.
- */
+/** Ignores colour codes, and assumes that each character is one column wide. */
 export function columnsOf(text: string): number {
   // deno-lint-ignore no-control-regex
   return [...text.replace(/\x1b\[\d+m/g, "")].length;
 }
 
-/** Formats rows of cells as aligned columns. The last column is not padded. */
 export function alignColumns(rows: readonly (readonly string[])[]): string {
   const widths: number[] = [];
   for (const row of rows) {

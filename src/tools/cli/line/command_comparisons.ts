@@ -6,7 +6,6 @@
 
 export const COMPARISON_HEADING = "Which command do I use?";
 
-/** A table that lists similar commands and the purpose of each. */
 export interface CommandComparison {
   readonly title: string;
   /** The commands and command groups whose help shows the table. */
@@ -67,7 +66,6 @@ export const commandComparisons: readonly CommandComparison[] = [
   },
 ];
 
-/** Returns the comparison table for a command or a command group, if it has one. */
 export function comparisonFor(name: string): CommandComparison | undefined {
   return commandComparisons.find(({ shownFor }) =>
     shownFor.some((shown) => name === shown || name.startsWith(`${shown} `))

@@ -1,9 +1,4 @@
-/**
- * Tab completion, generated from the command declarations. Provides completion scripts for bash,
- * zsh and fish, and the completion inside `raft shell`.
- *
- * @module
- */
+/** Tab completion for bash, zsh, fish and `raft shell`, generated from the command declarations. */
 import { globalSettings } from "../../../core/config/global_settings.ts";
 import { fieldsOf, type SettingField, shownFields } from "../../../core/config/settings.ts";
 import type { LineCompletion } from "../../../base/runtime/process.ts";
@@ -16,9 +11,7 @@ export const completionShells = ["bash", "zsh", "fish"] as const;
 
 export type CompletionShell = (typeof completionShells)[number];
 
-/**
- * The `help` command needs special handling, because its arguments are the names of other commands.
- */
+/** The arguments of `help` are the names of other commands. */
 const HELP = "help";
 
 /** The completions that are available after one command or command group. */
@@ -28,17 +21,13 @@ interface Node {
   /** The subcommands or argument values that can follow, each with its description. */
   readonly words: readonly (readonly [string, string])[];
   /**
-   * How file names are completed for the command's arguments:
-   * - `none`: the arguments are not files.
-   * - `named`: an argument is a file or a directory.
-   * - `behind_at`: a value can be given as `@FILE`.
-   * - `program`: a program follows `--`.
+   * Where the arguments take file names: nowhere (`none`), directly (`named`), as `@FILE`
+   * (`behind_at`) or after `--` (`program`).
    */
   readonly files: "none" | "named" | "behind_at" | "program";
   readonly flags: readonly SettingField[];
 }
 
-/** Returns the allowed values of the first argument that has a fixed list of choices. */
 function argumentWords(command: Command): (readonly [string, string])[] {
   const choices = fieldsOf(command.arguments).find((field) => field.choices)?.choices ?? [];
   return choices.map((word) => [word, ""] as const);
@@ -56,9 +45,7 @@ function filesOf(command: Command): Node["files"] {
   return takesBytes ? "behind_at" : "none";
 }
 
-/**
- * Returns the completions for the top level, and for every command group, command and `help GROUP`.
- */
+/** Returns a node for the top level, and for every group, command and `help GROUP`. */
 function nodesOf(commands: readonly Command[]): Node[] {
   const globals = shownFields(globalSettings);
   const groups = new Map<string, [string, string][]>();
@@ -97,7 +84,6 @@ function nodesOf(commands: readonly Command[]): Node[] {
   ];
 }
 
-/** Returns the flags that have a fixed list of choices, without duplicates. */
 function choiceFlags(nodes: readonly Node[]): SettingField[] {
   const byFlag = new Map<string, SettingField>();
   for (const field of nodes.flatMap(({ flags }) => flags)) {
@@ -106,7 +92,6 @@ function choiceFlags(nodes: readonly Node[]): SettingField[] {
   return [...byFlag.values()];
 }
 
-/** Returns the flags whose value is a file or a directory. */
 function pathFlags(nodes: readonly Node[]): string[] {
   const fields = nodes.flatMap(({ flags }) => flags);
   const paths = fields.filter(namesPath);
@@ -146,10 +131,7 @@ function nodeCases(nodes: readonly Node[]): string {
   }).join("\n");
 }
 
-/**
- * Returns the bash script. Bash splits `--flag=value` into three elements of `COMP_WORDS`, so the
- * script looks for the flag before the `=`.
- */
+/** Bash splits `--flag=value` into three words, so the script looks for the flag before the `=`. */
 function bashScript(nodes: readonly Node[]): string {
   return `# TAB completion of raft for bash
 _raft_files() {
@@ -193,7 +175,6 @@ complete -F _raft raft
 `;
 }
 
-/** Formats completions and their descriptions as an array for zsh's `_describe`. */
 function zshList(words: Node["words"]): string {
   const quoted = words.map(([word, summary]) => summary === "" ? word : `${word}:${summary}`);
   return `(${quoted.map((one) => `'${one.replaceAll("'", "'\\''")}'`).join(" ")})`;
@@ -204,9 +185,8 @@ function zshFlags(fields: readonly SettingField[]): string {
 }
 
 /**
- * Returns the zsh `case` branch of each command. Global flags are omitted, because the script lists
- * them once for all commands. A command's own flag is included even if it has the name of a global
- * flag.
+ * Omits global flags, which the script lists once. A command's own flag is included even if it has
+ * the name of a global flag.
  */
 function zshCases(nodes: readonly Node[]): string {
   const globals = new Set(shownFields(globalSettings).map(({ flag, summary }) => flag + summary));
@@ -255,7 +235,6 @@ compdef _raft raft
 `;
 }
 
-/** Quotes a string for fish. */
 function fishQuote(text: string): string {
   return `'${text.replaceAll("\\", "\\\\").replaceAll("'", "\\'")}'`;
 }
@@ -310,14 +289,12 @@ function fishScript(nodes: readonly Node[]): string {
   return `${lines.join("\n")}\n`;
 }
 
-/** Returns the completion script for a shell. */
 export function completionScript(shell: CompletionShell, commands: readonly Command[]): string {
   const nodes = nodesOf(commands);
   const scripts = { bash: bashScript, zsh: zshScript, fish: fishScript };
   return scripts[shell](nodes);
 }
 
-/** Returns the keys in the key-value store that start with `prefix`. */
 export type FindKeys = (prefix: string) => Promise<readonly string[]>;
 
 /** The commands that exist only inside `raft shell`. */
@@ -343,11 +320,7 @@ async function completeArgument(
   return isKey ? await findKeys(partial) : [];
 }
 
-/**
- * Returns the tab completions for a line in `raft shell`: commands, flags, choices or keys.
- *
- * @param text The text before the cursor.
- */
+/** Completes a line in `raft shell`. `text` is the text before the cursor. */
 export async function completeLine(
   text: string,
   { catalogue, findKeys }: { readonly catalogue: Catalogue; readonly findKeys: FindKeys },

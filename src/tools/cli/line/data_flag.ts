@@ -19,16 +19,11 @@ function directoryArgument(command: Command): SettingField | undefined {
   return fieldsOf(command.arguments).find(({ placeholder }) => placeholder === "DIR");
 }
 
-/** Returns the `--data` flag if the command has a `DIR` argument, and otherwise an empty list. */
 export function dataFlagOf(command: Command): readonly SettingField[] {
   return directoryArgument(command) === undefined ? [] : fieldsOf(dataSettings);
 }
 
-/**
- * Moves the values of `--data` from the flags to the `DIR` argument.
- *
- * @throws {UsageError} If the command accepts one directory but the user gave several.
- */
+/** Moves the values of `--data` from the flags to the `DIR` argument. */
 export function applyDataFlag(
   command: Command,
   given: { readonly flags: Record<string, unknown>; readonly values: Record<string, unknown> },

@@ -12,7 +12,7 @@ import type { Command } from "../command.ts";
 import { dataFlagOf } from "./data_flag.ts";
 
 export interface FlagSection {
-  /** The section heading. Null if the flags of the command are not grouped by topic. */
+  /** The section heading, or null if the flags are not grouped. */
   readonly topic: string | null;
   readonly fields: readonly SettingField[];
 }
@@ -22,7 +22,6 @@ export function shownFlags(command: Command): SettingField[] {
   return [...dataFlagOf(command), ...shownFields(command.options)];
 }
 
-/** Returns the flags of a command in sections. The list is empty if the command has no flags. */
 export function flagSections(command: Command): FlagSection[] {
   const fields = shownFlags(command);
   if (command.options !== startSettings) return fields.length > 0 ? [{ topic: null, fields }] : [];

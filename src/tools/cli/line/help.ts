@@ -20,10 +20,8 @@ import { flagSections } from "./flag_sections.ts";
 import { adviceFor } from "./mistaken_words.ts";
 import { usageLine } from "../settings/usage_line.ts";
 
-/** Maximum width of a help page, in columns. */
 const WIDTH_MAX = 96;
 
-/** The examples in the "FIRST STEPS" section of `raft help`. */
 const firstSteps: Examples = {
   "raft demo": "run three local nodes and watch them survive a crash",
   "raft start --id 1 --bootstrap": "start a single-node cluster",
@@ -31,7 +29,6 @@ const firstSteps: Examples = {
   "raft get greeting": "read it back",
 };
 
-/** Help text that explains which source of a setting takes precedence. */
 export const PRECEDENCE =
   "A flag overrides an environment variable, which overrides the --config file, which overrides " +
   "the default.";
@@ -53,13 +50,12 @@ function pointer(line: string, style: Style): string {
   return wrapMessage(line, { width: style.width, indent: 0 });
 }
 
-/** Maximum widths of the left column in tables of labels and in tables of example commands. */
+/** Maximum widths of a table's left column. */
 const LABEL_WIDTH_MAX = 34;
 const EXAMPLE_WIDTH_MAX = 52;
 
 type Rows = readonly (readonly [string, string])[];
 
-/** Formats an indented two-column table. Text in the right column is wrapped. */
 function columns(rows: Rows, style: Style, areExamples = false): string {
   const widthMax = areExamples ? EXAMPLE_WIDTH_MAX : LABEL_WIDTH_MAX;
   // Limit the left column so that the right column has enough space on a narrow terminal.
@@ -88,7 +84,6 @@ export function flagLabel({ flag, short, isSwitch, placeholder }: SettingField):
   return short === undefined ? long : `-${short}, ${long}`;
 }
 
-/** Returns the description of a flag, followed by its default and its environment variable. */
 export function flagText(field: SettingField): string {
   const { summary, defaultText, defaultNote, environment } = field;
   const known = defaultNote ?? defaultText;
@@ -103,10 +98,6 @@ function flagRows(fields: readonly SettingField[]): Rows {
   return fields.map((field) => [flagLabel(field), flagText(field)] as const);
 }
 
-/**
- * Returns the section that compares a command or a command group with similar commands. Returns an
- * empty string if there is no comparison.
- */
 function comparisonSection(name: string, style: Style): string {
   const rows = comparisonFor(name)?.rows.map(([other, text]) => [`raft ${other}`, text] as const);
   return rows === undefined ? "" : heading(COMPARISON_HEADING, style) + columns(rows, style);
@@ -280,13 +271,9 @@ const topics: ReadonlyMap<string, (style: Style) => string> = new Map([
   ["recover", recoverPage],
 ]);
 
-/** The help topics that are not commands. */
 export const helpTopics: readonly string[] = [ALL, ...topics.keys()];
 
-/**
- * Returns the command for a help topic such as `bench put`, in which `put` is a value of the first
- * argument of `bench`.
- */
+/** Returns the command for a topic such as `bench put`, where `put` is an argument value. */
 async function commandWithChoice(
   topic: string,
   catalogue: Catalogue,
@@ -299,10 +286,8 @@ async function commandWithChoice(
 }
 
 /**
- * Returns the help page for a topic.
- *
- * @param topic The arguments of `raft help`: the name of a command, a command group or a help
- *   topic. An empty list selects the overview.
+ * Returns the help page for a command, a command group or a help topic. An empty `topic` selects
+ * the overview.
  */
 export async function helpPage(
   topic: readonly string[],

@@ -1,6 +1,5 @@
 /**
- * Generates the man page from the command declarations, which are also the source of the help
- * pages.
+ * Generates the man page from the command declarations.
  *
  * @module
  */
@@ -22,7 +21,6 @@ import { type FlagSection, flagSections } from "./flag_sections.ts";
 import { flagLabel, flagText, loadCommands, PRECEDENCE } from "./help.ts";
 import { usageLine } from "../settings/usage_line.ts";
 
-/** Escapes text so that troff prints it literally. */
 function plain(text: string): string {
   return text
     .replaceAll("\\", "\\e")
@@ -36,13 +34,11 @@ function plain(text: string): string {
     });
 }
 
-/** Converts text to troff paragraphs, and preserves its line breaks. */
 function paragraphs(text: string): string {
   return text.split("\n\n").map((paragraph) => plain(paragraph).replaceAll("\n", "\n.br\n"))
     .join("\n.PP\n");
 }
 
-/** Formats a list item: a term in bold, followed by its description. */
 function item(term: string, text: string): string {
   return `.TP\n.B ${plain(term)}\n${plain(text)}\n`;
 }

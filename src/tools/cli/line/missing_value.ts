@@ -8,10 +8,7 @@
 import type { SettingField } from "../../../core/config/settings.ts";
 import { UsageError } from "../../../core/config/usage_error.ts";
 
-/**
- * Returns the flag that the argument matches exactly, in the form `--flag` or `-f`. A flag that
- * takes a value also matches `--flag=VALUE`.
- */
+/** Returns the flag that the argument matches exactly: `--flag`, `-f` or `--flag=VALUE`. */
 function flagNamed(word: string, flags: readonly SettingField[]): SettingField | undefined {
   return flags.find(({ flag, short, isSwitch }) =>
     word === `--${flag}` || (short !== undefined && word === `-${short}`) ||
@@ -35,11 +32,8 @@ function flagAwaitingValue(word: string, flags: readonly SettingField[]): Settin
 }
 
 /**
- * Rejects a flag that is followed by another flag instead of its value. Any other argument is a
- * valid value, even if it starts with a dash. Arguments after `--` are not checked.
- *
- * @param flags All flags that are valid in these arguments.
- * @throws {UsageError} If a value is missing.
+ * Throws a `UsageError` if a flag is followed by another known flag instead of its value. Any other
+ * value is valid, even if it starts with a dash.
  */
 export function rejectFlagAsValue(words: readonly string[], flags: readonly SettingField[]): void {
   for (let position = 0; position < words.length - 1; position += 1) {

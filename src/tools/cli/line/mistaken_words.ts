@@ -22,7 +22,6 @@ const WHO_MAY: readonly string[] = [
   "to list the access rules for keys: raft access ls",
 ];
 
-/** Maps commands that do not exist to advice on how to do the same task. */
 const NO_COMMANDS: ReadonlyMap<string, readonly string[]> = new Map([
   ...["stop", "kill", "shutdown", "halt", "down", "quit", "exit"].map((word) =>
     [word, STOP] as const
@@ -31,23 +30,16 @@ const NO_COMMANDS: ReadonlyMap<string, readonly string[]> = new Map([
   ...["auth", "login", "user", "role", "passwd"].map((word) => [word, WHO_MAY] as const),
 ]);
 
-/** Returns the advice for a command name that does not exist, or an empty list if there is none. */
 export function adviceFor(word: string): readonly string[] {
   return NO_COMMANDS.get(word.toLowerCase()) ?? [];
 }
 
-/**
- * Matches leading dashes if at least one of them is a typographic dash instead of an ASCII hyphen.
- */
+/** Matches leading dashes if at least one is not an ASCII hyphen. */
 const DASHES = /^[-\u2010-\u2015\u2212]*[\u2010-\u2015\u2212][-\u2010-\u2015\u2212]*(?=\w)/;
 
-/** Matches curly quotes, which shells do not treat as quotes. */
 const QUOTES = /[\u2018-\u201f]/;
 
-/**
- * Returns advice if the argument has typographic dashes or curly quotes. Otherwise returns an empty
- * list.
- */
+/** Returns advice if the argument has typographic dashes or curly quotes. */
 export function plainSigns(word: string): readonly string[] {
   const name = word.replace(DASHES, "");
   if (name !== word) {

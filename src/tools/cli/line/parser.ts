@@ -1,7 +1,7 @@
 /**
  * Parses a command line into a command and the raw values of its flags and arguments. This is the
- * only file that imports `commander`, which is used only to separate flags, flag values and
- * operands (positional arguments).
+ * only file that imports `commander`, which only separates flags from operands (positional
+ * arguments).
  *
  * @module
  */
@@ -28,7 +28,6 @@ import { usageLine } from "../settings/usage_line.ts";
 /** Unvalidated values from the command line, keyed by the property name of the setting. */
 export type RawFlags = Record<string, unknown>;
 
-/** A parsed command line whose values have not been validated yet. */
 export interface ParsedLine {
   /** The command to run, or null if the user requested help. */
   readonly command: Command | null;
@@ -41,10 +40,7 @@ export interface ParsedLine {
 
 const versionSettings = settings({ version: toggle({ short: "V", summary: "Show the version" }) });
 
-/**
- * Creates a `commander` parser for these flags. The parser throws on errors instead of printing
- * them and exiting.
- */
+/** Creates a parser that throws on errors instead of printing them and exiting. */
 function wordParser(known: readonly SettingField[]): WordParser {
   const parser = new WordParser();
   parser.exitOverride().helpOption(false).configureOutput({ outputError: () => {} });
@@ -64,27 +60,20 @@ function wordParser(known: readonly SettingField[]): WordParser {
   return parser;
 }
 
-/**
- * The arguments of a command line, separated by kind. `unknown` holds the first unknown flag and
- * the unparsed arguments after it.
- */
+/** `unknown` holds the first unknown flag and the unparsed arguments after it. */
 interface SplitWords {
   readonly flags: RawFlags;
   readonly operands: string[];
   readonly unknown: string[];
 }
 
-/**
- * Separates flags from operands. If `stopsAtOperand` is true, the arguments after the first operand
- * are returned unparsed.
- */
+/** If `stopsAtOperand` is true, the arguments after the first operand are returned unparsed. */
 function splitWords(
   words: readonly string[],
   known: readonly SettingField[],
   stopsAtOperand = false,
 ): SplitWords {
-  // Fast path: creating a parser takes about a millisecond. Most command lines start with the
-  // command name, and many have no flags.
+  // Fast path, because creating a parser takes about a millisecond.
   const own = stopsAtOperand ? words.slice(0, 1) : words;
   if (!own.some((word) => word.startsWith("-"))) {
     return { flags: {}, operands: [...words], unknown: [] };
@@ -110,10 +99,7 @@ function splitWords(
   }
 }
 
-/**
- * Parses and validates the flags in an argument list that has no command name. Returns the flag
- * values and the operands.
- */
+/** Parses and validates an argument list that has no command name. */
 export function readFlags<S extends SettingShape>(
   words: readonly string[],
   group: Settings<S>,
@@ -126,10 +112,7 @@ export function readFlags<S extends SettingShape>(
   return { operands, options };
 }
 
-/**
- * Maps flag names from other tools to the equivalent raft flags. The first equivalent that the
- * command supports is suggested.
- */
+/** Maps flag names from other tools to the raft flags to suggest, in order of preference. */
 const OTHER_FLAGS = new Map<string, readonly string[]>([
   ...["--port", "--host", "--bind", "--addr", "--address"].map((flag) =>
     [flag, ["--listen", "--endpoints"]] as const
@@ -140,25 +123,19 @@ const OTHER_FLAGS = new Map<string, readonly string[]>([
   ["--http-port", ["--http"]],
 ]);
 
-/**
- * Suggests a replacement for an unknown flag: an equivalent from `OTHER_FLAGS` with its value
- * placeholder, or a flag with a similar spelling.
- */
 function meantFlag(flag: string, known: readonly SettingField[]): string | undefined {
   for (const other of OTHER_FLAGS.get(flag) ?? []) {
     const field = known.find((candidate) => `--${candidate.flag}` === other);
     if (field !== undefined) return `${other} ${field.placeholder}`;
   }
-  // Compare without the leading dashes. All flags share them, so they would make unrelated short
-  // names look similar.
+  // Compare without the leading dashes, which would make unrelated short names look similar.
   const shown = known.filter((field) => !field.isHidden);
   const near = nearestMatch(flag.replace(/^-+/, ""), shown.map((field) => field.flag));
   return near === undefined ? undefined : `--${near}`;
 }
 
 /**
- * Returns the usage line of the command if the unknown flag matches the name of a positional
- * argument, as `--key` matches `KEY`.
+ * Returns the usage line if the unknown flag names a positional argument, as `--key` names `KEY`.
  */
 function lineWithoutFlag(flag: string, command: Command): string | undefined {
   const names = (word: string) => [word, ...(OTHER_FLAGS.get(word) ?? [])];
@@ -207,10 +184,7 @@ export function nextWords(catalogue: Catalogue, prefix: string): string[] {
   return [...new Set(names.map((name) => name.slice(start.length).split(" ")[0]!))];
 }
 
-/**
- * Aliases that are accepted in place of a command name, because they are unambiguous and take the
- * same arguments.
- */
+/** Accepted aliases. Each is unambiguous and takes the same arguments as its command. */
 const SAME_NAMES: ReadonlyMap<string, string> = new Map([
   ["set", "put"],
   ["list", "ls"],
@@ -219,10 +193,7 @@ const SAME_NAMES: ReadonlyMap<string, string> = new Map([
   ...["rm", "del", "delete"].map((word) => [`member ${word}`, "remove"] as const),
 ]);
 
-/**
- * Maps commands from other key-value stores and from the shell to the raft command to suggest in
- * the error message. Some entries include a flag, such as `get --prefix`.
- */
+/** Maps commands from other tools to the raft command that the error message suggests. */
 const OTHER_NAMES: ReadonlyMap<string, string> = new Map([
   ...["write", "store"].map((word) => [word, "put"] as const),
   ...["read", "show", "cat"].map((word) => [word, "get"] as const),
@@ -271,7 +242,6 @@ function unknownCommand(catalogue: Catalogue, prefix: string, word: string): Usa
   });
 }
 
-/** A command, the global flags that precede its name, and the arguments that follow its name. */
 interface FoundCommand extends Pick<ParsedLine, "command" | "helpTopic"> {
   readonly flags: RawFlags;
   readonly rest: readonly string[];
@@ -293,7 +263,7 @@ function hasSecondWord(name: string, words: readonly string[], catalogue: Catalo
   return unknown.length === 0 && seconds.includes(operands[0] ?? "");
 }
 
-/** Returns the arguments that precede `tail`, which must be a suffix of the argument list. */
+/** `tail` must be a suffix of `words`. */
 function wordsBefore(words: readonly string[], tail: readonly string[]): readonly string[] {
   return words.slice(0, words.length - tail.length);
 }
@@ -350,10 +320,7 @@ async function findCommand(words: readonly string[], catalogue: Catalogue): Prom
   }
 }
 
-/**
- * If the command can run a program, splits the arguments at `--` into the command's own arguments
- * and the program's command line.
- */
+/** Splits the arguments at `--` if the command can run a program. */
 function splitProgram(command: Command, words: readonly string[]): {
   readonly own: readonly string[];
   readonly program: RawFlags;
@@ -407,10 +374,6 @@ function splitTrailingPrefix(
   return { flags: { ...flags, prefix }, operands: [], unknown };
 }
 
-/**
- * Separates the arguments after the command name into flags and operands. Rejects a flag whose
- * value is missing.
- */
 function splitCommandWords(
   words: readonly string[],
   { command, known }: { readonly command: Command; readonly known: readonly SettingField[] },
@@ -427,10 +390,6 @@ function splitCommandWords(
  */
 const ADDRESS = /^(?:\d+=)?[\w.-]+:\d+,?$/;
 
-/**
- * Assigns the operands to the command's positional arguments in order. Throws if there are too many
- * operands.
- */
 function assignOperands(command: Command, operands: readonly string[]): RawFlags {
   const declared = fieldsOf(command.arguments).filter(({ isProgram }) => !isProgram);
   const values: RawFlags = {};
@@ -463,12 +422,11 @@ function assignOperands(command: Command, operands: readonly string[]): RawFlags
 }
 
 /**
- * Parses a command line. For an unknown command or flag, throws a {@linkcode UsageError} that
- * suggests the closest match.
+ * Parses the arguments after the program name. Throws a {@linkcode UsageError} for an unknown
+ * command or flag.
  *
- * @param words The arguments after the program name.
- * @param onCommand Called as soon as the command is identified, before the remaining arguments are
- *   parsed and possibly rejected.
+ * @param onCommand Called as soon as the command is identified, even if its arguments are then
+ * rejected.
  */
 export async function parseCommandLine(
   words: readonly string[],
@@ -490,8 +448,7 @@ export async function parseCommandLine(
   const known = [...options, ...globals];
   onCommand(command, found.rest.includes("--"));
   const { own, program } = splitProgram(command, found.rest);
-  // The value of a global flag before the command name can also be missing, with one of the
-  // command's flags in its place.
+  // A global flag before the command name can also lack its value.
   rejectFlagAsValue(wordsBefore(words, found.rest), [...fieldsOf(globalSettings), ...options]);
   const split = splitCommandWords(own, { command, known });
   const globalFlags: RawFlags = {};

@@ -8,9 +8,7 @@
 import { shellWord, toBytes } from "../bytes_text.ts";
 import type { CommandContext } from "../command.ts";
 
-/**
- * Patterns for the global flags that select the cluster, and for the subset whose values are paths.
- */
+/** The flags that select the cluster, and those among them whose values are paths. */
 const REACH = /^(?:endpoints|cluster|tls-.*)$/;
 const PATH = /^tls-/;
 
@@ -26,13 +24,10 @@ export function flagWithValue(flag: string, value: string | Uint8Array): string 
 }
 
 /**
- * Returns a `raft` command line with the given arguments and the connection flags of the running
- * command.
+ * Returns a `raft` command line with the connection flags of the running command.
  *
  * @param words Strings are printed unchanged. Byte arrays are positional arguments: they are
- *   quoted, and moved after `--` if any of them starts with a dash. For the value of a flag, use
- *   {@linkcode flagWithValue}.
- * @param options `endpoints` replaces the endpoints of the running command.
+ * quoted, and moved after `--` if any starts with a dash.
  */
 export function typedAgain(
   { resolved, host }: CommandContext,

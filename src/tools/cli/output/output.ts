@@ -22,33 +22,25 @@ import { type Style, wrapMessage } from "../format/style.ts";
 
 export interface OutputOptions extends ItemOptions {
   /**
-   * True to append a newline to raw bytes even if the output is not a terminal. `raft shell` needs
-   * this to separate the results of its commands.
+   * True to append a newline to raw bytes even without a terminal. `raft shell` needs this to
+   * separate results.
    */
   readonly endsLines?: boolean;
-  /** True to print only the data and omit the notes (`--quiet`). */
   readonly isQuiet?: boolean;
 }
 
-/** Formats a value for a table cell or a field list. A missing value is shown as `-`. */
 function formatValue(value: Json | undefined): string {
   if (value === null || value === undefined) return "-";
   return typeof value === "string" ? value : JSON.stringify(value);
 }
 
-/**
- * Formats a document with one field per line. This is the default for commands that return no text.
- */
 function formatFields(document: JsonObject): string {
   const entries = Object.entries(document).filter(([, value]) => value !== undefined);
   const width = Math.max(0, ...entries.map(([name]) => name.length));
   return entries.map(([name, value]) => `${name.padEnd(width)}  ${formatValue(value)}\n`).join("");
 }
 
-/**
- * Wraps each element of a list to the terminal width. A single string, or an element with several
- * lines such as a table, is left unchanged.
- */
+/** Wraps only the single-line elements of a list, so that tables stay intact. */
 function formatText(text: string | readonly string[], { width }: Style): string {
   if (typeof text === "string") return text;
   return text
@@ -56,10 +48,7 @@ function formatText(text: string | readonly string[], { width }: Style): string 
     .join("\n");
 }
 
-/**
- * Builds the default table for a document from its first list of objects. If there is no such list,
- * the table shows the document's fields.
- */
+/** Builds a table from the document's first list of objects, or else from its fields. */
 function tableOf(document: JsonObject): Table {
   const lists = Object.values(document).filter((value) => Array.isArray(value)) as Json[][];
   const rows = lists.find((list) => list.length > 0 && list.every(isJsonObject)) as
@@ -76,7 +65,6 @@ function tableOf(document: JsonObject): Table {
   };
 }
 
-/** Renders a table. The table library is loaded lazily. */
 async function drawTable(table: Table, style: Style): Promise<string> {
   const { default: Drawing } = await import("cli-table3");
   const drawing = new Drawing({
@@ -87,9 +75,6 @@ async function drawTable(table: Table, style: Style): Promise<string> {
   return `${drawing.toString()}\n`;
 }
 
-/**
- * Writes raw bytes. If `endsLine` is true, appends a newline unless the bytes already end with one.
- */
 async function writeRaw(
   stream: OutputStream,
   bytes: Uint8Array,
@@ -99,20 +84,14 @@ async function writeRaw(
   if (endsLine && bytes[bytes.length - 1] !== LINE_END) await stream.write("\n");
 }
 
-/** The output streams and their styles. */
 export interface Renderer {
   readonly output: OutputStream;
   readonly errors: OutputStream;
-  /** The style of standard output. */
   readonly style: Style;
-  /** The style of standard error. */
   readonly errorStyle: Style;
 }
 
-/**
- * Prints the result of a command. Throws a `NoSuchFieldError` if the field selected by `--field`
- * does not exist.
- */
+/** Throws a `NoSuchFieldError` if the field selected by `--field` does not exist. */
 export async function renderResult(
   renderer: Renderer,
   result: CommandResult,
@@ -143,7 +122,6 @@ export async function renderResult(
   }
 }
 
-/** Prints an error to standard error, as text or, with `-o json`, as a JSON document. */
 export async function renderError(
   { errors, errorStyle }: Renderer,
   report: ErrorReport,

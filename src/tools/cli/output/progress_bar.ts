@@ -1,6 +1,6 @@
 /**
- * A progress bar for operations that take seconds. It is drawn on standard error, and only if that
- * is a terminal. It appears after a short delay, so fast operations show no bar.
+ * A progress bar on standard error, drawn only on a terminal. It appears after a short delay, so
+ * fast operations show no bar.
  *
  * @module
  */
@@ -9,7 +9,6 @@ import { formatSize } from "../../../core/config/units.ts";
 import type { HostProcess } from "../../../base/runtime/process.ts";
 import type { CommandContext } from "../command.ts";
 
-/** The delay before the bar appears, and the minimum interval between redraws. */
 const PATIENCE_MS = 300;
 const REDRAW_MS = 100;
 
@@ -17,11 +16,10 @@ const REDRAW_MS = 100;
 export type Progress = (done: number, total: number) => void;
 
 /**
- * Shows a progress bar while `work` runs, and removes the bar when `work` succeeds or fails.
+ * Shows a progress bar while `work` runs.
  *
  * @param label The name of the operation, such as `reading the log`.
- * @param work Receives the callback with which it reports its progress.
- * @param show Formats the completed and the total amount. Default: as a size in bytes.
+ * @param show Formats the completed and the total amount.
  */
 export async function withProgress<Result>(
   { host, globals }: Pick<CommandContext, "host" | "globals">,
@@ -42,8 +40,7 @@ export async function withProgress<Result>(
     isShown = true;
     bar.setTotal(totalBytes);
     bar.update(doneBytes, words);
-    // Redraw explicitly, because the library's redraw timer does not fire while the event loop is
-    // busy.
+    // The library's redraw timer does not fire while the event loop is busy.
     bar.render();
   };
   try {

@@ -10,14 +10,12 @@ import type { Clock } from "../../../base/runtime/runtime.ts";
 import type { CommandContext, CommandResult } from "../command.ts";
 import { errorDocument, formatErrorText, reportError } from "../errors/error_report.ts";
 
-/** The escape sequence that clears the terminal and moves the cursor to the top left corner. */
+/** Clears the terminal and moves the cursor to the top left corner. */
 const CLEAR = "\x1b[2J\x1b[H";
 
-/** The default refresh interval and the maximum (one day), in milliseconds. */
 const INTERVAL_MS = 1_000;
 const INTERVAL_MS_MAX = 86_400_000;
 
-/** The `--interval` and `--count` flags of commands that refresh their output. */
 export const repeatSettings = {
   intervalMs: optional(duration({
     flag: "interval",
@@ -34,8 +32,7 @@ export const repeatSettings = {
 };
 
 /**
- * Returns the remaining run time of a command that runs until it is interrupted. The result is
- * Infinity unless the `--timeout` flag is given. A timeout from the environment or the
+ * Returns Infinity unless the `--timeout` flag is given. A timeout from the environment or the
  * configuration file is ignored, because it is intended for ordinary requests.
  */
 export function timeLeftMs(context: CommandContext): number {
@@ -43,10 +40,7 @@ export function timeLeftMs(context: CommandContext): number {
   return timeout?.source === "flag" ? context.remainingMs() : Infinity;
 }
 
-/**
- * Calls `stop` when the `--timeout` flag expires (see `timeLeftMs`). Returns a function that
- * cancels the timer.
- */
+/** Calls `stop` when the `--timeout` flag expires. Returns a function that cancels the timer. */
 export function onTimeOver(context: CommandContext, clock: Clock, stop: () => void): () => void {
   const leftMs = timeLeftMs(context);
   if (leftMs === Infinity) return () => {};
@@ -56,15 +50,13 @@ export function onTimeOver(context: CommandContext, clock: Clock, stop: () => vo
 
 export interface RepeatedViewOptions {
   readonly intervalMs: number | undefined;
-  /** Number of refreshes after which the command exits. Default: unlimited. */
   readonly count: number | undefined;
   readonly look: () => Promise<CommandResult>;
 }
 
 /**
- * Fetches and prints a result repeatedly until the count or the timeout is reached, the user
- * interrupts, or the output pipe is closed. An error in the first fetch is thrown. Later errors are
- * only printed, because the cluster may recover.
+ * An error in the first fetch is thrown. Later errors are only printed, because the cluster may
+ * recover.
  */
 export async function showRepeatedly(
   context: CommandContext,

@@ -1,6 +1,6 @@
 /**
- * Opens the destination for `raft snapshot save` and `raft incident save`. The destination can be a
- * file, a directory, a pipe, a device, or `-` for standard output.
+ * Opens the destination for `raft snapshot save` and `raft incident save`: a file, a directory, a
+ * pipe, a device, or `-` for standard output.
  *
  * @module
  */
@@ -10,7 +10,6 @@ import { shellWord, toBytes } from "../bytes_text.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandFailure, ExitCode } from "../errors/exit_codes.ts";
 
-/** An open destination for the saved bytes. */
 export interface Target {
   write(bytes: Uint8Array): Promise<void>;
   finish(): Promise<void>;
@@ -25,10 +24,7 @@ interface Wanted {
   readonly overwrite: boolean;
 }
 
-/**
- * Opens the destination. The returned `file` is the path that is written, or `-` for standard
- * output.
- */
+/** The returned `file` is the path that is written, or `-` for standard output. */
 export async function openTarget(
   context: CommandContext,
   wanted: Wanted,
@@ -49,10 +45,7 @@ export async function openTarget(
   return { file, target };
 }
 
-/**
- * Returns a target that writes to standard output. A closed pipe is an error here, because the
- * saved data would be incomplete.
- */
+/** A closed pipe is an error here, because the saved data would be incomplete. */
 function standardOutput({ host: { standardOutput } }: CommandContext, what: string): Target {
   const checkReader = (): void => {
     if (!standardOutput.readerIsGone) return;
@@ -75,7 +68,6 @@ function standardOutput({ host: { standardOutput } }: CommandContext, what: stri
   };
 }
 
-/** Opens a named pipe or a device. */
 async function streamAt({ host }: CommandContext, path: string): Promise<Target> {
   const stream = await host.files.openStream(path);
   return {
@@ -85,10 +77,7 @@ async function streamAt({ host }: CommandContext, path: string): Promise<Target>
   };
 }
 
-/**
- * Returns the path of the file to write. If the user named a directory, generates a file name from
- * the current time.
- */
+/** Returns the path to write. For a directory, generates a file name from the current time. */
 async function fileAt(context: CommandContext, { what, named: path }: Wanted): Promise<string> {
   const runtime = await context.runtime();
   if (await isDirectory(runtime, path)) {

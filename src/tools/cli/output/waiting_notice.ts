@@ -1,6 +1,6 @@
 /**
  * Prints what a slow command is waiting for and when it will time out, so that the command does not
- * appear to hang. The notice is used only on a terminal.
+ * appear to hang.
  *
  * @module
  */
@@ -9,20 +9,15 @@ import { formatDuration } from "../../../core/config/units.ts";
 import type { Clock, TimerHandle } from "../../../base/runtime/runtime.ts";
 import type { Cluster } from "../cluster_client.ts";
 
-/**
- * The time without progress before the notice is printed, and the polling interval, in
- * milliseconds.
- */
 const PATIENCE_MS = 1_000;
 const LOOK_MS = 100;
 
-/** Maximum number of nodes to list in the notice. */
 const NODES_NAMED_MAX = 5;
 
 export interface WaitingNoticeOptions {
   readonly clock: Clock;
   readonly cluster: Pick<Cluster, "observations" | "requestCounts">;
-  /** Returns the milliseconds until the command times out, or 0 if no timeout is pending. */
+  /** Returns 0 if no timeout is pending. */
   readonly remainingMs: () => number;
   readonly talk: (line: string) => void;
 }
@@ -38,10 +33,6 @@ function describeNodes(observations: readonly EndpointObservation[]): string {
   return [...nodes, ...(more > 0 ? [`and ${more} more`] : [])].join("; ");
 }
 
-/**
- * Returns "a leader" if some nodes responded but none of them is the leader, and otherwise "a
- * response".
- */
 function lackOf(observations: readonly EndpointObservation[]): string {
   const there = observations.filter(({ reached }) => reached);
   const isLed = there.some(({ isLeader }) => isLeader);
@@ -49,36 +40,26 @@ function lackOf(observations: readonly EndpointObservation[]): string {
 }
 
 /**
- * Monitors the requests of one command, starting when it first uses the cluster. Prints at most one
- * notice.
+ * Polls the requests of one command from construction until `end`, and prints at most one notice.
  */
 export class WaitingNotice {
   readonly #options: WaitingNoticeOptions;
   #timer: TimerHandle | null = null;
-  /** The start of the current wait, in milliseconds of `clock`. */
   #sinceMs: number;
   #settledCount = 0;
-  /**
-   * The condition that the command has declared with `waitsFor`, and the reason why it is not met
-   * yet.
-   */
+  /** The condition declared with `waitsFor`, and why it is not met yet. */
   #awaited: { readonly what: string; readonly why: string | undefined } | null = null;
 
-  /** Starts polling immediately. */
   constructor(options: WaitingNoticeOptions) {
     this.#options = options;
     this.#sinceMs = options.clock.nowMs();
     this.#arm();
   }
 
-  /**
-   * Sets the condition and the reason that the notice shows. Implements `CommandContext.waitsFor`.
-   */
   waitsFor(what: string, why?: string): void {
     this.#awaited = { what, why };
   }
 
-  /** Stops polling. */
   end(): void {
     if (this.#timer !== null) this.#options.clock.clearTimer(this.#timer);
     this.#timer = null;

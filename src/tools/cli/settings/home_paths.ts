@@ -23,7 +23,6 @@ export type HomePaths = ReadonlyMap<string, string>;
 
 const HOME_PREFIX = /^~(?:\/|$)/;
 
-/** A path that starts with `~`. */
 interface WrittenPath {
   readonly path: string;
   readonly isDirectory: boolean;
@@ -31,7 +30,6 @@ interface WrittenPath {
   readonly name: string;
 }
 
-/** True if the setting is a file or directory path and its value starts with `~`. */
 function beginsAtHome({ placeholder = "" }: SettingField, raw: unknown): raw is string {
   const kinds = placeholder.split("|");
   // Skip backup destinations (`DIR|URL`). `openPlace` expands them, and no release has used them
@@ -40,9 +38,6 @@ function beginsAtHome({ placeholder = "" }: SettingField, raw: unknown): raw is 
   return isPath && typeof raw === "string" && HOME_PREFIX.test(raw);
 }
 
-/**
- * The dependencies for expanding `~`: file access, the home directory and a callback for warnings.
- */
 export interface Surroundings {
   readonly files: Pick<FileSystem, "readDirectory" | "size">;
   readonly home: string | undefined;
@@ -50,8 +45,8 @@ export interface Surroundings {
 }
 
 /**
- * True if the literal, unexpanded path is an existing file or a directory with data. Also true if
- * the path cannot be read, because it may contain data.
+ * True if the unexpanded path is an existing file or a directory with data. An unreadable path
+ * counts too, because it may contain data.
  */
 async function isInUse(
   { path, isDirectory }: WrittenPath,
@@ -62,15 +57,13 @@ async function isInUse(
   const look = !isDirectory
     ? files.size(path).then((bytes) => bytes !== null)
     : files.readDirectory(path).then((names) =>
-      // Ignore lock files, because a failed start leaves a lock file but no data.
+      // A failed start leaves a lock file but no data.
       names.some((name) => !/^lock\b/.test(name))
     );
   return await look.catch((error) => !isMissing(error));
 }
 
-/**
- * Returns the expanded path. If the path must stay literal, prints a warning and returns undefined.
- */
+/** If the path must stay literal, prints a warning and returns undefined. */
 async function expand(written: WrittenPath, around: Surroundings): Promise<string | undefined> {
   const { path, name } = written;
   const { home, warn } = around;
@@ -90,10 +83,7 @@ async function expand(written: WrittenPath, around: Surroundings): Promise<strin
   return home.replace(/\/$/, "") + path.slice(1) || "/";
 }
 
-/**
- * Expands the settings whose paths start with `~`. Paths that stay literal are omitted from the
- * result.
- */
+/** Paths that stay literal are omitted from the result. */
 export async function findHomePaths(
   fields: readonly ResolvedField[],
   around: Surroundings,
@@ -108,16 +98,13 @@ export async function findHomePaths(
   return paths;
 }
 
-/** Expands the path of a value that is written as `@FILE`. Shells do not expand `~` after `@`. */
+/** Expands the path in `@FILE`. Shells do not expand `~` after `@`. */
 export async function expandValueFile(path: string, around: Surroundings): Promise<string> {
   if (!HOME_PREFIX.test(path)) return path;
   return await expand({ path, isDirectory: false, name: "@FILE" }, around) ?? path;
 }
 
-/**
- * Expands `~` in the positional arguments of a command. This is needed inside `raft shell`, where
- * no system shell expands them.
- */
+/** Expands `~` in positional arguments, because no system shell does so inside `raft shell`. */
 export async function expandArguments(
   values: Readonly<Record<string, unknown>>,
   { group, around }: { readonly group: Settings; readonly around: Surroundings },

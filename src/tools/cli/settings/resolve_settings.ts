@@ -24,7 +24,6 @@ import { usageLine } from "./usage_line.ts";
 
 export type SettingSource = "flag" | "environment" | "file" | "default" | "unset";
 
-/** A setting with its raw value and the source of that value. */
 export interface ResolvedField {
   readonly field: SettingField;
   /** The unvalidated value. Undefined if the setting is not set and has no default. */
@@ -32,7 +31,6 @@ export interface ResolvedField {
   readonly source: SettingSource;
 }
 
-/** A parsed configuration file. */
 export interface ConfigurationFile {
   readonly path: string;
   readonly values: Readonly<Record<string, unknown>>;
@@ -40,26 +38,19 @@ export interface ConfigurationFile {
   readonly duplicates: readonly DuplicateKey[];
 }
 
-/** The inputs from which settings are resolved. */
 export interface SettingSources {
   /** The raw flag values, keyed by the property name of the setting. */
   readonly flags: Readonly<Record<string, unknown>>;
   readonly environment: Readonly<Record<string, string | undefined>>;
   readonly file: ConfigurationFile | null;
-  /** The expanded values of paths that start with `~`, keyed by setting key. See home_paths.ts. */
+  /** The expanded `~` paths, keyed by setting key. See home_paths.ts. */
   readonly paths?: ReadonlyMap<string, string>;
 }
 
-/**
- * Matches the carriage return that remains when a shell reads a variable from a file with Windows
- * line endings.
- */
+/** This remains when a shell reads a variable from a file with Windows line endings. */
 const WINDOWS_LINE_END = /\r+$/;
 
-/**
- * Returns the value of an environment variable without trailing carriage returns. Returns undefined
- * if the variable is unset or empty.
- */
+/** Removes trailing carriage returns. Returns undefined if the variable is unset or empty. */
 export function readVariable(
   environment: SettingSources["environment"],
   name: string,
@@ -86,7 +77,6 @@ function resolveField(field: SettingField, sources: SettingSources): ResolvedFie
   return { field, raw: defaultText, source: defaultText === undefined ? "unset" : "default" };
 }
 
-/** Returns the raw value and the source of each setting in a group. */
 export function resolveFields(group: Settings, sources: SettingSources): ResolvedField[] {
   return fieldsOf(group).map((field) => {
     const written = resolveField(field, sources);
@@ -95,19 +85,13 @@ export function resolveFields(group: Settings, sources: SettingSources): Resolve
   });
 }
 
-/**
- * Returns the name of a setting for error messages: its variable, its key in the file or its flag,
- * depending on the source of the value.
- */
+/** Returns the variable, file key or flag that supplied the value, for error messages. */
 function nameIn({ field, source }: ResolvedField, file: ConfigurationFile | null): string {
   if (source === "environment") return field.environment ?? field.flag;
   if (source === "file") return `${file?.path ?? "configuration"}: ${field.fileKey}`;
   return `--${field.flag}`;
 }
 
-/**
- * Resolves and validates a group of settings. Throws a {@linkcode UsageError} for an invalid value.
- */
 export function resolveSettings<S extends SettingShape>(
   group: Settings<S>,
   sources: SettingSources,
@@ -135,10 +119,6 @@ export function resolveSettings<S extends SettingShape>(
   }
 }
 
-/**
- * Validates the positional arguments of a command. Throws a {@linkcode UsageError} if an argument
- * is missing or invalid.
- */
 export function checkArguments(
   owner: { readonly name: string; readonly arguments: Settings; readonly options: Settings },
   raw: Readonly<Record<string, unknown>>,
@@ -161,8 +141,8 @@ export function checkArguments(
 const CHILD_VARIABLES = ["RAFT_CHILD_", "RAFT_ELECT_", "RAFT_LOCK_", "RAFT_ONCE_", "RAFT_WATCH_"];
 
 /**
- * Returns a warning for each verbatim setting whose environment variable ends with a carriage
- * return. That character is invisible, but is used as part of the value.
+ * Returns a warning for each verbatim setting whose variable ends with an invisible carriage
+ * return.
  */
 export function unseenEnds(environment: SettingSources["environment"]): string[] {
   const names = configurableFields()
@@ -179,19 +159,15 @@ export function unseenEnds(environment: SettingSources["environment"]): string[]
 }
 
 /**
- * Matches the suffixes of the variables that Kubernetes and Docker links create for a service. For
- * a service named `raft` or `raft-client`, these variables start with `RAFT_`. No setting may use
- * such a name.
+ * Matches the suffixes of the variables that Kubernetes and Docker links create for a service,
+ * which may be named `raft`. No setting may use such a name.
  */
 const SERVICE_VARIABLE = new RegExp(
   "^_(?:SERVICE_HOST|SERVICE_PORT(?:_\\w+)?|NAME|ENV_\\w+|" +
     "PORT(?:_\\d+_(?:TCP|UDP|SCTP)(?:_PROTO|_PORT|_ADDR)?)?)$",
 );
 
-/**
- * True if Kubernetes or Docker created the variable to describe a service, so that it is not a
- * misspelled raft setting.
- */
+/** True if Kubernetes or Docker created the variable to describe a service. */
 export function isOfService(name: string, environment: SettingSources["environment"]): boolean {
   return [...name.matchAll(/_/g)].some(({ index }) => {
     const service = name.slice(0, index);
@@ -201,7 +177,7 @@ export function isOfService(name: string, environment: SettingSources["environme
   });
 }
 
-/** Returns a warning for each unknown `RAFT_…` variable, with the closest known name. */
+/** Returns a warning for each unknown `RAFT_…` variable. */
 export function unknownVariables(
   environment: Readonly<Record<string, string | undefined>>,
 ): string[] {
@@ -221,8 +197,7 @@ export function unknownVariables(
 }
 
 /**
- * Reads a configuration file, which must be a JSON object with known keys. Each value is validated
- * only when it is used. `raft config check` validates all values.
+ * Rejects unknown keys. Values are validated only when they are used, or by `raft config check`.
  */
 export async function readConfigurationFile(
   files: Pick<UserFiles, "read">,
@@ -231,7 +206,6 @@ export async function readConfigurationFile(
   return parseConfigurationFile(path, await readTextFile(files, path));
 }
 
-/** Reads a text file. Throws a {@linkcode UsageError} if it is not valid UTF-8. */
 export async function readTextFile(files: Pick<UserFiles, "read">, path: string): Promise<string> {
   const bytes = await files.read(path);
   try {
@@ -241,11 +215,7 @@ export async function readTextFile(files: Pick<UserFiles, "read">, path: string)
   }
 }
 
-/**
- * Parses the text of a configuration file, and rejects unknown keys.
- *
- * @param path The file name to show in messages.
- */
+/** Rejects unknown keys. `path` is used only in messages. */
 export function parseConfigurationFile(path: string, content: string): ConfigurationFile {
   let values: unknown;
   try {
@@ -277,15 +247,13 @@ export function parseConfigurationFile(path: string, content: string): Configura
   return { path, values: Object.fromEntries(set), duplicates: findDuplicateKeys(content) };
 }
 
-/** Returns a message that names a duplicate key and its line numbers. */
 export function describeDuplicate({ key, previousLine, line }: DuplicateKey): string {
   const lines = previousLine === line ? `line ${line}` : `lines ${previousLine} and ${line}`;
   return `the key ${JSON.stringify(key)} is set twice (${lines})`;
 }
 
 /**
- * Validates every value of a configuration file. Throws a {@linkcode UsageError} for duplicate keys
- * or for the first invalid value.
+ * Validates every value and rejects duplicate keys.
  *
  * @returns The keys that the file sets.
  */

@@ -11,10 +11,7 @@ export const placeArgument = settings({
   place: text({ placeholder: "DIR|URL", summary: "An existing directory, or s3://BUCKET/PREFIX" }),
 });
 
-/**
- * Rethrows a network error from the backup destination with the same exit code as for an
- * unreachable cluster. Other errors are rethrown unchanged.
- */
+/** Gives a network error from the backup destination the exit code of an unreachable cluster. */
 export function explainSilence(error: unknown): never {
   if (!(error instanceof NetworkError)) throw error;
   throw new CommandFailure(error.message, {

@@ -1,6 +1,5 @@
 /**
- * The commands `raft backup run` (once or on a schedule), `raft backup ls` and `raft backup
- * retire`.
+ * The commands `raft backup run`, `raft backup ls` and `raft backup retire`.
  *
  * @module
  */
@@ -42,7 +41,7 @@ import { explainSilence, placeArgument } from "./backup_arguments.ts";
 import { openPlace } from "./named_place.ts";
 import { alignColumns } from "../../format/style.ts";
 
-/** The backup destination and its retention rule. A null rule keeps all backups. */
+/** A null `keep` retains all backups. */
 interface Target {
   readonly place: BackupPlace;
   readonly keep: KeepRule | null;
@@ -62,10 +61,7 @@ function takenResult({ name }: BackupPlace, backup: TakenBackup): CommandResult 
   };
 }
 
-/**
- * Returns a snapshot source for the cluster that currently responds. It rejects a snapshot from any
- * other cluster id.
- */
+/** The source rejects a snapshot from any cluster other than the one that responds now. */
 async function sourceOf({ globals }: CommandContext, cluster: Cluster): Promise<BackupSource> {
   const { timeoutMs, consistency: { level: consistency } } = globals;
   const { clusterId, clusterName } = await cluster.status({ timeoutMs });
@@ -139,8 +135,7 @@ async function runOnSchedule(
 ): Promise<void> {
   const runtime = await context.runtime();
   const stopping = new AbortController();
-  // Fail immediately if the destination is misconfigured. Ignore network errors, because they may
-  // be temporary.
+  // Fail immediately if the destination is misconfigured. Network errors may be temporary.
   await place.visit(stopping.signal).list(prefixOf("")).catch((error) => {
     if (!(error instanceof NetworkError)) throw error;
   });
@@ -159,8 +154,7 @@ async function runOnSchedule(
     writes: () => true,
     source: () =>
       sourceOf(context, cluster).catch(async (error) => {
-        // Create a new client. A client is pinned to the first cluster id that it sees, and a
-        // restored cluster has a new id.
+        // A client is pinned to the first cluster id that it sees, and a restore changes the id.
         cluster.close();
         cluster = await connectCluster({ runtime, ...context.reach });
         throw error;
@@ -223,8 +217,7 @@ export const backupRun = declareCommand({
 });
 
 /**
- * Returns the file of the latest backup for each cluster name. Also labels each cluster id whose
- * backups `--restore latest` skips, with the reason.
+ * Finds the latest backup of each cluster name, and labels the ids that `--restore latest` skips.
  */
 async function judge(
   context: CommandContext,

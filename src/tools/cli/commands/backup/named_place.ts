@@ -16,7 +16,6 @@ import { readTextFile } from "../../settings/resolve_settings.ts";
 
 type StoreValues = SettingValues<typeof storeSettings>;
 
-/** The location of the backups in an S3 bucket. */
 interface Bucket {
   readonly name: string;
   readonly bucketUrl: string;
@@ -27,10 +26,7 @@ interface Bucket {
 const NO_SECRETS = "pass credentials with --s3-credentials FILE, or in RAFT_S3_ACCESS_KEY_ID and " +
   "RAFT_S3_SECRET_ACCESS_KEY";
 
-/**
- * Parses an S3 destination. Returns null if the destination is a directory, and throws if it is
- * invalid.
- */
+/** Returns null if the destination is a directory, and throws if it is invalid. */
 export function bucketOf(named: string, { s3Endpoint, s3Region }: StoreValues): Bucket | null {
   const [, scheme, rest = ""] = /^(s3(?=:)|[a-z][a-z\d+.-]*(?=:\/\/)):(.*)$/is.exec(named) ?? [];
   if (scheme === undefined) return null;
@@ -74,10 +70,7 @@ function bucketUrlOf(endpoint: string, bucket: string): string {
   return endpoint.includes("{bucket}") ? url : `${url}/${bucket}`;
 }
 
-/**
- * Opens the backup destination without accessing it yet. The S3 modules are loaded only for an S3
- * destination.
- */
+/** Does not access the destination yet. The S3 modules are loaded only if they are needed. */
 export async function openPlace(
   context: Pick<CommandContext, "host" | "runtime">,
   { named, values }: { readonly named: string; readonly values: StoreValues },
@@ -86,8 +79,7 @@ export async function openPlace(
   const runtime = await context.runtime();
   const bucket = bucketOf(named, values);
   if (bucket === null) {
-    // Expand `~` here, because the shell does not expand it in an environment variable or a
-    // configuration file.
+    // The shell does not expand `~` in an environment variable or a configuration file.
     const home = environment["HOME"];
     return new FolderPlace(runtime, home ? named.replace(/^~(?=\/|$)/, () => home) : named);
   }

@@ -90,7 +90,7 @@ export const backupRestore = declareCommand({
   },
 });
 
-/** The result of verifying one backup. `problem` is null if the backup is intact. */
+/** `problem` is null if the backup is intact. */
 interface Checked {
   readonly backup: Backup;
   readonly problem: BackupProblem | null;

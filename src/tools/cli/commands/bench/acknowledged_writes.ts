@@ -10,10 +10,7 @@ import type { AppendFile } from "../../../../base/runtime/process.ts";
 import type { Clock } from "../../../../base/runtime/runtime.ts";
 import type { KeyValueAccess } from "../../cluster_client.ts";
 
-/**
- * Appends acknowledged writes to a file. Lines from one event loop iteration are batched into one
- * file write.
- */
+/** Batches the lines of one event loop iteration into one file write. */
 export class AcknowledgedRecorder {
   readonly #file: AppendFile;
   readonly #clock: Clock;
@@ -30,7 +27,7 @@ export class AcknowledgedRecorder {
     this.#lines += `${key} ${index}\n`;
   }
 
-  /** Flushes the remaining lines and closes the file. Throws if any earlier file write failed. */
+  /** Throws if any file write failed. */
   close(): void {
     this.#flush();
     this.#file.close();
@@ -49,12 +46,7 @@ export class AcknowledgedRecorder {
   }
 }
 
-/**
- * Parses the file's text and returns the highest acknowledged index of each key. An incomplete last
- * line is ignored.
- *
- * @param path Used only in error messages.
- */
+/** Returns the highest acknowledged index of each key. An incomplete last line is ignored. */
 export function parseAcknowledged(path: string, text: string): Map<string, number> {
   const indexes = new Map<string, number>();
   const lines = text.split("\n");
@@ -71,7 +63,6 @@ export function parseAcknowledged(path: string, text: string): Map<string, numbe
   return indexes;
 }
 
-/** A key that is missing, or older than its last acknowledged write. */
 export interface LostWrite {
   readonly key: string;
   readonly acknowledgedIndex: number;
@@ -80,11 +71,8 @@ export interface LostWrite {
 }
 
 /**
- * Reads every acknowledged key with a linearizable read. Returns the keys that are missing or older
- * than their acknowledged write.
- *
- * @param acknowledged The highest acknowledged index of each key.
- * @param options The number of concurrent reads, and the timeout for each read.
+ * Returns the keys that a linearizable read finds missing or older than their acknowledged write.
+ * `timeoutMs` applies to each read.
  */
 export async function findLostWrites(
   keyValue: KeyValueAccess,

@@ -36,7 +36,6 @@ const CLIENTS_MAX = 1_024;
 const KEYS_MAX = 10 ** 9;
 const RATE_MAX = 10 ** 6;
 const COUNT_MAX = 10 ** 9;
-/** The maximum number of lost writes to list in the error message. */
 const LOST_SHOWN_MAX = 10;
 
 const options = settings({
@@ -108,7 +107,6 @@ function keyText(keyNumber: number): string {
   return new TextDecoder().decode(benchKey(keyNumber));
 }
 
-/** Returns the function that starts one operation of the given workload. */
 function starterOf(
   operation: Operation,
   target: BenchTarget,
@@ -137,7 +135,6 @@ function progressLine({ seconds, operations, errors, histogram }: LoadReport): s
   return `  ${Math.round(seconds)}s  ${rate} ops/s  p99 ${millis}ms${failed}`;
 }
 
-/** Returns the command line that deletes the benchmark's keys. */
 function cleanUp(context: CommandContext, { keys }: BenchOptions): string {
   return typedAgain(context, [`del --prefix ${commonPrefix(keys)}`]);
 }
@@ -213,8 +210,7 @@ async function measure(
   const { timeoutMs } = globals;
   let ownKeys: OwnKeys | null = null;
   try {
-    // Wait for a leader through the command's own client, because that client shows the user why it
-    // is waiting.
+    // Wait through the command's own client, because that client shows the reason for the wait.
     await (await context.cluster()).leader({ timeoutMs });
     await target.connect();
     if (operation === "get" && !values.skipPreload) {

@@ -17,7 +17,6 @@ export function benchKey(number: number): Uint8Array {
   return key;
 }
 
-/** Writes the key for `number` into `target` at `offset`. */
 export function putBenchKey(target: Uint8Array, offset: number, number: number): void {
   target[offset] = LETTER_K;
   let rest = number;
@@ -35,7 +34,7 @@ export class KeyPicker {
   readonly #count: number;
   #state: number;
 
-  /** Creates a picker for the numbers from 0 to `count` − 1. The seed determines the sequence. */
+  /** Picks numbers from 0 to `count` − 1. */
   constructor(count: number, seed: number) {
     this.#count = count;
     this.#state = (seed | 0) || 1;
@@ -51,7 +50,6 @@ export class KeyPicker {
   }
 }
 
-/** The number of concurrent requests for preloading and deleting keys. */
 const IN_FLIGHT = 256;
 
 const LETTER_V = 118;
@@ -59,11 +57,9 @@ const LETTER_V = 118;
 export interface OwnKeysOptions {
   readonly keyValue: KeyValueAccess;
   readonly timeoutMs: number;
-  /** Cancels the preloading. */
   readonly signal: AbortSignal;
 }
 
-/** Preloads the keys that the read workload needs, and deletes them afterwards. */
 export class OwnKeys {
   readonly #options: OwnKeysOptions;
   /** The numbers of the keys that did not exist before the preloading. */
@@ -73,7 +69,6 @@ export class OwnKeys {
     this.#options = options;
   }
 
-  /** Writes the first `count` benchmark keys. */
   async write({ count, valueBytes }: { count: number; valueBytes: number }): Promise<void> {
     const { keyValue, timeoutMs, signal } = this.#options;
     const value = new Uint8Array(valueBytes).fill(LETTER_V);
@@ -98,17 +93,14 @@ export class OwnKeys {
 }
 
 /**
- * Runs `IN_FLIGHT` copies of the worker concurrently. Waits for all of them, then rethrows the
- * first error.
+ * Runs `IN_FLIGHT` copies of the worker. Waits for all of them before it rethrows the first error.
  */
 async function inParallel(worker: () => Promise<void>): Promise<void> {
   const ended = await Promise.allSettled(Array.from({ length: IN_FLIGHT }, worker));
   for (const one of ended) if (one.status === "rejected") throw one.reason;
 }
 
-/**
- * Returns the longest prefix shared by the first `count` keys, for use with `raft del --prefix`.
- */
+/** Returns the longest prefix shared by the first `count` keys. */
 export function commonPrefix(count: number): string {
   const [first, last] = [0, count - 1].map((number) => new TextDecoder().decode(benchKey(number)));
   let length = 0;

@@ -24,7 +24,7 @@ import { BENCH_KEY_BYTES, putBenchKey } from "./bench_keys.ts";
 import type { LoadSlot } from "./load_generator.ts";
 
 export interface BenchTargetOptions extends Reach {
-  /** The number of clients. Each client has its own connections. */
+  /** Each client has its own connections. */
   readonly clients: number;
   /** The timeout for each operation. */
   readonly timeoutMs: number;
@@ -43,16 +43,12 @@ export class KeyedRequests {
   readonly #keyOffset: number;
   readonly #ofSlot: Uint8Array[] = [];
 
-  /** Each request is a copy of `template`, with its own key written at `keyOffset`. */
   constructor(template: Uint8Array, keyOffset: number) {
     this.#template = template;
     this.#keyOffset = keyOffset;
   }
 
-  /**
-   * Returns the request for a slot with the given key. Overwrites the slot's buffer, so its
-   * previous request must have completed.
-   */
+  /** Overwrites the slot's buffer, so its previous request must have completed. */
   forSlot(number: number, keyNumber: number): Uint8Array {
     const request = this.#ofSlot[number] ??= this.#template.slice();
     putBenchKey(request, this.#keyOffset, keyNumber);
@@ -60,7 +56,6 @@ export class KeyedRequests {
   }
 }
 
-/** Returns put requests that all write the same value. */
 export function keyedPuts(value: Uint8Array): KeyedRequests {
   const key = new Uint8Array(BENCH_KEY_BYTES);
   const put = { type: "put", key, value, condition: NO_CONDITION, returnPrevious: false } as const;
@@ -77,7 +72,6 @@ export function keyedGets(): KeyedRequests {
   return new KeyedRequests(query, place.keyStart);
 }
 
-/** Spreads the benchmark's puts and gets over several clients. */
 export class BenchTarget {
   readonly #options: BenchTargetOptions;
   readonly #clients: RaftClient[];
@@ -85,7 +79,6 @@ export class BenchTarget {
   readonly #gets = keyedGets();
   readonly #freshness: QueryOptions;
 
-  /** Creates the clients. {@linkcode connect} opens their connections. */
   constructor(runtime: Runtime, options: BenchTargetOptions) {
     const { endpoints, clusterName = "", isNameRequired = false, timeoutMs, tls } = options;
     const where = { endpoints, clusterName, isNameRequired, timeoutMs };
@@ -131,8 +124,7 @@ export class BenchTarget {
   }
 
   /**
-   * Returns the client for a slot. Also hands the request buffer over to that client, as
-   * `KeyValueClient` does, so that the buffer is not copied.
+   * Also passes ownership of the request buffer to the client, so that the buffer is not copied.
    */
   #clientFor({ number }: LoadSlot, request: Uint8Array): RaftClient {
     const client = this.#clients[number % this.#clients.length]!;

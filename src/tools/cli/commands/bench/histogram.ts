@@ -23,7 +23,6 @@ function bucketOf(micros: number): number {
   return LINEAR_COUNT + (shift - 1) * HALF_COUNT + ((micros >>> shift) - HALF_COUNT);
 }
 
-/** Returns the largest value that falls into a bucket. */
 function upperBoundOf(bucket: number): number {
   if (bucket < LINEAR_COUNT) return bucket;
   const shift = Math.floor((bucket - LINEAR_COUNT) / HALF_COUNT) + 1;
@@ -36,7 +35,6 @@ export class Histogram {
   #count = 0;
   #maxMicros = 0;
 
-  /** The number of recorded latencies. */
   get count(): number {
     return this.#count;
   }
@@ -54,11 +52,7 @@ export class Histogram {
     if (whole > this.#maxMicros) this.#maxMicros = whole;
   }
 
-  /**
-   * Returns the latency at the given percentile, or 0 if the histogram is empty.
-   *
-   * @param percent From 0 to 100.
-   */
+  /** Returns 0 if the histogram is empty. `percent` ranges from 0 to 100. */
   percentile(percent: number): number {
     assert(percent >= 0 && percent <= 100, () => `percentile ${percent} is out of range`);
     if (this.#count === 0) return 0;

@@ -16,16 +16,11 @@
 import type { Clock, TimerHandle } from "../../../../base/runtime/runtime.ts";
 import { Histogram } from "./histogram.ts";
 
-/**
- * A slot holds one in-flight operation at a time. The same object is reused for all operations of
- * that slot.
- */
+/** A slot holds one in-flight operation at a time, and is reused for the next one. */
 export interface LoadSlot {
-  /** The index of the slot, from 0 to `inFlight` − 1. */
+  /** From 0 to `inFlight` − 1. */
   readonly number: number;
-  /** Callback for an operation that succeeded. */
   readonly succeeded: () => void;
-  /** Callback for an operation that failed. */
   readonly failed: (error: Error) => void;
 }
 
@@ -39,37 +34,29 @@ export interface LoadOptions {
   readonly inFlight: number;
   /** How long the load runs before the measurement starts. Default: 0. */
   readonly warmUpMs?: number;
-  /** The length of the measurement period. */
   readonly durationMs: number;
   /** Ends the measurement early after this many successful operations. */
   readonly operationsMax?: number;
   /** Operations per second for an open loop, or null for a closed loop. */
   readonly rate: number | null;
-  /** Aborting this signal ends the run early. */
   readonly signal?: AbortSignal;
-  /** Called when the warm-up ends. Not called if there is no warm-up. */
+  /** Called when the warm-up ends, if there is one. */
   readonly onMeasuring?: () => void;
   /** Called once per second with the results so far. */
   readonly onSecond?: (report: LoadReport) => void;
 }
 
-/** The results of a run. */
 export interface LoadReport {
   readonly seconds: number;
   readonly operations: number;
   readonly errors: number;
   readonly firstError: Error | null;
-  /**
-   * The number of scheduled operations that the open loop could not start because no slot was free.
-   */
+  /** The number of open-loop operations that never got a free slot. */
   readonly unstarted: number;
   readonly histogram: Histogram;
 }
 
-/**
- * A slot pauses this long after an error, so that it does not busy-loop against a cluster without a
- * leader.
- */
+/** Prevents a busy loop against a cluster without a leader. */
 const ERROR_PAUSE_MS = 10;
 
 /** The interval at which the open loop starts the operations that are due. */
@@ -84,12 +71,8 @@ class LoadGenerator {
   readonly #startMs: number;
   /** The start of the measurement period. */
   readonly #measureMs: number;
-  /** The end of the measurement period. */
   #endMs: number;
-  /**
-   * The start time of each slot's current operation. In an open loop this is the scheduled start
-   * time.
-   */
+  /** In an open loop, these are the scheduled start times. */
   readonly #slotStartMs: Float64Array;
   readonly #slots: readonly LoadSlot[];
   readonly #freeSlots: number[] = [];
@@ -151,12 +134,10 @@ class LoadGenerator {
     }, delayMs);
   }
 
-  /** Returns the scheduled start time of an open-loop operation. Operations are numbered from 0. */
   #intendedMs(operation: number, rate: number): number {
     return this.#startMs + (operation / rate) * SECOND_MS;
   }
 
-  /** Starts the operations that are due, as long as slots are free. */
   #tick(rate: number): void {
     if (this.#isOver) return;
     const { clock } = this.#options;
@@ -190,9 +171,6 @@ class LoadGenerator {
     }
   }
 
-  /**
-   * True if the slot's operation, which completed at `nowMs`, belongs to the measurement period.
-   */
   #isMeasured(slot: number, nowMs: number): boolean {
     if (this.#options.rate === null) {
       return nowMs >= this.#measureMs && nowMs <= this.#endMs && !this.#isOver;
@@ -234,37 +212,30 @@ class LoadGenerator {
   }
 
   /**
-   * Records the operations that were due but never got a slot. Their waiting time is a lower bound
-   * on their latency.
+   * Records operations that never got a slot. Their waiting time is a lower bound on their latency.
    */
   #countUnstarted(rate: number): void {
     for (let operation = this.#started;; operation += 1) {
       const intendedMs = this.#intendedMs(operation, rate);
       if (intendedMs >= this.#endMs) return;
       if (intendedMs < this.#measureMs) continue;
-      // A slot is free, so this operation only became due after the last tick. Do not count it as
-      // delayed.
+      // A slot is free, so this operation only became due after the last tick.
       if (this.#freeSlots.length > 0) continue;
       this.#unstarted += 1;
       this.#histogram.record((this.#endMs - intendedMs) * 1000);
     }
   }
 
-  /** Resolves the report after the run has ended and all in-flight operations have completed. */
   #endIfQuiet(): void {
     if (this.#isOver && this.#underWay === 0) this.#resolve(this.#report(this.#endMs));
   }
 }
 
-/**
- * Runs the load. Resolves after the measurement period has ended and all in-flight operations have
- * completed.
- */
+/** Resolves after the measurement has ended and all in-flight operations have completed. */
 export function generateLoad(options: LoadOptions): Promise<LoadReport> {
   return new Promise((resolve) => new LoadGenerator(options, resolve).run());
 }
 
-/** The workload parameters of a benchmark run. */
 export interface MeasuredLoad {
   readonly operation: string;
   readonly clients: number;
@@ -275,12 +246,12 @@ export interface MeasuredLoad {
   readonly rate?: number | undefined;
 }
 
-/** The JSON output of a benchmark run: the workload parameters and the results. */
+/** The JSON output of a benchmark run. */
 export interface LoadDocument extends MeasuredLoad {
   readonly seconds: number;
   readonly operations: number;
   readonly errors: number;
-  /** The number of scheduled operations that an open loop could not start. Omitted if 0. */
+  /** See {@linkcode LoadReport.unstarted}. Omitted if 0. */
   readonly unstarted?: number;
   readonly opsPerSecond: number;
   readonly p50Micros: number;
@@ -291,7 +262,6 @@ export interface LoadDocument extends MeasuredLoad {
   readonly firstError?: string;
 }
 
-/** Combines the workload parameters and the results into the JSON output. */
 export function loadDocument(load: MeasuredLoad, report: LoadReport): LoadDocument {
   const { operation, clients, inFlight, valueBytes, keys, rate } = load;
   const { seconds, operations, errors, unstarted, histogram, firstError } = report;

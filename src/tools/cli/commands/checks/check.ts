@@ -6,11 +6,9 @@
 import type { HealthVerdict } from "../../../../core/wire/messages/health_verdict.ts";
 import { ExitCode } from "../../errors/exit_codes.ts";
 
-/** The result of one check of `raft doctor`. */
 export interface Check {
   readonly name: string;
   readonly status: "ok" | "warning" | "problem";
-  /** A description of the result, including the measured values. */
   readonly message: string;
   /** The suggested fixes, one step per element. */
   readonly fix: readonly string[];
@@ -20,7 +18,6 @@ export interface Check {
   readonly health?: HealthVerdict;
 }
 
-/** Creates the result for a check that passed. */
 export function fine(name: string, message: string): Check {
   return { name, status: "ok", message, fix: [], exit: ExitCode.ok };
 }

@@ -14,7 +14,6 @@ import type { Check } from "./check.ts";
 const STATUS_WIDTH = 9;
 const NAME_WIDTH = 15;
 
-/** Exit codes, ordered from most to least severe. */
 const GRAVITY: readonly ExitCode[] = [
   ExitCode.badData,
   ExitCode.denied,
@@ -39,7 +38,6 @@ function checkFields({ name, status, message, fix }: Check): JsonObject {
   return { name, status, message, fix };
 }
 
-/** Builds the command result (text, JSON and exit code) for a list of checks. */
 export function reportChecks(checks: readonly Check[], style: Style): CommandResult {
   const problems = checks.filter(({ status }) => status === "problem");
   const warnings = checks.filter(({ status }) => status === "warning").length;

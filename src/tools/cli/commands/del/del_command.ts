@@ -53,10 +53,7 @@ function resultOf(
   };
 }
 
-/**
- * On a terminal, asks for confirmation before deleting with an empty prefix. An empty prefix
- * matches every key, and often comes from an unset shell variable.
- */
+/** An empty prefix matches every key, and often comes from an unset shell variable. */
 async function confirmAll(context: CommandContext): Promise<void> {
   const { host, globals, isInShell } = context;
   const isWatched = host.standardInput.isTerminal && host.standardError.isTerminal;
@@ -82,10 +79,7 @@ async function confirmAll(context: CommandContext): Promise<void> {
   });
 }
 
-/**
- * Saves the keys to a file, because they are too large for the cluster's history. Returns null if
- * saving failed but the deletion should proceed anyway.
- */
+/** Saves the keys to a file. Returns null if that failed but the deletion should proceed anyway. */
 async function save(context: CommandContext, prefix: Uint8Array): Promise<SavedDeletion | null> {
   try {
     return await SavedDeletion.begin(context, prefix);
@@ -94,8 +88,7 @@ async function save(context: CommandContext, prefix: Uint8Array): Promise<SavedD
     const why =
       "the keys are too large to be restored from the cluster's history of changes, and saving " +
       `them to a file failed: ${cause.message}`;
-    // Proceed if the user gave a non-empty prefix or `--yes`. The user may be deleting keys
-    // precisely because a disk is full.
+    // Proceed, because the user may be deleting keys to free a full disk.
     if (prefix.length > 0 || context.globals.yes) {
       context.warn(`warning: this deletion cannot be undone: ${why}`);
       return null;
@@ -113,10 +106,7 @@ async function save(context: CommandContext, prefix: Uint8Array): Promise<SavedD
   }
 }
 
-/**
- * Deletes the keys that were saved to a file. The file is kept unless it is certain that this
- * request deleted nothing.
- */
+/** Keeps the saved file unless it is certain that this request deleted nothing. */
 async function deleteSaved(
   context: CommandContext,
   { saved, send }: { readonly saved: SavedDeletion; readonly send: () => Promise<Deleted> },
@@ -142,7 +132,6 @@ async function deleteSaved(
   return deleted;
 }
 
-/** Returns the instructions for undoing a deletion, as text lines and as JSON fields. */
 function wayBack(
   context: CommandContext,
   { prefix, deleted: { count, revision, duplicate }, saved }: {
@@ -192,8 +181,7 @@ async function deletePrefix(
   if (isAll) await confirmAll(context);
   const room = force ? null : await roomInHistory(context, prefix);
   const saved = room === null || room === "enough" ? null : await save(context, prefix);
-  // Use a fresh timeout. Time spent on the confirmation prompt or on saving the keys must not count
-  // against the deletion.
+  // Use a fresh timeout, because the prompt and the saving may have used up the first one.
   const send = (): Promise<Deleted> => keyValue.deletePrefix(prefix, { ...options, timeoutMs });
   const deleted = saved === null ? await send() : await deleteSaved(context, { saved, send });
   const { count } = deleted;
@@ -203,8 +191,7 @@ async function deletePrefix(
   const { lines = [], fields = {} } = hasWay ? wayBack(context, { prefix, deleted, saved }) : {};
   const all = count === 1 ? "the only key" : `all ${count} keys`;
   const notes = [...(isAll ? [`the prefix is empty, so this deleted ${all}`] : []), ...lines];
-  // Print the notes even with `--quiet` if the deletion looks accidental or was large enough to
-  // need a file.
+  // Override `--quiet` if the deletion looks accidental or needed a file.
   if (quiet && ((isAll && !yes && !force) || room === "too little")) notes.forEach(context.warn);
   return { ...result, document: { ...result.document, ...fields }, notes };
 }
@@ -215,8 +202,7 @@ async function deleteKey(
 ): Promise<CommandResult> {
   const bytes = keyBytes(key);
   const { keyValue } = await context.cluster();
-  // If the key does not exist, suggest `--prefix` only with `--dry-run`. The prefix may match many
-  // unrelated keys.
+  // Suggest `--prefix` only with `--dry-run`, because the prefix may match unrelated keys.
   const withHint = async (deleted: Parameters<typeof resultOf>[0]): Promise<CommandResult> => ({
     ...resultOf(deleted, dryRun),
     notes: deleted.count > 0 ? [] : await prefixHint(context, {

@@ -37,13 +37,12 @@ const READ_BYTES = 256 * 1024;
 const DAY_MS = 24 * 60 * 60 * 1000;
 /** Matches the name of a saved file, and captures its creation time. */
 const NAME = /^deleted-(\d{4}-\d\d-\d\dT\d\d)(\d\d)(\d\d)Z-[0-9a-f]{8}\.jsonl(\.partial)?$/;
-/** The file name suffix that is used until all keys have been copied. */
 const PARTIAL = ".partial";
 
-/** The state of a key. `value` is null if the key no longer exists. */
+/** `value` is null if the key no longer exists. */
 export type KeyState = KvCopiedEntry | { readonly key: Uint8Array; readonly value: null };
 
-/** The header of a saved file, which identifies where its keys came from. */
+/** The header of a saved file. */
 export interface DeletedOrigin {
   readonly clusterId: string;
   /** The revision of the saved keys. A write after this revision is newer than the file. */
@@ -54,7 +53,7 @@ export interface DeletedOrigin {
   readonly prefix: Uint8Array;
 }
 
-/** Returns the directory for saved files, or null if the user has no home directory. */
+/** Returns null if the user has no home directory. */
 function folderOf({ environment }: HostProcess): string | null {
   const { XDG_STATE_HOME: state, HOME: home, LOCALAPPDATA: windows } = environment;
   if (state?.startsWith("/")) return `${state}/raft`;
@@ -62,7 +61,6 @@ function folderOf({ environment }: HostProcess): string | null {
   return windows ? `${windows}/raft` : null;
 }
 
-/** A saved file that was found in the user's state directory. */
 interface FoundFile {
   readonly path: string;
   readonly madeAtMs: number;
@@ -94,7 +92,7 @@ function lineOf(state: KeyState): JsonObject {
   };
 }
 
-/** Writes a file of deleted keys. Its methods throw a `FileError` on failure. */
+/** The methods throw a `FileError` on failure. */
 export class DeletedFileWriter {
   readonly #files: FileSystem;
   readonly #file: File;
@@ -107,8 +105,8 @@ export class DeletedFileWriter {
   }
 
   /**
-   * Creates a new file, and removes saved files that have expired. Falls back to a temporary
-   * directory if the state directory is unusable.
+   * Also removes expired files. Falls back to a temporary directory if the state directory is
+   * unusable.
    */
   static async create(
     context: CommandContext,
@@ -118,7 +116,7 @@ export class DeletedFileWriter {
     const now = new Date();
     for (const { path, madeAtMs } of await findDeletedFiles(context)) {
       const isOld = now.getTime() - madeAtMs > DELETED_FILE_DAYS * DAY_MS;
-      // Ignore errors, because another process may have removed the file first.
+      // Another process may have removed the file first.
       if (isOld) await files.remove(path).catch(() => {});
     }
     const time = now.toISOString().replace(/:|\.\d+/g, "");
@@ -140,7 +138,6 @@ export class DeletedFileWriter {
     return writer;
   }
 
-  /** The current path of the file. It ends in `.partial` until all keys have been copied. */
   get path(): string {
     return this.#isComplete ? this.#file.path.slice(0, -PARTIAL.length) : this.#file.path;
   }
@@ -150,20 +147,14 @@ export class DeletedFileWriter {
     this.#write(Array.from(states, lineOf));
   }
 
-  /**
-   * Marks the initial copy as complete and removes the `.partial` suffix. `hasLifetimes` is true if
-   * the nodes reported the keys' expiry times.
-   */
+  /** Marks the initial copy as complete and removes the `.partial` suffix. */
   async complete({ hasLifetimes }: { readonly hasLifetimes: boolean }): Promise<void> {
     this.#write([{ isComplete: true, hasLifetimes }]);
     await this.#files.rename(this.path, this.path.slice(0, -PARTIAL.length));
     this.#isComplete = true;
   }
 
-  /**
-   * Records the revision of the deletion. This marks the file as containing exactly the deleted
-   * keys.
-   */
+  /** Marks the file as containing exactly the keys that were deleted at `revision`. */
   deletedAt(revision: Index): void {
     this.#write([{ deletedAt: revision }]);
   }
@@ -179,7 +170,6 @@ export class DeletedFileWriter {
     await this.#file.close();
   }
 
-  /** Closes and removes the file. */
   async discard(): Promise<void> {
     await this.close();
     await this.#files.remove(this.path);
@@ -193,13 +183,13 @@ export class DeletedFileWriter {
   }
 }
 
-/** A saved file that has been read once and validated. */
+/** A saved file that has been validated. */
 export interface DeletedFile extends DeletedOrigin {
   /** The approximate number of keys. A key that changed during the copy may be counted twice. */
   readonly count: number;
   /** True if the file includes every write up to the deletion. */
   readonly isExact: boolean;
-  /** True if the file includes the keys' expiry times. Older nodes do not report them. */
+  /** False if the nodes were too old to report expiry times. */
   readonly hasLifetimes: boolean;
   /** Reads the file again and yields the final state of each key. */
   entries(): AsyncGenerator<KvCopiedEntry, void>;
@@ -232,7 +222,7 @@ function stateOf(line: JsonObject): KeyState {
   return { key, value, leaseId: numberOf(line, "lease"), deadlineMs: numberOf(line, "deadlineMs") };
 }
 
-/** Parses the header line. Returns null if it is not the header of a saved file. */
+/** Returns null if the line is not the header of a saved file. */
 function originOf(text: string): DeletedOrigin | null {
   try {
     const line = parseObject(text);
@@ -246,7 +236,7 @@ function originOf(text: string): DeletedOrigin | null {
   }
 }
 
-/** Reads the header of a file. Returns null if the file was not saved by `raft del`. */
+/** Returns null if the file was not saved by `raft del`. */
 export async function readOrigin(
   context: CommandContext,
   path: string,
@@ -256,8 +246,7 @@ export async function readOrigin(
 }
 
 /**
- * Opens a saved file and validates all of it first, so that no keys are restored from a damaged
- * file.
+ * Validates the whole file first, so that no keys are restored from a damaged file.
  *
  * @throws {BadDataError} If the file was not saved by `raft del`, or is damaged or incomplete.
  * @throws {FileError} If the file cannot be read.
@@ -316,7 +305,6 @@ export async function openDeletedFile(context: CommandContext, path: string): Pr
   return { ...origin, revision, count: count + later.size, isExact, hasLifetimes, entries };
 }
 
-/** Returns the command line that restores the keys from a saved file. */
 export function undoOfFile(context: CommandContext, path: string): string {
   return typedAgain(context, ["undelete", flagWithValue("--file", path)]);
 }

@@ -14,31 +14,21 @@ import type { JsonObject } from "../../format/json.ts";
 import { findDeletedFiles, readOrigin, undoOfFile } from "./deleted_file.ts";
 import { type Deletion, findDeletions, type MeantKeys } from "./recent_changes.ts";
 
-/** A list of the deletions that can be undone. */
 export interface DeletionList {
   readonly document: JsonObject;
-  /**
-   * One line for each deletion, then one for each saved file. Both groups are sorted newest first.
-   */
+  /** The deletions, then the saved files, both newest first. */
   readonly lines: readonly string[];
-  /**
-   * Notes about the deletions that exceed the limit and are not listed. Empty if there are none.
-   */
+  /** Notes about the deletions that exceed the limit. */
   readonly omitted: readonly string[];
-  /**
-   * Notes that explain that the cluster's history of changes is compacted or unavailable. Empty if
-   * it is complete.
-   */
+  /** Notes for a history that is compacted or unavailable. */
   readonly historyNotes: readonly string[];
 }
 
-/** Returns the id of the cluster that the command is connected to. */
 export async function clusterIdOf(context: CommandContext): Promise<string> {
   const { timeoutMs } = context.globals;
   return (await (await context.cluster()).status({ timeoutMs })).clusterId;
 }
 
-/** Returns a `raft undelete` command line for the selected keys, with the given flags. */
 export function undeleteCommand(
   context: CommandContext,
   { keys: { key, isPrefix }, flags = [] }: {
@@ -50,7 +40,6 @@ export function undeleteCommand(
   return typedAgain(context, ["undelete", ...selection, ...flags]);
 }
 
-/** A file of deleted keys that `raft del` saved, and the command that restores them. */
 type SavedFile = { readonly file: string; readonly savedAt: string; readonly undo: string };
 
 /** Returns this cluster's complete saved files that may contain the selected keys, newest first. */
@@ -98,8 +87,7 @@ export async function listDeletions(
     const all = undeleteCommand(context, { keys, flags: [`--limit ${deletions.length}`] });
     const count = counted(deletions.length - shown.length, "older deletion");
     omitted.push(`${count} not shown; to list all: ${all}`);
-    // Always mention the largest deletion. The user is often looking for it, and later routine
-    // deletions may have pushed it off the list.
+    // Always mention the largest deletion, because routine ones may have pushed it off the list.
     const largest = deletions.reduce((most, other) => other.count > most.count ? other : most);
     if (!shown.includes(largest)) omitted.push(`the largest of them: ${lineOf(largest)}`);
   }

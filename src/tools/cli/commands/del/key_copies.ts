@@ -28,19 +28,15 @@ import type { CommandContext } from "../../command.ts";
 
 /** One page of keys, and the history limits of the node that served the read. */
 export interface CopiedPage extends Omit<KvCopyResult, "type" | "logTimeMs"> {
-  /** The current log time. Null if the node is too old to report expiry times. */
+  /** Null if the node is too old to report expiry times. */
   readonly logTimeMs: LogTimeMs | null;
 }
 
-/** True if the error indicates that the node is too old to support the request. */
 function isTooOld(error: unknown): boolean {
   return error instanceof RefusedError || error instanceof InvalidRequestError;
 }
 
-/**
- * Reads the first page of a key range at `revision`, or at the current revision if it is 0. Falls
- * back to a plain range query on older nodes.
- */
+/** Reads the first page of a range. Revision 0 selects the current revision. */
 export async function copyPage(
   context: CommandContext,
   range: { readonly keys: KvKeys; readonly revision: Index },
@@ -64,10 +60,7 @@ export async function copyPage(
   };
 }
 
-/**
- * Yields the keys with a prefix, page by page. Each page is read at the current revision, so the
- * pages are not a consistent snapshot.
- */
+/** Each page is read at the current revision, so the pages are not a consistent snapshot. */
 export async function* copyPrefix(
   context: CommandContext,
   prefix: Uint8Array,
@@ -86,7 +79,7 @@ export async function* copyPrefix(
   }
 }
 
-/** Reads one page with a plain list request, for a cluster that keeps no history. */
+/** The fallback for a cluster that keeps no history. */
 async function listPage(
   context: CommandContext,
   { prefix, after }: { readonly prefix: Uint8Array; readonly after: Uint8Array | string },
@@ -98,9 +91,7 @@ async function listPage(
   return { entries, more, revision, logTimeMs: null, changesMax: 0, bytesMax: 0 };
 }
 
-/**
- * Adds up how much space the deletion of some keys would use in the cluster's history of changes.
- */
+/** Adds up how much of the history the deletion of some keys would use. */
 export class HistoryShare {
   #changes = 0;
   #bytes = 0;

@@ -37,61 +37,43 @@ import { copyPage } from "./key_copies.ts";
 export type Outcome = "restored" | "written" | "ended" | "places";
 
 export interface PutBackOptions {
-  /**
-   * The keys that were created again after the deletion, as byte strings. They are not restored.
-   */
+  /** Keys that were created again after the deletion, as byte strings. */
   readonly created: ReadonlySet<string>;
   /**
-   * True if the keys come from another cluster, whose lease ids and log time are not valid in this
-   * cluster.
+   * True if the keys come from another cluster, whose lease ids and log time are not valid here.
    */
   readonly isForeign: boolean;
   /** True to also restore keys that look like entries in a lock queue. */
   readonly withPlaces: boolean;
-  /** True to only count the outcomes, without writing any key. */
   readonly dryRun: boolean;
 }
 
-/** The keys to restore, in any order. */
 export type Entries = AsyncIterable<KvCopiedEntry> | Iterable<KvCopiedEntry>;
 
-/**
- * Returns an id that is equal for keys with the same lease and the same name up to the last slash.
- */
+/** Returns an id for the key's lease and its name up to the last slash. */
 function folderOf({ key, leaseId }: KvCopiedEntry): string {
   return `${leaseId} ${toByteString(key).replace(/[^/]*$/, "")}`;
 }
 
-/**
- * Maps a `DeniedError` to false. If a lease has keys that this user may not read, the lease does
- * not belong only to a lock.
- */
+/** If a lease has keys that this user may not read, the lease does not belong only to a lock. */
 function unlessDenied(error: unknown): false {
   if (error instanceof DeniedError) return false;
   throw error;
 }
 
 export class PutBack {
-  /** The number of keys with each outcome so far. */
   readonly counts: Record<Outcome, number> = { restored: 0, written: 0, ended: 0, places: 0 };
-  /** The first key that was skipped as a lock queue entry, or null if there is none. */
   firstPlace: Uint8Array | null = null;
-  /**
-   * Keys that are named like lock queue entries. They are classified after all other keys have been
-   * seen.
-   */
+  /** Keys that are named like lock queue entries. They are classified after all other keys. */
   readonly #doubtful: KvCopiedEntry[] = [];
-  /** The folders in which a lease has ordinary keys. See {@linkcode folderOf}. */
+  /** The folders in which a lease has ordinary keys. */
   readonly #folders = new Set<string>();
   readonly #context: CommandContext;
   readonly #store: KeyValueAccess;
   readonly #options: PutBackOptions;
   readonly #send: { readonly timeoutMs: number };
-  /** True if keys are no longer checked for being lock queue entries. */
   #isSorted: boolean;
-  /**
-   * The cluster's log time minus this process's clock. Fetched lazily for the first key with a TTL.
-   */
+  /** The cluster's log time minus this process's clock. */
   #aheadMs: Promise<number> | null = null;
 
   constructor(context: CommandContext, store: KeyValueAccess, options: PutBackOptions) {
@@ -102,7 +84,6 @@ export class PutBack {
     this.#send = { timeoutMs: context.globals.timeoutMs };
   }
 
-  /** Restores the keys with concurrent requests. Throws the first error that occurs. */
   async run(entries: Entries, progress: (done: number) => void): Promise<void> {
     await this.#putAll(entries, progress);
     const others = this.#doubtful.filter((entry) => this.#folders.has(folderOf(entry)));

@@ -22,16 +22,14 @@ export interface MeantKeys {
   readonly isPrefix: boolean;
 }
 
-/** Converts the selection to a key range. */
 export function rangeOf({ key, isPrefix }: MeantKeys): KvKeys {
   return isPrefix ? prefixRange(key) : keyRange(key);
 }
 
-/** Selects the changes to read from the history. */
 interface WantedChanges extends MeantKeys {
-  /** Read the changes after this revision, up to the current revision. */
+  /** Read the changes after this revision. */
   readonly after: Index;
-  /** True to skip changes that were already compacted instead of failing. */
+  /** True to skip compacted changes instead of failing. */
   readonly mayBeFewer: boolean;
   readonly withPrevious?: boolean;
   /** Called with the oldest retained revision if earlier changes were compacted. */
@@ -41,7 +39,7 @@ interface WantedChanges extends MeantKeys {
 /**
  * Yields the past changes of the selected keys in revision order.
  *
- * @throws {RevisionCompactedError} If some changes were compacted and `mayBeFewer` is false.
+ * @throws {RevisionCompactedError} If changes were compacted and `skipCompacted` is false.
  */
 async function* changesSince(
   context: CommandContext,
@@ -65,23 +63,19 @@ async function* changesSince(
   }
 }
 
-/** A summary of what happened to keys after a revision. Keys are represented as byte strings. */
+/** The changes to keys after a revision. Keys are byte strings. */
 export interface Fates {
   /** The deleted keys, each with the revision of its first deletion. */
   readonly deleted: ReadonlyMap<string, Index>;
-  /**
-   * The keys that were updated and later deleted or expired, each with the last revision at which
-   * it existed.
-   */
+  /** Keys that were updated and later deleted or expired, each with its last live revision. */
   readonly updated: ReadonlyMap<string, Index>;
   /**
-   * The keys that were created after the revision. Their current state is newer than their old
-   * value, even if they were deleted again.
+   * Keys that were created. Their state is newer than their old value, even if they were deleted
+   * again.
    */
   readonly created: ReadonlySet<string>;
 }
 
-/** Reads the history and summarizes which of the selected keys were deleted, updated or created. */
 export async function fatesSince(context: CommandContext, wanted: WantedChanges): Promise<Fates> {
   const deleted = new Map<string, Index>();
   const updated = new Map<string, Index>();
@@ -99,8 +93,7 @@ export async function fatesSince(context: CommandContext, wanted: WantedChanges)
 }
 
 /**
- * Reads the keys in `names` from a range, as they were at `revision`. The other fields of the
- * result come from the last page read.
+ * Reads the keys in `names` as they were at `revision`. The other fields come from the last page.
  */
 export async function readAsOf(
   context: CommandContext,
@@ -127,7 +120,6 @@ export async function readAsOf(
   return { ...page, entries };
 }
 
-/** Reads the last value, lease and deadline of each key in {@linkcode Fates.updated}. */
 export async function readLastEntries(
   context: CommandContext,
   { updated, keys }: { readonly updated: Fates["updated"]; readonly keys: KvKeys },
@@ -146,7 +138,6 @@ export async function readLastEntries(
   return last;
 }
 
-/** A deletion of one or more keys at a single revision. */
 export interface Deletion {
   readonly revision: Index;
   readonly count: number;

@@ -19,8 +19,7 @@ import { DeletedFileWriter, type KeyState } from "./deleted_file.ts";
 import { copyPrefix, HistoryShare } from "./key_copies.ts";
 
 /**
- * Checks whether the history has enough capacity for deleting all keys with this prefix. Returns
- * `none` if the cluster keeps no history.
+ * Checks whether deleting the prefix fits in the history. Returns `none` if there is no history.
  */
 export async function roomInHistory(
   context: CommandContext,
@@ -40,12 +39,9 @@ export class SavedDeletion {
   readonly #context: CommandContext;
   readonly #file: DeletedFileWriter;
   readonly #watch: KeyValueWatch;
-  /** The changes from the watch that have not been written to the file yet. */
+  /** Changes from the watch that are not in the file yet. */
   readonly #changed = new Map<string, KeyState>();
-  /**
-   * Resolves to the revision of the deletion. Null until the keys are saved and the deletion may be
-   * sent.
-   */
+  /** Resolves to the revision of the deletion. Null until the keys are saved. */
   #deletedAt: Promise<Index> | null = null;
   #tellRevision: (revision: Index) => void = () => {};
   #followed: Promise<boolean> = Promise.resolve(false);
@@ -65,7 +61,7 @@ export class SavedDeletion {
     const cluster = await context.cluster();
     const { timeoutMs } = context.globals;
     const { clusterId } = await cluster.status({ timeoutMs });
-    // The dry run checks the client's permission to delete the keys before any file is created.
+    // The dry run checks the permission to delete before any file is created.
     const { revision, count } = await cluster.keyValue.deletePrefix(prefix, {
       dryRun: true,
       timeoutMs,
@@ -107,7 +103,6 @@ export class SavedDeletion {
     }
   }
 
-  /** Stops the watch and removes the file. Used if nothing was deleted. */
   async discard(): Promise<void> {
     this.#watch.close();
     this.#tellRevision(0);
@@ -135,15 +130,12 @@ export class SavedDeletion {
     this.#deletedAt = new Promise((resolve) => this.#tellRevision = resolve);
   }
 
-  /**
-   * Collects the changes from the watch. Returns true if it reached the deletion without missing a
-   * change.
-   */
+  /** Returns true if the watch reached the deletion without missing a change. */
   async #follow(): Promise<boolean> {
     try {
       for await (const { op, key, value, leaseId, revision, deadlineMs = 0 } of this.#watch) {
-        // Only the revision in the delete response distinguishes this deletion from those of other
-        // clients, so wait for it.
+        // Only the revision in the response distinguishes this deletion from those of other
+        // clients.
         const mayBeOwn = op === "delete" && this.#deletedAt !== null;
         if (mayBeOwn && revision >= await this.#deletedAt!) return true;
         const state = op === "put" ? { key, value, leaseId, deadlineMs } : { key, value: null };

@@ -39,16 +39,13 @@ import {
   readLastEntries,
 } from "./recent_changes.ts";
 
-/** The keys that the user selected, and the flags that control the restore. */
 type Wanted = MeantKeys & Pick<PutBackOptions, "withPlaces" | "dryRun">;
 
-/** The keys to restore, read from the history or from a file. */
 interface Source extends PutBackOptions {
   readonly entries: Entries;
   readonly count: number;
-  /** Warnings for the user, for example that expiry times are missing. */
   readonly notes: readonly string[];
-  /** Tells the user how to resume after an interruption or a failure. */
+  /** Instructions for resuming after an interruption or a failure. */
   readonly again: string;
 }
 
@@ -106,9 +103,8 @@ const BLIND = "the cluster no longer has all changes since this deletion: if a k
 const BACKUP_FIX = "read the old keys from a backup: raft export --snapshot FILE";
 
 /**
- * Saves the keys to a file before they are restored, so that an interrupted restore can be resumed.
- * A large restore needs this because its own writes can push the deleted values out of the history.
- * Returns null if the file cannot be written.
+ * Saves the keys to a file, so that an interrupted restore can be resumed. The writes of a large
+ * restore can push the deleted values out of the history. Returns null if saving fails.
  */
 async function saveFirst(
   context: CommandContext,
@@ -137,20 +133,18 @@ async function saveFirst(
   }
 }
 
-/** Which deletions to undo. */
 interface HistorySelection {
   /** A revision at which the keys existed. */
   readonly revision: Index;
-  /** True to undo only the deletion at the next revision, and none of the later ones. */
+  /** True to undo only the deletion at the next revision. */
   readonly isOneDeletion: boolean;
 }
 
 /** The selected keys, each as it was immediately before its deletion. */
 interface DeletedKeys extends CopiedPage {
   readonly created: ReadonlySet<string>;
-  /** How many of the keys were updated between the selected revision and their deletion. */
+  /** The number of keys that were updated between the selected revision and their deletion. */
   readonly updatedCount: number;
-  /** How many different revisions deleted the keys. */
   readonly deletionCount: number;
 }
 
@@ -273,8 +267,7 @@ async function fromFile(
     onForgotten: () => isBlind = true,
   };
   const fates = isForeign ? null : await fatesSince(context, wanted).catch((error) => {
-    // The history is unavailable, or this user may not read it. Continuing is safe, because the
-    // restore never overwrites an existing key.
+    // Continuing without the history is safe, because the restore never overwrites a key.
     if (error instanceof RefusedError || error instanceof DeniedError) return null;
     throw error;
   });

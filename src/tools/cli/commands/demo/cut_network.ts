@@ -20,12 +20,9 @@ import {
 } from "../../../../base/runtime/runtime.ts";
 import type { Address } from "../../../../base/types.ts";
 
-/** One node's view of the network, in which chosen addresses are unreachable. */
 export class CutNetwork implements Network {
   readonly #network: Network;
-  /**
-   * Outgoing connections, including closed ones. An entry is removed when its address is blocked.
-   */
+  /** Includes closed connections. An entry is removed when its address is blocked. */
   #dialed: { readonly address: Address; readonly stream: ByteStream }[] = [];
   #lost: readonly Address[] = [];
 
@@ -64,10 +61,7 @@ export class CutNetwork implements Network {
     return stream;
   }
 
-  /**
-   * Throws EHOSTUNREACH if the address is blocked. ECONNREFUSED would be wrong here, because the
-   * node would conclude that its peer has crashed.
-   */
+  /** Throws EHOSTUNREACH, because ECONNREFUSED would indicate that the peer has crashed. */
   #check(address: Address): void {
     if (!this.#lost.includes(address)) return;
     throw new NetworkError("EHOSTUNREACH", `Cannot reach ${address}: the demo has cut it off`);

@@ -6,18 +6,13 @@
  */
 import type { UserFiles } from "../../../../base/runtime/process.ts";
 
-/** Certificates are valid for 30 days, which is longer than any demo runs. */
 const VALID_MS = 30 * 24 * 60 * 60 * 1000;
 
-/** Returns the directory that contains a node's certificate. */
 export function nodeCertificates(path: string, id: number): string {
   return `${path}/node-${id}`;
 }
 
-/**
- * Creates all certificates under the directory `path`. Returns the directory of the client
- * certificate, which CLI commands use as `--tls-dir`.
- */
+/** Returns the directory of the client certificate, for use as `--tls-dir`. */
 export async function makeDemoCertificates(
   files: UserFiles,
   { path, nodeCount, nowMs }: {

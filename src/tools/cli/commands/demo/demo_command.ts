@@ -1,6 +1,6 @@
 /**
  * `raft demo`: starts a local cluster and runs a tour, which shows that no data is lost when the
- * leader crashes. The steps of the tour are in demo_story.ts.
+ * leader crashes. The steps of the tour are in demo_tour.ts.
  *
  * @module
  */
@@ -30,7 +30,7 @@ import { tlsFilesOf } from "../../tls_flags.ts";
 
 const NODES_MIN = 3;
 const NODES_MAX = 9;
-/** Highest value of `--port`. It leaves space for nine more nodes, whose ports are 10 apart. */
+/** Leaves space for nine more nodes, whose ports are 10 apart. */
 const PORT_MAX = 65_535 - 10 * NODES_MAX;
 
 const demoSettings = settings({
@@ -65,10 +65,7 @@ const demoSettings = settings({
 
 type DemoOptions = SettingValues<typeof demoSettings.shape>;
 
-/**
- * The lines of a script. A script file is read before the cluster starts, so that a missing file is
- * reported early.
- */
+/** A script file is read before the cluster starts, so that a missing file is reported early. */
 type Lines = readonly string[] | AsyncIterable<string>;
 
 async function linesOf(host: HostProcess, script: string): Promise<Lines> {
@@ -76,7 +73,6 @@ async function linesOf(host: HostProcess, script: string): Promise<Lines> {
   return readLines(standardInputOf(host, ["name a file: raft demo --script FILE"]));
 }
 
-/** Rejects `--witness` with an odd number of servers, because the witness would not vote. */
 function checkWitness({ witness, nodes }: DemoOptions): void {
   if (!witness || nodes % 2 === 1) return;
   throw new UsageError(
@@ -85,9 +81,7 @@ function checkWitness({ witness, nodes }: DemoOptions): void {
   );
 }
 
-/**
- * Wraps an unexpected error in a `CommandFailure` that includes the last log lines of each node.
- */
+/** Adds the last log lines of each node to an unexpected error. */
 async function explain(error: unknown, cluster: LocalCluster): Promise<unknown> {
   if (error instanceof CommandFailure) return error;
   const logs = await Promise.all(cluster.nodes.map(({ id }) => cluster.lastLogLines(id)));
@@ -99,11 +93,9 @@ async function explain(error: unknown, cluster: LocalCluster): Promise<unknown> 
   });
 }
 
-/** A demo cluster that is set up but not started yet. */
 interface Stage {
   readonly cluster: LocalCluster;
   readonly spareAddress: Address;
-  /** Directory of the client certificate, or undefined if TLS is off. */
   readonly tlsDir: string | undefined;
 }
 
@@ -111,8 +103,8 @@ interface Stage {
 type Undo = (() => Promise<void> | void)[];
 
 /**
- * Creates the demo's directory and certificates. Adds a cleanup step to `undo` right after it
- * creates each resource, so that a later failure leaks nothing.
+ * Adds a cleanup step to `undo` right after it creates each resource, so that a later failure leaks
+ * nothing.
  */
 async function prepare(context: CommandContext, options: DemoOptions, undo: Undo): Promise<Stage> {
   const { host, globals } = context;
@@ -144,14 +136,12 @@ async function prepare(context: CommandContext, options: DemoOptions, undo: Undo
 }
 
 /**
- * Runs the tour and the script, if there is one. Unless the demo is headless, it then keeps the
- * cluster running until the user quits or `signaled` resolves.
+ * Runs the tour and the script. Unless the demo is headless, it then waits for the user to quit.
  */
 async function play(
   context: CommandContext,
   { cluster, spareAddress, tlsDir, headless, lines, signaled }: Stage & {
     readonly headless: boolean;
-    /** The lines of `--script`, or null without that flag. */
     readonly lines: Lines | null;
     readonly signaled: Promise<SignalName>;
   },
@@ -240,8 +230,7 @@ export const demo = declareCommand({
     const lines = script === undefined ? null : await linesOf(host, script);
     let stop: (signal: SignalName) => void = () => {};
     const signaled = new Promise<SignalName>((resolve) => stop = resolve);
-    // The first signal stops the demo gracefully. A second signal exits immediately and kills the
-    // nodes.
+    // The first signal stops the demo gracefully. A second signal kills it.
     const release = onStopSignals(context, (signal) => stop(signal));
     // Also stop on SIGHUP: after the terminal is closed, the user cannot press Ctrl-C.
     const undo: Undo = [release, host.onSignal("SIGHUP", () => stop("SIGHUP"))];
@@ -254,8 +243,7 @@ export const demo = declareCommand({
       }
     } finally {
       for (const step of undo.reverse()) await step();
-      // Exit after the output is flushed. An open standard input would otherwise keep the process
-      // alive.
+      // An open standard input would otherwise keep the process alive.
       host.endOnceWritten();
     }
   },

@@ -25,16 +25,13 @@ import { pageLines } from "./demo_page.ts";
 import { STEP_TIMEOUT_MS, tellStory } from "./demo_story.ts";
 import type { LocalCluster, NodeState } from "./local_cluster.ts";
 
-/** Heading of these commands in the help output. */
 const HEADING = "THIS DEMO";
 
-/** Pause after each step when the user repeats the tour, so that there is time to watch it. */
+/** Gives the user time to watch each step of a repeated tour. */
 const STORY_PAUSE_MS = 2_000;
 
-/** Argument that selects the current leader instead of a node id. */
 const LEADER = "leader";
 
-/** Argument that selects the witness instead of a node id. */
 const WITNESS = "witness";
 
 /** The running demo that the commands act on. */
@@ -44,7 +41,7 @@ export interface DemoStage {
   readonly runtime: Runtime;
   /** Free address for the node that the tour adds. */
   readonly spareAddress: Address;
-  /** The web page that shows the cluster live, or null with `--headless`. */
+  /** Null with `--headless`. */
   readonly page: ClusterPages | null;
 }
 
@@ -55,7 +52,6 @@ function subject(ids: readonly NodeId[], [one, many]: readonly [string, string])
     : `nodes ${listIds(ids, "and")} ${many}`;
 }
 
-/** Returns the names that the user can type instead of a node id. */
 function namesOf({ witness }: LocalCluster): string[] {
   return witness === null ? [LEADER] : [LEADER, WITNESS];
 }
@@ -74,7 +70,7 @@ async function named(words: readonly string[], { nodes, cluster }: DemoStage): P
   return [...ids].sort((a, b) => a - b);
 }
 
-/** Returns notes that explain how the current faults affect the quorum and the witness. */
+/** Explains how the current faults affect the quorum and the witness. */
 export function consequences(
   nodes: Pick<LocalCluster, "nodes" | "witness" | "largestSide">,
 ): string[] {
@@ -97,7 +93,6 @@ export function consequences(
   return [`the witness is active: writes continue, and it stores them for ${whom}`];
 }
 
-/** Throws if any of the nodes has no running process. */
 function requireLiving(ids: readonly NodeId[], { nodes }: DemoStage, verb: string): void {
   const dead = ids.filter((id) => nodes.stateOf(id) === "dead");
   if (dead.length === 0) return;
@@ -110,10 +105,7 @@ function requireLiving(ids: readonly NodeId[], { nodes }: DemoStage, verb: strin
   );
 }
 
-/**
- * Waits until the newly started nodes respond. If a node exits or times out, throws an error with
- * its last log lines.
- */
+/** Throws an error with a node's last log lines if the node exits or times out. */
 async function answering(ids: readonly NodeId[], { nodes, cluster }: DemoStage): Promise<void> {
   const silent = new Set(ids);
   const answers = nodes.nodes.filter(({ id }) => silent.has(id)).map(async ({ id, address }) => {
@@ -133,7 +125,6 @@ async function answering(ids: readonly NodeId[], { nodes, cluster }: DemoStage):
   });
 }
 
-/** Declares a command that injects or ends a fault on the given nodes. */
 interface FaultDeclaration {
   readonly name: string;
   readonly summary: string;
@@ -312,10 +303,7 @@ function linkCommand({ page }: DemoStage): Command {
   });
 }
 
-/**
- * Returns the demo's commands. Each command is rebuilt when it is loaded, so that it accepts the
- * current node ids.
- */
+/** Each command is rebuilt when it is loaded, so that it accepts the current node ids. */
 export function demoCatalogue(stage: DemoStage): Catalogue {
   const commands = [
     ...declarations.map((declaration) => () => faultCommand(declaration, stage)),

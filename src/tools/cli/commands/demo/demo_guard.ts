@@ -34,11 +34,10 @@ for seconds in 0.3 1 3 0; do
   sleep "$seconds"
 done`;
 
-/** Handle to the watchdog process. */
 export class DemoGuard {
   readonly #shell: ChildProcess;
 
-  /** Starts the watchdog. If `folder` is null, the watchdog removes no files. */
+  /** If `folder` is null, the watchdog removes no files. */
   constructor(host: HostProcess, folder: string | null) {
     this.#shell = host.spawn({
       command: ["sh", "-c", SCRIPT, "raft-demo-guard", folder ?? ""],
@@ -47,12 +46,11 @@ export class DemoGuard {
     });
   }
 
-  /** Sends the current process ids of the nodes to the watchdog. */
   watch(pids: readonly number[]): void {
     this.#shell.tell(`${pids.join(" ")}\n`);
   }
 
-  /** Stops the watchdog. Call this when the demo cleans up by itself. */
+  /** Call this when the demo cleans up by itself. */
   async end(): Promise<void> {
     this.#shell.kill("SIGKILL");
     await this.#shell.ended;

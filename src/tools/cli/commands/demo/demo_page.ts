@@ -14,10 +14,7 @@ import type { ConnectedCluster } from "../../cluster_client.ts";
 
 const TOKEN_BYTES = 18;
 
-/**
- * Serves the page on the first node's port plus one. Falls back to any free port if that port is in
- * use.
- */
+/** Serves the page on the first node's port plus one, or on any free port if that is in use. */
 export async function openDemoPage(
   runtime: Runtime,
   { client, firstNode }: {
@@ -38,8 +35,8 @@ export async function openDemoPage(
 }
 
 /**
- * Returns the lines that show the user the link to the page. In an SSH session, a port forwarding
- * command comes first, because the page listens only on loopback.
+ * Returns the link to show. An SSH user also needs port forwarding, because the page listens only
+ * on loopback.
  */
 export function pageLines(
   { address, link }: ClusterPages,

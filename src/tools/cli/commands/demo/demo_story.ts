@@ -23,10 +23,8 @@ import { pause } from "../../../../base/runtime/pause.ts";
 import { type Style, wrapText } from "../../format/style.ts";
 import type { LocalCluster, LocalNode } from "./local_cluster.ts";
 
-/** A completed step of the tour. */
 export interface DemoStep {
   readonly name: string;
-  /** The observed result, as text for the user. */
   readonly detail: string;
   readonly millis: number;
 }
@@ -38,19 +36,14 @@ export interface StoryOptions {
   /** Free address for the node that the tour adds. */
   readonly spareAddress: Address;
   readonly onStep: (step: DemoStep) => void;
-  /** Pause after each step, so that the user has time to watch. Default: 0. */
+  /** Pause after each step. Default: 0. */
   readonly pauseMs?: number;
-  /** Cancels the remaining steps. */
   readonly signal?: AbortSignal;
 }
 
-/** Timeout for each operation in a step of the tour. */
 export const STEP_TIMEOUT_MS = 60_000;
 
-/**
- * Timeout for one read attempt. It is short because a read that is pinned to a node does not fail
- * over to another node.
- */
+/** Short, because a read that is pinned to a node does not fail over. */
 const READ_TIMEOUT_MS = 5_000;
 
 const PAUSE_MS = 20;
@@ -72,7 +65,6 @@ export class DemoStory {
     this.#options = options;
   }
 
-  /** Runs all steps in order. Rejects at the first step that fails. */
   async tell(): Promise<readonly DemoStep[]> {
     const { nodes } = this.#options;
     const { witness } = nodes;
@@ -137,10 +129,7 @@ export class DemoStory {
     return `node ${id} is the leader in term ${term}`;
   }
 
-  /**
-   * Waits until the witness votes and is idle. Before it votes, killing one of two servers would
-   * lose the quorum.
-   */
+  /** Until the witness votes, killing one of two servers would lose the quorum. */
   async #meet(witness: LocalNode): Promise<string> {
     await this.#voters(witness, { hasVote: true });
     await this.#atRest(witness);
@@ -148,8 +137,8 @@ export class DemoStory {
   }
 
   /**
-   * Checks the witness after the leader was killed. With four or more servers, the remaining
-   * servers are still a majority, so the witness is active only during the election.
+   * With four or more servers, the remaining servers are still a majority, so the witness is active
+   * only during the election.
    */
   async #standIn(witness: LocalNode, dead: NodeId): Promise<string> {
     const { nodes } = this.#options;
@@ -173,7 +162,6 @@ export class DemoStory {
     return "all servers have caught up: the witness is idle and stores nothing";
   }
 
-  /** Waits until the witness is idle and has discarded its log entries. */
   #atRest(witness: LocalNode): Promise<void> {
     return this.#eventually(async () => {
       const { isCalled, storedBytes } = await this.#ask(witness);
@@ -181,7 +169,6 @@ export class DemoStory {
     });
   }
 
-  /** Requests the witness's own status. */
   async #ask({ id, address: endpoint }: LocalNode): Promise<WitnessStatus> {
     const { cluster } = this.#options;
     const { witness } = await cluster.status({ endpoint, timeoutMs: READ_TIMEOUT_MS });
@@ -311,7 +298,6 @@ export class DemoStory {
     return `node ${leaderId} is the leader in term ${term} and has committed a write`;
   }
 
-  /** Adds a node to the running cluster. */
   async #grow(): Promise<string> {
     const { nodes, spareAddress } = this.#options;
     const node = nodes.add(spareAddress);
@@ -323,7 +309,6 @@ export class DemoStory {
     return `${joined}, all servers; with an odd number of servers, the witness does not vote`;
   }
 
-  /** Removes the node that was added last. */
   async #shrink(): Promise<string> {
     const { nodes, cluster } = this.#options;
     const { id } = nodes.nodes.at(-1)!;
@@ -339,8 +324,7 @@ export class DemoStory {
   }
 
   /**
-   * Retries `attempt` until it succeeds or `STEP_TIMEOUT_MS` has passed. Retries are needed because
-   * a newly started node does not know the leader yet.
+   * Retries for up to `STEP_TIMEOUT_MS`, because a newly started node does not know the leader yet.
    */
   async #eventually<T>(attempt: () => Promise<T>): Promise<T> {
     const { clock } = this.#options.runtime;
@@ -373,7 +357,6 @@ function stepLine({ name, detail, millis }: DemoStep, position: number, style: S
   return `  ${style.green("ok")}  ${style.bold(label)}  ${seen}${style.dim(time)}`;
 }
 
-/** Runs the tour and prints one line per step. See {@linkcode DemoStory.tell}. */
 export function tellStory(
   { show, style }: Pick<CommandContext, "show" | "style">,
   options: Omit<StoryOptions, "onStep">,

@@ -23,16 +23,12 @@ export interface DemoVisitOptions {
   readonly cluster: ConnectedCluster;
   /** Free address for the node that the tour adds. */
   readonly spareAddress: Address;
-  /** Directory of the client certificate, or undefined if TLS is off. */
   readonly tlsDir: string | undefined;
-  /** The web page that shows the cluster live, or null with `--headless`. */
+  /** Null with `--headless`. */
   readonly page: ClusterPages | null;
 }
 
-/**
- * Commands that report the cluster's health. The demo lists its active faults after these commands,
- * and after any command that exits with a code in `UNWELL`.
- */
+/** The demo lists its active faults after these commands, and after these exit codes. */
 const INQUIRIES: readonly string[] = ["status", "health", "doctor"];
 const UNWELL: readonly number[] = [
   ExitCode.unreachable,
@@ -40,10 +36,6 @@ const UNWELL: readonly number[] = [
   ExitCode.unknownOutcome,
 ];
 
-/**
- * Returns a command context that connects to the demo cluster and includes the demo's extra
- * commands.
- */
 async function insideDemo(
   { context, nodes, cluster, spareAddress, tlsDir, page }: DemoVisitOptions,
 ): Promise<CommandContext> {
@@ -63,8 +55,7 @@ async function insideDemo(
           ...(tlsDir === undefined ? {} : { tlsDir }),
         },
       });
-      // The command's own advice assumes a real outage, so also list the faults that the user
-      // injected.
+      // The command's own advice assumes a real outage, so also list the injected faults.
       if (options.print && (INQUIRIES.includes(words[0]!) || UNWELL.includes(outcome.exit))) {
         for (const fault of standingFaults(nodes)) context.talk(`in this demo: ${fault}`);
       }
@@ -73,7 +64,7 @@ async function insideDemo(
   };
 }
 
-/** Runs the lines of a script. Returns the exit code of the first command that fails, or 0. */
+/** Returns the exit code of the first command that fails, or 0. */
 export async function runScript(
   options: DemoVisitOptions,
   lines: Iterable<string> | AsyncIterable<string>,
@@ -81,15 +72,11 @@ export async function runScript(
   return await runBatch(await insideDemo(options), { lines });
 }
 
-/**
- * Returns a blank line and the link to the live page. Callers print these last, so that the link
- * does not scroll out of view.
- */
+/** Callers print these lines last, so that the link does not scroll out of view. */
 function lastWords({ context, page }: DemoVisitOptions): string[] {
   return page === null ? [] : ["", ...pageLines(page, context.host)];
 }
 
-/** True if the demo runs on an interactive terminal and can show a prompt. */
 export function hasPrompt({ host, isJson }: CommandContext): boolean {
   return host.isAtTerminal && host.standardOutput.isTerminal && !isJson;
 }
@@ -124,7 +111,6 @@ export async function openPrompt(
   await runInteractive(await insideDemo(options), { greeting, endsWithInterrupt: true, ended });
 }
 
-/** Returns lines that suggest commands to try in another terminal. */
 export function invitation(options: DemoVisitOptions): string[] {
   const { context: { style }, nodes, tlsDir } = options;
   const endpoints = nodes.endpoints.join(",");

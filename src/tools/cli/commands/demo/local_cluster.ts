@@ -20,10 +20,8 @@ import { cutWords } from "./parent_line.ts";
 
 export const DEMO_CLUSTER = "demo";
 
-/** Time that a node gets for a graceful shutdown before it is killed. */
 const STOP_TIMEOUT_MS = 3_000;
 
-/** Number of log lines to show when a node fails. */
 const LOG_LINES_SHOWN_MAX = 5;
 
 /** Environment variables that could make the executable do something other than run a node. */
@@ -44,23 +42,14 @@ export interface LocalClusterOptions {
   readonly host: HostProcess;
   readonly runtime: Runtime;
   readonly directory: string;
-  /** Addresses of the nodes that the cluster starts with. */
   readonly addresses: readonly Address[];
-  /**
-   * True if the last address belongs to a witness, which joins after the servers bootstrap the
-   * cluster. Default: false.
-   */
+  /** True if the last address belongs to a witness. Default: false. */
   readonly hasWitness?: boolean;
-  /** Directory that contains the nodes' certificates. Default: no TLS. */
   readonly certificates?: string | undefined;
   /** Called each time a node starts, with the process ids of all running nodes. */
   readonly onStart?: (pids: readonly number[]) => void;
 }
 
-/**
- * Returns the environment for a node process, without the variables that could change its
- * configuration.
- */
 function nodeEnvironment(
   environment: Readonly<Record<string, string | undefined>>,
 ): Record<string, string | undefined> {
@@ -71,26 +60,20 @@ function nodeEnvironment(
 }
 
 export class LocalCluster {
-  /**
-   * Resolves with the id of the first node that exits unexpectedly, without being stopped, killed
-   * or removed.
-   */
+  /** Resolves with the id of the first node that exits without being stopped, killed or removed. */
   readonly endedByItself: Promise<NodeId>;
   readonly #options: LocalClusterOptions;
   readonly #children = new Map<NodeId, ChildProcess>();
   readonly #nodes: LocalNode[];
   readonly #paused = new Set<NodeId>();
-  /**
-   * Partition number of each isolated node. All other nodes are in partition 0. Nodes can reach
-   * each other only within a partition.
-   */
+  /** The partition number of each isolated node. All other nodes are in partition 0. */
   readonly #sides = new Map<NodeId, number>();
   #lastSide = 0;
   readonly #releaseExit: () => void;
   #reportEnd: (id: NodeId) => void = () => {};
   #isStopped = false;
 
-  /** Does not start any node. Call `start` for each one. */
+  /** Does not start any node. */
   constructor(options: LocalClusterOptions) {
     this.#options = options;
     const { addresses, hasWitness = false } = options;
@@ -111,7 +94,6 @@ export class LocalCluster {
     return this.#nodes;
   }
 
-  /** The witness, or null if the cluster has none or it was removed. */
   get witness(): LocalNode | null {
     return this.#nodes.find(({ formation }) => formation.includes("--witness")) ?? null;
   }
@@ -120,7 +102,6 @@ export class LocalCluster {
     return this.nodes.map(({ address }) => address);
   }
 
-  /** Returns the process id of a node, or null if the node is not running. */
   pidOf(id: NodeId): number | null {
     return this.#children.get(id)?.pid ?? null;
   }
@@ -133,7 +114,7 @@ export class LocalCluster {
     return sides.sort((a, b) => b.length - a.length)[0] ?? [];
   }
 
-  /** Starts the process of a node. Throws if the cluster has been stopped. */
+  /** Throws if the cluster has been stopped. */
   start(id: NodeId): void {
     if (this.#isStopped) throw new Error(`Cannot start node ${id}: the cluster was stopped`);
     assert(!this.#children.has(id), () => `node ${id} runs already`);
@@ -167,7 +148,6 @@ export class LocalCluster {
     return this.#paused.has(id) ? "paused" : "running";
   }
 
-  /** Suspends the node's process. Its connections stay open. */
   pause(id: NodeId): void {
     this.#paused.add(id);
     this.#child(id).kill("SIGSTOP");
@@ -178,10 +158,7 @@ export class LocalCluster {
     this.#child(id).kill("SIGCONT");
   }
 
-  /**
-   * Partitions these nodes from all others. They can still reach each other, and clients can still
-   * reach them.
-   */
+  /** Partitions this group of nodes from the others. Clients can still reach all nodes. */
   isolate(ids: readonly NodeId[]): void {
     this.#lastSide += 1;
     for (const id of ids) this.#sides.set(id, this.#lastSide);
@@ -211,12 +188,10 @@ export class LocalCluster {
     return node;
   }
 
-  /** Resolves when the node's current process exits. */
   async ended(id: NodeId): Promise<void> {
     await this.#child(id).ended;
   }
 
-  /** Kills a node to simulate a crash. Resolves after the process has exited. */
   async kill(id: NodeId): Promise<void> {
     const child = this.#child(id);
     this.#forget(id);
@@ -224,14 +199,13 @@ export class LocalCluster {
     await child.ended;
   }
 
-  /** Stops a node gracefully. Resolves after the process has exited. */
   async end(id: NodeId): Promise<void> {
     const child = this.#child(id);
     this.#forget(id);
     await this.#end([child]);
   }
 
-  /** Returns the ids of the nodes that have a process, including paused nodes. */
+  /** Includes paused nodes. */
   running(): readonly NodeId[] {
     return [...this.#children.keys()].sort((a, b) => a - b);
   }
@@ -253,7 +227,7 @@ export class LocalCluster {
     this.#releaseExit();
   }
 
-  /** Kills all nodes without waiting for them, so that it can run in an exit hook. */
+  /** Does not wait, so that it can run in an exit hook. */
   killAll(): void {
     for (const child of this.#children.values()) child.kill("SIGKILL");
   }
@@ -283,7 +257,7 @@ export class LocalCluster {
     this.#paused.delete(id);
   }
 
-  /** Sends a node the addresses that are outside its partition, so that it blocks them. */
+  /** Sends a node the addresses that it must block. */
   #tellSides(id: NodeId): void {
     const side = (of: NodeId): number => this.#sides.get(of) ?? 0;
     const others = this.#nodes.filter((node) => side(node.id) !== side(id));
@@ -315,10 +289,7 @@ const HOST = "127.0.0.1";
 const BASE_PORT = 7238;
 const PORT_STEP = 10;
 
-/**
- * Checks that a port is free by listening on it briefly. Returns the bound port, or null if the
- * port is in use.
- */
+/** Returns the bound port, or null if the port is in use. */
 async function tryPort(runtime: Runtime, port: number): Promise<number | null> {
   try {
     const listener = await runtime.network.listen({

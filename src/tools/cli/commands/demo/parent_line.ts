@@ -14,34 +14,24 @@ import { CutNetwork } from "./cut_network.ts";
 
 const CUT = "cut ";
 
-/**
- * Limit for buffering an incomplete line. The demo's commands are shorter, so any excess is
- * discarded.
- */
+/** The demo's commands are shorter than this, so any excess is discarded. */
 const LINE_CHARACTERS_MAX = 4_096;
 
-/**
- * Returns the command that makes a node block exactly these addresses. An empty list unblocks all
- * addresses.
- */
+/** Returns the command that makes a node block exactly these addresses. */
 export function cutWords(addresses: readonly Address[]): string {
   return `${CUT}${addresses.join(",")}\n`;
 }
 
-/** The state of a node process that is controlled by its parent process. */
 export interface ObedientNode {
   /**
-   * The runtime that the node must use. Its network blocks the addresses that the parent has sent.
+   * The node must use this runtime, whose network blocks the addresses that the parent has sent.
    */
   readonly runtime: Runtime;
-  /**
-   * Resolves when standard input ends, because the parent has exited or has closed it to stop the
-   * node.
-   */
+  /** Resolves when standard input ends, which means that the node must stop. */
   readonly released: Promise<void>;
 }
 
-/** Starts to read the parent's commands from `input`. Ignores lines that are not commands. */
+/** Ignores input lines that are not commands. */
 export function heedParent(input: InputStream, runtime: Runtime): ObedientNode {
   const { name, version, files, clock, random } = runtime;
   const network = new CutNetwork(runtime.network);

@@ -31,22 +31,15 @@ import { type Check, fine, problem, warning } from "../checks/check.ts";
 import { checkNames } from "./name_checks.ts";
 import { checkWitness } from "./witness_checks.ts";
 
-/** Warning threshold for the round trip time. It equals the default heartbeat interval. */
+/** Equals the default heartbeat interval. */
 const ROUND_TRIP_MS_HIGH = 100;
-/**
- * Tolerated difference in log time between nodes with the same last index. It is not zero because
- * the nodes are probed at slightly different times.
- */
+/** The tolerance is not zero because the nodes are probed at slightly different times. */
 const LOG_TIME_MS_HIGH = 2_000;
-/**
- * Tolerated offset of a node's system clock. Clocks that use NTP differ by only a few milliseconds.
- */
+/** Clocks that use NTP differ by only a few milliseconds. */
 const CLOCK_MS_HIGH = 1_000;
 
-/** Timeout for probing a node at its advertised address. */
 const TOLD_ADDRESS_MS = 2_000;
 
-/** A node's response to a status request, with timing measurements. */
 interface Answer {
   readonly status: NodeStatus;
   readonly address: string;
@@ -56,19 +49,16 @@ interface Answer {
 
 /** The cluster information that is stored in a data directory. */
 export interface StoredCluster {
-  /** Null if unknown. */
   readonly clusterId: string | null;
-  /** The member addresses that the directory has recorded. */
   readonly addresses: readonly string[];
 }
 
-/** Requests the status of every node and runs all cluster checks on the responses. */
 export async function checkCluster(
   context: CommandContext,
   { clusterId, addresses }: StoredCluster,
 ): Promise<Check[]> {
   const cluster = await context.cluster();
-  // Discard the first round of responses, because their round trip times include connection setup.
+  // Discard the first round, because its round trip times include connection setup.
   await cluster.statusOfAll(leavingTimeForRead(surveyTimes(context)));
   const times = leavingTimeForRead(surveyTimes(context));
   const statuses = await cluster.statusOfAll(times);
@@ -107,8 +97,8 @@ export async function checkCluster(
 }
 
 /**
- * Reports that no endpoint responded. This is only a warning if the user gave no endpoints, because
- * there may be no node at the default endpoint.
+ * This is only a warning if the user gave no endpoints, because there may be no node at the default
+ * endpoint.
  */
 function nobody(context: CommandContext, silent: readonly MemberStatus[]): Check {
   const reasons = silent.map(({ address, error }) => error?.message ?? `${address}: no response`);
@@ -133,7 +123,7 @@ function checkAnswer({ status, address, roundTripMs }: Answer): Check {
   const server = status.spares?.includes(status.nodeId) ? "spare" : status.role;
   const role = isOfWitness(status) ? "witness" : server;
   const text = `${address} responded as ${role} in ${time}, version ${status.version}`;
-  // A witness may have a higher latency. witness_checks.ts checks its round trip time separately.
+  // A witness may have a higher latency. See witness_checks.ts.
   if (isOfWitness(status) || roundTripMs <= ROUND_TRIP_MS_HIGH) return fine(name, text);
   return warning(name, text, [
     "if latency between the nodes is this high, increase --heartbeat and --election-timeout on " +
@@ -141,10 +131,7 @@ function checkAnswer({ status, address, roundTripMs }: Answer): Check {
   ]);
 }
 
-/**
- * Checks that each node is also reachable at its advertised address, if it responded at a different
- * address.
- */
+/** Checks that each node is also reachable at its advertised address. */
 async function checkAddresses(
   context: CommandContext,
   { answers, view }: { readonly answers: readonly Answer[]; readonly view: ClusterView },
@@ -167,7 +154,6 @@ async function checkAddresses(
   return (await Promise.all(checks)).flat();
 }
 
-/** The findings about a member that did not respond. */
 const UNANSWERED: readonly FindingCode[] = [
   "member_down",
   "member_unreachable",
@@ -195,7 +181,6 @@ function checkUnanswered(
   return warning(name, message, found.actions.map(actionText));
 }
 
-/** Checks that all nodes and the data directory have the same cluster id. */
 function checkIdentity(answers: readonly Answer[], own: string | null): Check {
   const ids = new Map(answers.map(({ status }) => [status.clusterId, status.nodeId]));
   const name = answers[0]!.status.clusterName;
@@ -233,8 +218,8 @@ function checkNamedNodes({ status }: Answer): Check[] {
 
 function checkVersions(answers: readonly Answer[]): Check {
   const all = answers.map(({ status }) => status);
-  // A server's version has a `+…` suffix for its state machine, and a witness's version does not.
-  // Ignore a witness that differs from a server only by that suffix.
+  // Only a server's version has a `+…` suffix for its state machine. Ignore a witness that differs
+  // only by that suffix.
   const told = all.filter((one) =>
     !isOfWitness(one) || !all.some(({ version }) => version.startsWith(`${one.version}+`))
   );
@@ -245,10 +230,7 @@ function checkVersions(answers: readonly Answer[]): Check {
   ]);
 }
 
-/**
- * Reports the state machine versions of the members. Returns no checks if the state machine
- * declares no versions.
- */
+/** Reports the members' state machine versions, if any are declared. */
 function checkMachine({ machine }: ClusterView): Check[] {
   if (machine === null) return [];
   const { version, members, waits, unknown } = machine;
@@ -282,15 +264,12 @@ function checkStuck(view: ClusterView, { status }: HealthVerdict): Check[] {
 }
 
 /**
- * Checks that the nodes agree on the log time (the cluster's own clock).
- *
  * The log time advances continuously only on the leader. Other nodes report the time of their last
  * entry. So non-leaders with the same last index must report the same time, and the leader must not
  * report an earlier time.
  */
 function checkLogTime(answers: readonly Answer[]): Check {
-  // Skip the witness. Its log time can be the time at which the leader sent its base snapshot,
-  // instead of the time of an entry.
+  // A witness's log time can be the time at which the leader sent its base snapshot.
   const statuses = answers.map(({ status }) => status).filter((status) => !isOfWitness(status));
   const lastIndex = Math.max(...statuses.map((status) => status.lastIndex));
   const alike = statuses.filter((status) => status.lastIndex === lastIndex);
@@ -311,10 +290,7 @@ function checkLogTime(answers: readonly Answer[]): Check {
   return warning("log time", text, ["compare their logs: raft log ls DIR --from INDEX"]);
 }
 
-/**
- * Compares the system clocks of the nodes with the local clock. Raft does not depend on system
- * clocks, but log timestamps and certificate validation do.
- */
+/** Raft does not depend on system clocks, but log timestamps and certificate validation do. */
 function checkClocks(answers: readonly Answer[]): Check[] {
   const name = "node clocks";
   const clocks = answers.flatMap(({ status, roundTripMs, clockAheadMs }) =>
@@ -345,7 +321,6 @@ function checkDrained({ findings }: HealthVerdict): Check[] {
   );
 }
 
-/** Other checks show these findings, with their actions. */
 const SHOWN_ELSEWHERE: readonly FindingCode[] = [
   "stuck",
   "all_stuck",

@@ -25,12 +25,9 @@ import type { StoredCluster } from "./cluster_checks.ts";
 /** Permission bits for the group and for other users. */
 const OTHERS = 0o077;
 
-/** The check results for a data directory, and the cluster information stored in it. */
 export interface DirectoryChecks extends StoredCluster {
   readonly checks: readonly Check[];
-  /** True if the directory exists. */
   readonly isThere: boolean;
-  /** True if the identity file says that the node is a witness. */
   readonly isWitness?: boolean;
 }
 
@@ -50,8 +47,7 @@ export async function checkDirectory(
     const isThere = exit !== ExitCode.notFound;
     return { checks: owners ?? [check], clusterId: null, addresses: [], isThere };
   }
-  // If wrong ownership makes files unreadable, report only the ownership. The other checks would
-  // report the same files again as damage.
+  // If wrong ownership makes files unreadable, the other checks would report them again as damage.
   const checks = owners !== null && report.problems.some(({ kind }) => kind === "unreadable")
     ? owners
     : [
@@ -114,7 +110,6 @@ async function checkOwner(host: HostProcess, path: string): Promise<Check[]> {
   ])];
 }
 
-/** Reports the result of verifying every log record and snapshot. */
 function checkContents(report: DirectoryReport, path: string): Check {
   const { problems, tornTail } = report;
   const [first] = problems;
@@ -140,8 +135,7 @@ function checkContents(report: DirectoryReport, path: string): Check {
 }
 
 /**
- * Reports the state machine versions that are needed to load the stored data. Returns no checks if
- * the version was never upgraded.
+ * Reports the state machine versions that the stored data needs, if the version was ever upgraded.
  */
 function checkNeededVersions({ log, snapshots, identity }: DirectoryReport): Check[] {
   if (identity?.isWitness === true) return [];

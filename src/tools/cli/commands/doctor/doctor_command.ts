@@ -17,10 +17,7 @@ import { checkOpenFiles, checkSpace, checkSync, ClockCheck } from "./machine_che
 import { ExitCode } from "../../errors/exit_codes.ts";
 import { tlsFilesOf } from "../../tls_flags.ts";
 
-/**
- * Runs the checks for a cluster that uses TLS. Checks the local certificate files, then the
- * cluster, then the certificate that each node presents.
- */
+/** Checks the local certificate files, then the cluster, then each node's certificate. */
 async function checkSecured(
   context: CommandContext,
   files: TlsFiles,

@@ -14,13 +14,10 @@ import { type Check, fine, problem, warning } from "../checks/check.ts";
 
 const FREE_BYTES_LOW = 1024 ** 3;
 const FREE_SHARE_LOW = 0.05;
-/**
- * Minimum free space. A node preallocates the next log segment, and also needs space for a
- * snapshot.
- */
+/** A node preallocates the next log segment, and also needs space for a snapshot. */
 const FREE_BYTES_LEAST = 64 * 1024 ** 2;
 
-/** Minimum number of free inodes, for log segments, snapshots and temporary files. */
+/** Log segments, snapshots and temporary files each need an inode. */
 const FREE_INODES_LEAST = 16;
 const FREE_INODES_LOW = 1_000;
 
@@ -30,9 +27,8 @@ const OPEN_FILES_LEAST = 256;
 const SYNCS = 9;
 const SYNC_BYTES = 4096;
 /**
- * Thresholds for the median fsync latency: a warning above `SYNC_MS_HIGH`, a problem above
- * `SYNC_MS_MOST`. A group commit takes about one fsync, and a stalled leader steps down after two
- * election timeouts.
+ * Thresholds for the median fsync latency. A group commit takes about one fsync, and a stalled
+ * leader steps down after two election timeouts.
  */
 const SYNC_MS_HIGH = 25;
 const SYNC_MS_MOST = 500;
@@ -42,10 +38,9 @@ const SYNC_MS_MOST = 500;
  */
 const SYNC_MS_LOW = 0.2;
 
-/** Tolerated drift between the system clock and the monotonic clock while `raft doctor` runs. */
+/** Tolerated drift between the system clock and the monotonic clock. */
 const CLOCK_DRIFT_MS = 100;
 
-/** Checks the free space and free inodes on the file system of the data directory. */
 export async function checkSpace(host: HostProcess, path: string): Promise<Check> {
   const space = await host.machine.diskSpace(path);
   if (space === null) return fine("disk space", "cannot be measured on this system");
@@ -66,10 +61,7 @@ export async function checkSpace(host: HostProcess, path: string): Promise<Check
   return isLow ? warning("disk space", text, fix) : fine("disk space", text);
 }
 
-/**
- * Checks the limit on open files. A node needs file descriptors for its log segments and for each
- * client connection.
- */
+/** A node needs file descriptors for its log segments and for each client connection. */
 export async function checkOpenFiles(host: HostProcess): Promise<Check> {
   const count = await host.machine.openFilesMax();
   if (count === null) return fine("open files", "the limit cannot be read on this system");
@@ -79,7 +71,6 @@ export async function checkOpenFiles(host: HostProcess): Promise<Check> {
   return count < OPEN_FILES_LOW ? warning("open files", text, fix) : fine("open files", text);
 }
 
-/** Measures the fsync latency of the data directory's disk with a small temporary file. */
 export async function checkSync(
   runtime: Runtime,
   directory: string,
@@ -149,7 +140,6 @@ export class ClockCheck {
     this.#startOffsetMs = this.#offsetMs();
   }
 
-  /** Reports whether the system clock has jumped since this object was created. */
   end(): Check {
     const driftMs = Math.abs(this.#offsetMs() - this.#startOffsetMs);
     const watched = formatDuration(this.#runtime.clock.nowMs() - this.#startMs);

@@ -20,13 +20,9 @@ import type { Network, Routes, Runtime } from "../../../../base/runtime/runtime.
 import type { Address } from "../../../../base/types.ts";
 import { type Check, fine, problem, warning } from "../checks/check.ts";
 
-/** Timeout for a DNS lookup, or for a connection to a local address. */
 const PATIENCE_MS = 1_000;
 
-/**
- * Checks the host names in the given node addresses. Reports nothing for a name that resolves to a
- * non-loopback address.
- */
+/** Reports nothing for a name that resolves to a non-loopback address. */
 export async function checkNames(
   { network, clock }: Pick<Runtime, "network" | "clock">,
   addresses: readonly Address[],
@@ -66,10 +62,7 @@ async function accepting(
   return (await Promise.all(dials)).flat();
 }
 
-/**
- * Warns if a node listens on the IPv4 loopback address while clients connect to the IPv6 one, or
- * the reverse.
- */
+/** Warns if a node listens on IPv4 loopback while clients connect to IPv6, or the reverse. */
 async function checkLoopbacks(network: Network, { host, port }: HostAndPort): Promise<Check[]> {
   if (!isLocalhost(host) && !LOOPBACKS.includes(host)) return [];
   const open = await accepting(network, { hosts: LOOPBACKS, port });
@@ -89,8 +82,7 @@ async function checkLoopbacks(network: Network, { host, port }: HostAndPort): Pr
 }
 
 /**
- * If a node's host name resolves only to loopback here, checks that the other nodes can still
- * connect to that node.
+ * If a node's host name resolves only to loopback here, checks that other nodes can still reach it.
  */
 async function checkOwnName(
   { host, port }: HostAndPort,

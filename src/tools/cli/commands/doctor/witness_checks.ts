@@ -16,7 +16,6 @@ import { type Check, fine, problem, warning } from "../checks/check.ts";
 
 const NAME = "witness";
 
-/** Returns no checks if the cluster has no witness. */
 export function checkWitness(view: ClusterView, { findings }: HealthVerdict): Check[] {
   if (view.witness === null) return [];
   const { id, text, alarms, state } = view.witness;

@@ -24,15 +24,11 @@ import { LeaseCopies } from "./lease_copies.ts";
 import { PutWindow } from "./put_window.ts";
 
 export class EtcdImport {
-  /** Sends the puts, and records the number of successes and the first failure. */
   readonly window = new PutWindow();
   readonly #source: EtcdSource;
   readonly #cluster: Cluster;
   readonly #timeoutMs: number;
-  /**
-   * Maps etcd lease ids to lease ids in this cluster. Null means that the lease has expired in
-   * etcd.
-   */
+  /** Maps etcd lease ids to local ones. Null means that the lease has expired in etcd. */
   readonly #leases = new Map<bigint, Index | null>();
   readonly #copies: LeaseCopies;
   #number = 0;
@@ -44,19 +40,18 @@ export class EtcdImport {
     this.#copies = new LeaseCopies(cluster, { timeoutMs });
   }
 
-  /** Number of keys that were skipped because their lease expired before they were copied. */
   get expired(): number {
     return this.#copies.expired;
   }
 
-  /** Number of copied leases, including leases that an earlier import had already created. */
+  /** Includes leases that an earlier import created. */
   get leaseCount(): number {
     return [...this.#leases.values()].filter((id) => id !== null).length;
   }
 
   /**
    * Copies the keys with the prefix. With an empty prefix, also copies the leases that have no
-   * keys. Calls `told` with the number of keys processed so far.
+   * keys.
    */
   async run(prefix: Uint8Array, told: (count: number) => void): Promise<void> {
     try {
@@ -72,7 +67,6 @@ export class EtcdImport {
     await this.#copyLeases(await this.#source.leases());
   }
 
-  /** Yields the keys in batches: first the keys without a lease, then the keys with a lease. */
   async *#leasedLast(keys: KvKeys): AsyncGenerator<readonly KeyValue[], void> {
     const held: (readonly KeyValue[])[] = [];
     let heldBytes = 0;
@@ -95,7 +89,6 @@ export class EtcdImport {
     }
   }
 
-  /** Copies the given leases with limited concurrency. Skips leases that were already copied. */
   async #copyLeases(etcdIds: readonly bigint[]): Promise<void> {
     const wanted = [...new Set(etcdIds)].filter((id) => id !== 0n && !this.#leases.has(id));
     const copyNext = async (): Promise<void> => {
@@ -125,8 +118,7 @@ export class EtcdImport {
 
   async #copyLease(etcdId: bigint): Promise<void> {
     const { ttl, grantedTtl } = await this.#source.lease(etcdId);
-    // etcd truncates the remaining time to whole seconds. Add one second so that the copy does not
-    // expire early.
+    // etcd truncates the remaining time to whole seconds, so add one second.
     const time = { ttlMs: 1000 * grantedTtl, remainingMs: 1000 * (ttl + 1) };
     const id = ttl < 0 ? null : await this.#copies.grant(etcdId, time);
     this.#leases.set(etcdId, id);

@@ -31,23 +31,16 @@ import { CommandFailure, type CommandFailureOptions, ExitCode } from "../../erro
 
 const ANSWER_MS_MAX = 30_000;
 
-/**
- * Number of keys to request for the first page. It is small because the key sizes are not known
- * yet. Later pages grow up to `KEYS_MAX`.
- */
+/** The first page is small because the key sizes are not known yet. */
 const KEYS_FIRST = 16;
 const KEYS_MAX = 5_000;
 
-/** The smallest possible key, a single zero byte. etcd rejects an empty key. */
+/** The smallest possible key. etcd rejects an empty key. */
 const FIRST_KEY = new Uint8Array(1);
 
-/**
- * Matches etcd's errors for an invalid auth token. A token expires after a few minutes, or when
- * users or roles change.
- */
+/** An auth token expires after a few minutes, or when users or roles change. */
 const TOKEN_ENDED = /invalid auth token|revision of auth store is old/;
 
-/** Credentials for an etcd that has authentication enabled. */
 export interface EtcdUser {
   readonly name: string;
   readonly password: string;
@@ -64,10 +57,7 @@ export class EtcdSource {
   readonly #options: EtcdSourceOptions;
   readonly #name: string;
   #limit = KEYS_FIRST;
-  /**
-   * The auth token. Null before the first login, and an empty string if etcd has authentication
-   * disabled.
-   */
+  /** Null before the first login, and an empty string if authentication is disabled. */
   #token: Promise<string> | null = null;
 
   constructor(options: EtcdSourceOptions) {
@@ -121,16 +111,12 @@ export class EtcdSource {
     }
   }
 
-  /**
-   * Returns the granted and remaining TTL of a lease, in seconds. The remaining TTL is negative if
-   * the lease no longer exists.
-   */
+  /** The TTLs are in seconds. The remaining TTL is negative if the lease no longer exists. */
   lease(id: bigint): Promise<LeaseTimeToLiveResponse> {
     const [request, response] = [LeaseTimeToLiveRequest, LeaseTimeToLiveResponse];
     return this.#ask("lease/timetolive", { request, response }, { id });
   }
 
-  /** Returns the ids of all leases. */
   async leases(): Promise<readonly bigint[]> {
     const [request, response] = [LeaseLeasesRequest, LeaseLeasesResponse];
     const { leases } = await this.#ask("lease/leases", { request, response }, {});
@@ -197,7 +183,6 @@ export class EtcdSource {
     return await this.#request(path, body, await this.#token);
   }
 
-  /** Logs in and returns the auth token, or an empty string if authentication is disabled. */
   async #signIn(user: EtcdUser): Promise<string> {
     const body = JSON.stringify(toJson(AuthenticateRequest, user));
     const { status, text } = await this.#request("/v3/auth/authenticate", body);
@@ -238,7 +223,6 @@ export class EtcdSource {
   }
 }
 
-/** Extracts the error message from etcd's JSON response. Falls back to the whole response text. */
 function reasonIn(text: string): string {
   const [, reason] = /"(?:message|error)":\s*"([^"\\]+)"/.exec(text) ?? [];
   return reason ?? text.trim();

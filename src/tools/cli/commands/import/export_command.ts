@@ -26,14 +26,10 @@ interface Exported {
   /** Number of printed keys, or null if the output pipe closed early. */
   readonly keys: number | null;
   readonly index: number;
-  /** The node or file that supplied the snapshot, as text for the user. */
   readonly origin: string;
 }
 
-/**
- * Prints the keys that have the prefix. Returns their number, or null if the output pipe closed
- * early.
- */
+/** Returns the number of printed keys, or null if the output pipe closed early. */
 async function print(
   context: CommandContext,
   batches: AsyncIterable<readonly ExportedItem[]>,

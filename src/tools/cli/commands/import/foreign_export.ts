@@ -12,10 +12,7 @@ import { findRoundedNumber } from "../../json_source.ts";
 import { isJsonObject, type Json, type JsonObject } from "../../format/json.ts";
 import { bytesOf, checkSizes, type ImportedItem, parseObject } from "./key_line.ts";
 
-/**
- * One element of the array of keys. `bytes` is null if the document is malformed or truncated at
- * this point.
- */
+/** `bytes` is null if the document is malformed or truncated at this point. */
 export interface ListElement {
   readonly bytes: Uint8Array | null;
   /** Offset of the element's end from the start of the input. */
@@ -26,17 +23,13 @@ const [QUOTE, BACKSLASH] = [0x22, 0x5c];
 const [OPEN_LIST, CLOSE_LIST, OPEN_OBJECT, CLOSE_OBJECT] = [0x5b, 0x5d, 0x7b, 0x7d];
 const SPACE = 0x20;
 
-/** The top-level fields of an etcd range response. */
 const ETCD_FIELDS: ReadonlySet<string> = new Set(["header", "kvs", "count", "more"]);
 
 /** Scans JSON documents byte by byte, to find where each array element starts and ends. */
 class ListScanner {
   /** The text of the current document so far, with all array elements replaced by a single `{}`. */
   #frame = "";
-  /**
-   * The first character of the first document, `[` or `{`. Later documents must start with the same
-   * character.
-   */
+  /** The first character of the input, `[` or `{`. Every document must start with it. */
   #opening = "";
   #depth = 0;
   #isInText = false;
@@ -44,7 +37,6 @@ class ListScanner {
   /** Nesting depth at which the current element started, or -1 outside an element. */
   #elementDepth = -1;
 
-  /** True if no document is open, so the input may end here. */
   get isBetweenDocuments(): boolean {
     return this.#frame === "";
   }
@@ -89,10 +81,7 @@ class ListScanner {
   }
 }
 
-/**
- * True if `frame`, a document with its array elements removed, has the structure of a Consul or
- * etcd export.
- */
+/** True if `frame` has the structure of a Consul or etcd export. */
 function isListOfKeys(frame: string): boolean {
   let document: Json;
   try {
@@ -101,8 +90,8 @@ function isListOfKeys(frame: string): boolean {
     return false;
   }
   if (!isJsonObject(document)) return isList(document);
-  // An etcd export without keys has no `kvs` field, and neither has a line of `raft export`. Check
-  // the field names, so that such a line is rejected instead of silently skipped.
+  // An empty etcd export and a line of `raft export` both lack `kvs`. Check the field names, so
+  // that such a line is not silently skipped.
   return Object.keys(document).every((field) => ETCD_FIELDS.has(field)) &&
     isList(document["kvs"] ?? []);
 }
@@ -111,10 +100,7 @@ function isList(elements: Json): boolean {
   return Array.isArray(elements) && (elements.length === 0 || isJsonObject(elements[0]));
 }
 
-/**
- * Yields the array elements of one or more concatenated documents. The input may be split into
- * chunks at any byte.
- */
+/** Yields the array elements of one or more concatenated documents. */
 export async function* splitList(
   pieces: AsyncIterable<Uint8Array>,
 ): AsyncGenerator<ListElement, void> {
@@ -146,10 +132,8 @@ export async function* splitList(
 }
 
 /**
- * Parses one key from `consul kv export`. Also accepts the output of Consul's HTTP API, which
- * capitalizes the field names.
- *
- * @throws {UsageError} If the key is invalid.
+ * Parses one key from `consul kv export` or from Consul's HTTP API, which capitalizes the field
+ * names. Throws a `UsageError` if the key is invalid.
  */
 export function parseConsulKey(text: string): ImportedItem {
   const named = Object.entries(parseObject(text)).map((
@@ -157,8 +141,8 @@ export function parseConsulKey(text: string): ImportedItem {
   ) => [name.toLowerCase(), value]);
   const document = Object.fromEntries(named) as JsonObject;
   const flags = document["flags"];
-  // Require `flags` to be sure that this is a Consul export. An array of `raft export` records has
-  // plain text values, and many of those would be wrongly decoded as base64.
+  // Require `flags`, so that the plain text values of `raft export` records are not decoded as
+  // base64.
   if (flags === undefined) {
     // Report a long number first, because the jq command below would round it.
     if (findRoundedNumber(text) !== undefined) {
@@ -178,9 +162,8 @@ export function parseConsulKey(text: string): ImportedItem {
 }
 
 /**
- * Parses one key from `etcdctl get -w json` or from etcd's JSON gateway.
- *
- * @throws {UsageError} If the key is invalid.
+ * Parses one key from `etcdctl get -w json` or etcd's JSON gateway. Throws a `UsageError` if it is
+ * invalid.
  */
 export function parseEtcdKey(text: string): ImportedItem {
   const document = parseObject(text);
@@ -191,10 +174,7 @@ export function parseEtcdKey(text: string): ImportedItem {
   return { key, value, ttlMs: null, etcdLease: null, hadLease, hadFlags: false };
 }
 
-/**
- * Decodes a base64 field. A missing or null field counts as empty, because etcd and Consul write
- * empty values that way.
- */
+/** etcd and Consul write an empty value as a missing or null field. */
 function base64Of(
   document: JsonObject,
   { field, source }: { readonly field: string; readonly source: string },

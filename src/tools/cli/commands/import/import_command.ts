@@ -31,7 +31,6 @@ import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 import { withProgress } from "../../output/progress_bar.ts";
 import { standardInputOf } from "../../terminal.ts";
 
-/** The progress and result of a file import. */
 interface Import {
   readonly window: PutWindow;
   readonly unit: ImportFile["unit"];
@@ -39,19 +38,15 @@ interface Import {
   readonly copies: LeaseCopies;
   /** Number of keys whose lease was not recreated. */
   leases: number;
-  /** Number of keys that had Consul flags. The flags are not imported. */
+  /** Number of keys whose Consul flags were dropped. */
   flags: number;
-  /**
-   * Notes for the user about raising the cluster's revision. Null until `raiseRevision` has run.
-   */
+  /** Null until `raiseRevision` has run. */
   revisionNotes: string[] | null;
-  /** The first invalid record, or null. That record and all later ones were not sent. */
+  /** The first invalid record. That record and all later ones were not sent. */
   badRecord: { readonly number: number; readonly fault: UsageError } | null;
 }
 
-/**
- * Writes the records of the file to the cluster. Stops at the first invalid record or failed put.
- */
+/** Stops at the first invalid record or failed put. */
 async function sendRecords(
   context: CommandContext,
   { file, above }: { readonly file: string; readonly above: number | undefined },
@@ -77,8 +72,7 @@ async function sendRecords(
       for await (const record of records) {
         number = record.number;
         const { key, value, ttlMs, etcdLease, hadLease, hadFlags } = record.read();
-        // Raise the revision only after the first record has been parsed, so that a file in the
-        // wrong format changes nothing.
+        // Parse the first record before this, so that a file in the wrong format changes nothing.
         result.revisionNotes ??= await raiseRevision(context, { source, above });
         const leaseId = etcdLease && await copies.grantIfPossible(etcdLease.etcdId, {
           ttlMs: etcdLease.ttlMs,
@@ -111,7 +105,6 @@ async function sendRecords(
   return result;
 }
 
-/** Returns notes for the user about lost leases, lost flags and the revision. */
 function notesOf({ unit, copies: { expired }, leases, flags, revisionNotes }: Import): string[] {
   const time = unit === "line"
     ? "and now have a TTL equal to the remaining lease time"
@@ -162,10 +155,6 @@ const importSettings = settings({
 
 type EtcdFlags = SettingValues<(typeof importSettings)["shape"]>;
 
-/**
- * Creates the etcd client from the `--etcd-…` flags, and checks that the server is a supported
- * etcd.
- */
 async function openEtcd({ host }: CommandContext, flags: EtcdFlags): Promise<EtcdSource> {
   const read = async (path: string | undefined): Promise<string | undefined> =>
     path === undefined ? undefined : new TextDecoder().decode(await host.files.read(path));
@@ -223,10 +212,6 @@ async function importFromEtcd(context: CommandContext, flags: EtcdFlags): Promis
   };
 }
 
-/**
- * Builds the error for an incomplete import from etcd, with the cause and the number of keys
- * already imported.
- */
 function endedEarly(
   error: unknown,
   { what, keys }: { readonly what: string; readonly keys: number },
@@ -251,7 +236,6 @@ function expiredNote(expired: number): string[] {
     : [`skipped ${counted(expired, "key")} whose lease expired during the import`];
 }
 
-/** Throws if a put failed or a record was invalid. */
 function checkComplete({ window, unit, badRecord }: Import): void {
   const { applied, failure } = window;
   const count = `${counted(applied, "key")} ${applied === 1 ? "was" : "were"} imported`;

@@ -1,6 +1,5 @@
 /**
- * Detects the format of the input of `raft import` from its first bytes, and splits the input into
- * records.
+ * Detects the format of the input of `raft import`, and splits the input into records.
  *
  * The formats are the lines of `raft export`, a Consul export, an etcd export, and a JSON object
  * that maps keys to values. The text may be UTF-8 or UTF-16, which Windows tools often write.
@@ -19,11 +18,10 @@ import { numberLines } from "./number_lines.ts";
 
 /** One line of the input, or one key of a JSON document. */
 export interface ImportRecord {
-  /** Position of the record in the input, starting at 1. */
   readonly number: number;
   /** Byte offset of the record's end, for the progress bar. */
   readonly endBytes: number;
-  /** Parses the record. Throws a {@linkcode UsageError} if the record is invalid. */
+  /** Throws a {@linkcode UsageError} if the record is invalid. */
   readonly read: () => ImportedItem;
 }
 
@@ -31,7 +29,7 @@ export interface ImportFile {
   /** The word that messages use for one record. */
   readonly unit: "line" | "key";
   readonly records: AsyncIterable<ImportRecord>;
-  /** The revision in the header of an etcd export. Undefined for other formats. */
+  /** The revision in the header of an etcd export. */
   readonly revision?: number | undefined;
 }
 
@@ -45,10 +43,7 @@ const ENCODINGS: readonly (readonly [beginning: RegExp, encoding: string])[] = [
 /** Format detection stops reading after this many bytes. */
 const HEAD_BYTES = 1024;
 
-/**
- * Patterns that detect the format from the start of the input. `UNDECIDED` matches if more input is
- * needed.
- */
+/** Patterns for the start of the input. `UNDECIDED` matches if more input is needed. */
 const CONSUL = /^\s*\[/;
 const ETCD = /^\s*\{\s*"(header|kvs|count|more)"(?!\s*:\s*")/;
 const ETCD_REVISION = /"header"\s*:\s*\{[^}]*"revision"\s*:\s*"?(\d+)["\s,}]/;
@@ -59,12 +54,7 @@ export interface ImportOptions {
   readonly areEmptyMeant: boolean;
 }
 
-/**
- * Detects the encoding and format of the input, and returns its records. The input may be split
- * into chunks at any byte.
- *
- * @throws {UsageError} If the input is not in a supported format.
- */
+/** Throws a `UsageError` if the input is not in a supported format. */
 export async function openImport(
   pieces: AsyncIterable<Uint8Array>,
   { areEmptyMeant }: ImportOptions,
@@ -94,9 +84,8 @@ export async function openImport(
 }
 
 /**
- * Rejects an etcd export in which no key has a value. Such an export probably comes from `etcdctl
- * get --keys-only`, and importing it would overwrite existing values with empty ones. A single
- * missing value is normal, because etcd omits empty values.
+ * Rejects an etcd export in which no key has a value. It probably comes from `--keys-only`, and
+ * would overwrite existing values with empty ones.
  */
 async function withValues(
   records: AsyncGenerator<ImportRecord, void>,
@@ -108,8 +97,7 @@ async function withValues(
     if (done && held.length === 0) return records;
     if (done) break;
     const isGood = isReadable(record);
-    // Drop the empty records before an invalid record, because they may also come from
-    // `--keys-only`.
+    // Drop the empty records before an invalid one, because they may also come from `--keys-only`.
     if (!isGood) held.length = 0;
     held.push(record);
     heldBytes = record.endBytes;
@@ -142,8 +130,8 @@ function isReadable({ read }: ImportRecord): boolean {
 }
 
 /**
- * Reads chunks until `isEnough` accepts the start of the input, or `HEAD_BYTES` have been read. The
- * returned `all` yields the whole input, including those chunks.
+ * Reads until `isEnough` accepts the head, or `HEAD_BYTES` have been read. `all` still yields the
+ * whole input.
  */
 async function peek(
   pieces: AsyncIterable<Uint8Array>,

@@ -12,13 +12,12 @@ import { fromBase64, keyFields, toBytes, valueFields } from "../../bytes_text.ts
 import { sourceOfMember } from "../../json_source.ts";
 import { isJsonObject, type Json, type JsonObject } from "../../format/json.ts";
 
-/** A key to import, parsed from any of the input formats. */
 export interface ImportedItem {
   readonly key: Uint8Array;
   readonly value: Uint8Array;
   /** Remaining time to live, or null if the key never expires. */
   readonly ttlMs: number | null;
-  /** The key's lease, if an etcd client chose the lease id. Null otherwise. */
+  /** Set only if an etcd client chose the lease id. */
   readonly etcdLease: { readonly etcdId: bigint; readonly ttlMs: number } | null;
   /** True if the key had a lease or a Consul session that the import cannot recreate. */
   readonly hadLease: boolean;
@@ -26,23 +25,17 @@ export interface ImportedItem {
   readonly hadFlags: boolean;
 }
 
-/** Maximum number of characters of an invalid value to quote in an error message. */
 const SHOWN_MAX = 60;
 
-/**
- * The allowed fields of a line. `revision`, `createRevision` and `version` are accepted but not
- * imported.
- */
+/** `revision`, `createRevision` and `version` are accepted but not imported. */
 const FIELDS: ReadonlySet<string> = new Set([
   ...["key", "keyEncoding", "value", "encoding", "lease", "ttlMs"],
   ...["revision", "createRevision", "version"],
 ]);
 
 /**
- * Returns the JSON object that `raft export` prints for a key.
- *
- * An etcd lease id is nested inside `lease` instead of getting its own field. This keeps exports
- * readable by older releases, which reject unknown fields but accept any value for `lease`.
+ * An etcd lease id is nested inside `lease`, because older releases reject unknown fields but
+ * accept any value for `lease`.
  */
 export function keyDocument(item: ExportedItem): JsonObject {
   const { key, value, revision, createRevision, version, remainingMs, etcdId } = item;
@@ -59,11 +52,7 @@ export function keyDocument(item: ExportedItem): JsonObject {
   };
 }
 
-/**
- * Parses one line of `raft export`.
- *
- * @throws {UsageError} If the line is invalid.
- */
+/** Throws a `UsageError` if the line is invalid. */
 export function parseKeyLine(line: string): ImportedItem {
   const document = parseObject(line);
   for (const field of Object.keys(document)) {
@@ -87,16 +76,12 @@ export function parseKeyLine(line: string): ImportedItem {
   return { key, value, ttlMs, etcdLease, hadLease, hadFlags: false };
 }
 
-/** Identifies a value in the JSON text `source` by its path of field names. */
 interface Member {
   readonly source: string;
   readonly path: readonly string[];
 }
 
-/**
- * Returns the original text of a value, for an error message. The parsed value is not used because
- * parsing can round a number.
- */
+/** Quotes the original text of a value, because parsing can round a number. */
 function showMember({ source, path }: Member): string {
   const text = sourceOfMember(source, path) ?? "missing";
   return text.length > SHOWN_MAX ? `${text.slice(0, SHOWN_MAX)}…` : text;
@@ -125,11 +110,7 @@ function parseEtcdLease(
   return { etcdId, ttlMs };
 }
 
-/**
- * Checks the key and the value against the size limits of the key-value store.
- *
- * @throws {UsageError} If the key is empty, or the key or the value is too large.
- */
+/** Throws a `UsageError` if the key is empty, or the key or the value is too large. */
 export function checkSizes({ key, value }: Pick<ImportedItem, "key" | "value">): void {
   if (key.length < 1 || key.length > KEY_BYTES_MAX) {
     throw new UsageError(`its key has ${key.length} bytes, expected 1 to ${KEY_BYTES_MAX}`);
@@ -141,11 +122,7 @@ export function checkSizes({ key, value }: Pick<ImportedItem, "key" | "value">):
   }
 }
 
-/**
- * Parses a JSON object.
- *
- * @throws {UsageError} If the text is not JSON, or not an object.
- */
+/** Throws a `UsageError` if the text is not a JSON object. */
 export function parseObject(line: string): JsonObject {
   let document: Json;
   try {
@@ -165,12 +142,7 @@ interface FieldOptions {
   readonly source?: string;
 }
 
-/**
- * Returns the bytes of a string field. Decodes the string as base64 if the document's encoding
- * field is "base64".
- *
- * @throws {UsageError} If the field is missing, is not a string, or is not valid in its encoding.
- */
+/** Decodes a string field as UTF-8 or base64. Throws a `UsageError` if it is missing or invalid. */
 export function bytesOf(
   document: JsonObject,
   { field, encoding, source }: FieldOptions,

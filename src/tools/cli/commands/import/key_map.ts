@@ -15,7 +15,6 @@ import { isJsonObject, type JsonObject } from "../../format/json.ts";
 import { LINE_END } from "../../terminal.ts";
 import { bytesOf, checkSizes, type ImportedItem } from "./key_line.ts";
 
-/** The keys of a `{"KEY": "VALUE", …}` document. */
 export interface KeyMap {
   readonly items: readonly ImportedItem[];
   /** Size of the document. */
@@ -27,20 +26,13 @@ const SPACE = 0x20;
 /** Recognizes a line of `raft export` by its field names, even if the line is not valid JSON. */
 const LINE_FIELD = /"(?:key|value)"\s*:/;
 
-/**
- * Suggested shell command that imports a nested JSON document. The path of each value becomes its
- * key.
- */
+/** A suggested command that imports a nested JSON document, with each value's path as its key. */
 const FLATTEN = `jq -c 'paths(type != "object" and type != "array") as $p | ` +
   `{key: ($p | join("/")), value: (getpath($p) | tostring)}' FILE | raft import`;
 
-/** Maximum number of characters of a number to quote in an error message. */
 const SHOWN_NUMBER_LENGTH_MAX = 60;
 
-/**
- * Returns the suggested jq commands. If jq would round a number in the document, returns advice to
- * quote that number instead.
- */
+/** Replaces the commands with other advice if jq would round a number in the document. */
 function jqAdvice(source: string, commands: readonly string[]): readonly string[] {
   const rounded = findRoundedNumber(source);
   if (rounded === undefined) return commands;
@@ -52,10 +44,6 @@ function jqAdvice(source: string, commands: readonly string[]): readonly string[
   ];
 }
 
-/**
- * Parses the input as one JSON document. Throws a `UsageError` with advice if the input is not
- * valid JSON.
- */
 function parseMap(text: string): JsonObject {
   try {
     return JSON.parse(text);
@@ -136,7 +124,7 @@ function mapOf(bytes: Uint8Array): KeyMap {
   };
 }
 
-/** True if the first line of the input looks like a line of `raft export`, even a malformed one. */
+/** True if the line looks like a line of `raft export`, even a malformed one. */
 function isKeyLine(line: Uint8Array): boolean {
   const text = new TextDecoder().decode(line);
   if (text.trim() === "") return true;

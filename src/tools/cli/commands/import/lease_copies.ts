@@ -17,12 +17,10 @@ import type { PutWindow } from "./put_window.ts";
 export interface LeaseTime {
   /** The full TTL, to which each keep-alive resets the lease. */
   readonly ttlMs: number;
-  /** Time until the lease expires if it is not renewed. */
   readonly remainingMs: number;
 }
 
 export interface LeasedKey {
-  /** Position of the key in the import, for error messages. */
   readonly number: number;
   readonly key: Uint8Array;
   readonly value: Uint8Array;
@@ -35,10 +33,7 @@ export class LeaseCopies {
   readonly #cluster: Cluster;
   readonly #timeoutMs: number;
   readonly #granted = new Map<bigint, Index | null>();
-  /**
-   * The existing leases of this cluster by etcd id, such as those of an earlier import. Loaded
-   * lazily.
-   */
+  /** The existing leases of this cluster by etcd id. */
   #known: Promise<ReadonlyMap<string, Index>> | null = null;
 
   constructor(cluster: Cluster, { timeoutMs }: { readonly timeoutMs: number }) {
@@ -46,10 +41,7 @@ export class LeaseCopies {
     this.#timeoutMs = timeoutMs;
   }
 
-  /**
-   * Calls `grant` once per etcd id and caches the result. Returns null if the cluster rejects the
-   * lease, because its version is too old or it has too many leases.
-   */
+  /** Like `grant`, but cached. Returns null if the cluster is too old or has too many leases. */
   async grantIfPossible(etcdId: bigint, time: LeaseTime): Promise<Index | null> {
     const granted = this.#granted.get(etcdId);
     if (granted !== undefined) return granted;
@@ -61,10 +53,7 @@ export class LeaseCopies {
     return id;
   }
 
-  /**
-   * Grants a lease with the given etcd id, unless an earlier import already did. Returns the id of
-   * the lease in this cluster.
-   */
+  /** Grants the lease unless an earlier import already did. Returns its id in this cluster. */
   async grant(etcdId: bigint, { ttlMs, remainingMs }: LeaseTime): Promise<Index> {
     const command = encodeKvCommand({
       type: "leaseGrantAs",
@@ -83,15 +72,15 @@ export class LeaseCopies {
           "yes",
         );
       }
-      // If the conflict is on another id, it is on this command's log index, which would be the
-      // lease's own id. Retry, because the next command gets a new index.
+      // Any other conflicting id is this command's log index, which would be the lease's own id. A
+      // retry gets a new index.
       if (result.etcdId === etcdId) return await this.#knownId(etcdId);
     }
   }
 
   /**
-   * Sends a put through `window`. The key is counted as expired if its lease no longer exists.
-   * Returns false if an earlier put has failed.
+   * Counts the key as expired if its lease no longer exists. Returns false if an earlier put has
+   * failed.
    */
   async put(window: PutWindow, { number, key, value, leaseId }: LeasedKey): Promise<boolean> {
     const lifetime = { type: "lease", leaseId } as const;

@@ -8,20 +8,16 @@ import { LINE_END, splitLines } from "../../terminal.ts";
 
 /** One line of the input, without its line terminator. */
 export interface NumberedLine {
-  /** Line number, starting at 1. */
+  /** Starts at 1. */
   readonly number: number;
-  /** The decoded line. Empty if `fault` is set. */
+  /** Empty if `fault` is set. */
   readonly text: string;
-  /** The reason why the line cannot be decoded, or null. */
   readonly fault: string | null;
   /** Offset of the line's end from the start of the input. */
   readonly endBytes: number;
 }
 
-/**
- * Yields the lines of the input. Blank lines are skipped, but they count in the numbering. Stops
- * after a line that is longer than `IMPORT_LINE_BYTES_MAX`.
- */
+/** Skips blank lines but counts them. Stops after a line longer than `IMPORT_LINE_BYTES_MAX`. */
 export async function* numberLines(
   pieces: AsyncIterable<Uint8Array>,
 ): AsyncGenerator<NumberedLine, void> {

@@ -8,7 +8,7 @@
 import { IMPORT_BYTES_UNDER_WAY_MAX, IMPORT_PUTS_UNDER_WAY_MAX } from "../../../../base/limits.ts";
 import { toByteString } from "../../../../core/state_machine/byte_string.ts";
 
-/** One put to send. `number` is the position of its record in the input. */
+/** `number` is the position of the record in the input. */
 export interface LinePut {
   readonly number: number;
   readonly key: Uint8Array;
@@ -19,14 +19,14 @@ export interface LinePut {
 export class PutWindow {
   /** Number of successful puts. */
   applied = 0;
-  /** The failed put with the lowest record number, or null if no put has failed. */
+  /** The failed put with the lowest record number. */
   failure: { readonly number: number; readonly error: unknown } | null = null;
   readonly #underWay = new Map<string, Promise<void>>();
   #bytes = 0;
 
   /**
-   * Waits for free capacity, then sends the put without waiting for its response. If an earlier put
-   * has failed, sends nothing and returns false.
+   * Waits for capacity, but not for the response. Sends nothing and returns false if an earlier put
+   * has failed.
    */
   async add(put: LinePut): Promise<boolean> {
     const key = toByteString(put.key);
@@ -49,7 +49,6 @@ export class PutWindow {
     return true;
   }
 
-  /** Resolves after all puts in flight have completed. */
   async settled(): Promise<void> {
     await Promise.all(this.#underWay.values());
   }

@@ -17,31 +17,24 @@ import { lastRevision } from "../../cluster/last_revision.ts";
 import type { CommandContext } from "../../command.ts";
 import { typedAgain } from "../../line/typed_again.ts";
 
-/**
- * Warning for a raise so large that it comes close to the jump in revisions that restoring a backup
- * makes.
- */
 const EARLIER_BACKUPS = "after such a large jump in revisions, restoring an earlier backup can " +
   "make revisions and fencing tokens go backwards, unless you pass the last revision to raft " +
   "snapshot restore --above";
 
 /** The revisions that the cluster's revision must exceed. */
 export interface OtherRevisions {
-  /** The revision of the source etcd, or undefined if the keys are not from etcd. */
+  /** Undefined if the keys are not from etcd. */
   readonly source: Index | undefined;
   /** The value of `--above`. */
   readonly above: Index | undefined;
 }
 
 /**
- * Raises the cluster's revision if the store is empty or the user passed `--above`. Returns notes
- * for the user.
+ * Raises the revision if the store is empty or the user passed `--above`. Returns notes for the
+ * user. A rejected raise throws only with `--above`.
  *
- * A very large raise needs both `--above` and `--yes`, because restoring an earlier backup could
- * then make revisions go backwards. No etcd reaches such a revision through normal writes.
- *
- * If the cluster rejects the raise, this function throws only if the user passed `--above`.
- * Otherwise it returns a warning.
+ * A very large raise also needs `--yes`, because restoring an earlier backup could then make
+ * revisions go backwards. No etcd reaches such a revision through normal writes.
  */
 export async function raiseRevision(
   context: CommandContext,

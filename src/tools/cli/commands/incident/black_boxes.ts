@@ -20,24 +20,18 @@ import type { CommandContext } from "../../command.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 import { describeFailure } from "../../errors/unanswered.ts";
 
-/**
- * The result of trying to fetch one node's flight recorder data. `source` is an address or a path.
- */
+/** The result of fetching one node's recording. `source` is an address or a path. */
 export interface SoughtBox extends GivenBox {
-  /** The id of the node that was contacted, or null if unknown. */
   readonly nodeId: NodeId | null;
   /** The explanation to show if `pages` contains no usable data. */
   readonly reason: string;
-  /** True if the request to the node failed. Its data directory may still contain a recording. */
+  /** The data directory of an unreachable node may still contain a recording. */
   readonly isSilent: boolean;
 }
 
 const NOTHING = new Uint8Array(0);
 
-/**
- * Reads the flight recorder file from a data directory, or from the path of a copy. Does not lock
- * or modify the directory.
- */
+/** Reads a data directory or a copied file. Does not lock or modify the directory. */
 export async function readBox(context: CommandContext, source: string): Promise<SoughtBox> {
   const isFolder = await isDirectory(await context.runtime(), source);
   const path = isFolder ? `${source}/${BLACK_BOX_FILE}` : source;
@@ -74,10 +68,7 @@ export async function readBox(context: CommandContext, source: string): Promise<
   return { source, pages: joinBytes(chunks), nodeId: null, reason, isSilent: false };
 }
 
-/**
- * Downloads the flight recorder data of a member. Skips a member that did not respond to the status
- * request.
- */
+/** Skips a member that did not respond to the status request. */
 export async function askForBox(
   context: CommandContext,
   { address, id: nodeId, status, failure }: MemberStatus,
@@ -92,8 +83,8 @@ export async function askForBox(
   const link = new Link(runtime, { address, clusterId, clusterName });
   const { timeoutMs } = context.globals;
   try {
-    // Send a status request first, to learn the protocol version. An older node would close the
-    // connection on a `readBlackBox` request.
+    // Learn the protocol version first, because an older node would close the connection on
+    // `readBlackBox`.
     await link.ask({ type: "status", requestId: 0 }, { timeoutMs });
     if (link.protocol < BLACK_BOX_PROTOCOL) {
       return {

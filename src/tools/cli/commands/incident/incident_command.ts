@@ -18,9 +18,7 @@ import { openTarget } from "../../output/save_target.ts";
 import { interruptible } from "../../terminal.ts";
 import { askForBox, readBox, type SoughtBox } from "./black_boxes.ts";
 
-/**
- * An incident file and the recordings it was built from. `boxes[i]` corresponds to `nodeIds[i]`.
- */
+/** `boxes[i]` corresponds to `nodeIds[i]`. */
 interface Collected extends MadeIncident {
   readonly boxes: readonly SoughtBox[];
 }
@@ -44,8 +42,8 @@ async function collect(
     });
   };
   return await make([...stored, ...asked]).catch((error) => {
-    // The files may come from another cluster than the one at the default endpoint. If the user
-    // gave no endpoints and the clusters differ, use only the files.
+    // The files may come from another cluster than the one at the default endpoint. In that case,
+    // use only the files.
     const endpoints = context.resolved.find(({ field }) => field.flag === "endpoints");
     const isUnmeant = stored.length > 0 && endpoints?.source === "default";
     if (!(error instanceof InvalidRequestError) || !isUnmeant) throw error;

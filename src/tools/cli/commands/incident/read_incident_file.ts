@@ -12,10 +12,7 @@ import type { CommandContext } from "../../command.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 import { readStandardInput } from "../../terminal.ts";
 
-/**
- * Reads the file at `path`, or standard input if `path` is `-`. Rejects a directory or a raw flight
- * recorder file. The caller validates the contents with `openIncident`.
- */
+/** Reads standard input if `path` is `-`. The caller validates the contents with `openIncident`. */
 export async function readIncidentFile(context: CommandContext, path: string): Promise<Uint8Array> {
   const { host } = context;
   if (path === "-") return await readStandardInput(host, ["pass the path of the incident file"]);

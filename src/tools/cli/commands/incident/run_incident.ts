@@ -11,10 +11,7 @@ import type { CommandContext, CommandResult } from "../../command.ts";
 import { ExitCode } from "../../errors/exit_codes.ts";
 import { readIncidentFile } from "./read_incident_file.ts";
 
-/**
- * Limits for the text output: findings in total, latest inputs per finding, and characters per
- * line.
- */
+/** Limits for the text output. Inputs are counted per finding, and characters per line. */
 const FINDINGS_SHOWN = 10;
 const INPUTS_SHOWN = 3;
 const CHARACTERS_SHOWN = 300;
@@ -25,7 +22,6 @@ const HEADLINES: Readonly<Record<ReplayFinding["kind"], string>> = {
   mended: "the recorded failure does not occur in the replay",
 };
 
-/** Replays the incident in `file` with the Raft core of this binary. */
 export async function runIncident(context: CommandContext, file: string): Promise<CommandResult> {
   const bytes = await readIncidentFile(context, file);
   const { header } = await openIncident(bytes);
@@ -77,10 +73,7 @@ function findingLines(finding: ReplayFinding, header: IncidentHeader): string[] 
   ];
 }
 
-/**
- * Formats one labeled line. Replaces control characters, because the text comes from an untrusted
- * file and is printed to a terminal.
- */
+/** Replaces control characters, because the text comes from an untrusted file. */
 function row(label: string, text: string): string {
   const short = text.length > CHARACTERS_SHOWN ? `${text.slice(0, CHARACTERS_SHOWN)}…` : text;
   return `  ${label.padEnd(10)}${short.replace(/\p{Cc}/gu, "?")}`;

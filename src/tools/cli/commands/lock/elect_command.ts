@@ -83,8 +83,7 @@ export const electObserve = declareCommand({
     let forget: (() => void) | null = null;
     try {
       for await (const leader of observeElection(keyValue, name, options)) {
-        // Start the `--timeout` timer only after the first response. A timeout before that response
-        // must be reported as an error, not as a normal end.
+        // Start the timer only after the first response, because an earlier timeout is an error.
         forget ??= onTimeOver(context, clock, () => stop.abort());
         if (leader === null && !context.isJson) {
           context.talk(`election "${name}" has no leader`);

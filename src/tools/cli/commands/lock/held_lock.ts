@@ -36,18 +36,12 @@ export interface WantedLock {
   readonly value: string;
   /** Maximum wait for the lock. 0 means try once, and `Infinity` means no limit. */
   readonly waitMs: number;
-  /**
-   * The command to run while the lock is held. If undefined, the lock is held until the user stops
-   * this process.
-   */
+  /** If undefined, the lock is held until the user stops this process. */
   readonly command: readonly string[] | undefined;
-  /**
-   * Prefix of the environment variables that describe the lock to the command, such as `RAFT_LOCK`.
-   */
+  /** Prefix of the command's environment variables, such as `RAFT_LOCK`. */
   readonly variables: string;
 }
 
-/** The `--wait` flag of the commands that wait for a lock. */
 export function waitSetting(): Setting<number | undefined> {
   return optional(duration({
     summary: "Maximum time to wait, including for unreachable nodes",
@@ -55,14 +49,13 @@ export function waitSetting(): Setting<number | undefined> {
   }));
 }
 
-/** The `--ttl` flag of the commands that hold a lock. */
 export function ttlSetting(summary: string): Setting<number> {
   return duration({ summary, min: 1_000, max: TTL_MS_MAX, defaultText: "10s" });
 }
 
 /**
- * Rethrows an error that occurred before the client entered the lock's queue. If the cluster had no
- * quorum, adds the advice to use `--wait`.
+ * Rethrows an error from before the client entered the queue. Suggests `--wait` if there was no
+ * quorum.
  */
 export function explainNoLeader(error: unknown): never {
   if (!(error instanceof NoQuorumError)) throw error;
@@ -76,10 +69,7 @@ export function explainNoLeader(error: unknown): never {
   });
 }
 
-/**
- * Returns the default value that identifies a lock holder: JSON with the host name, process id and
- * current time.
- */
+/** Returns the default value that identifies a lock holder. */
 export function describeHost({ machineName, pid }: HostProcess): string {
   return JSON.stringify({ host: machineName, pid, since: new Date().toISOString() });
 }
@@ -94,12 +84,10 @@ function hostOf(value: Uint8Array): { host: string; pid: number; since: string }
   }
 }
 
-/** Returns the JSON output for one entry of a lock's queue. */
 export function placeFields({ token, leaseId, key, value }: LockPlace): JsonObject {
   return { token, leaseId, key, ...hostOf(value) ?? valueFields(value) };
 }
 
-/** Formats the value that identifies a lock holder, for text output. */
 export function holderText(value: Uint8Array): string {
   const said = hostOf(value);
   return said === null
@@ -107,21 +95,15 @@ export function holderText(value: Uint8Array): string {
     : `process ${said.pid} on ${said.host}, since ${said.since}`;
 }
 
-/** Formats one entry of a lock's queue, for text output. */
 export function placeText({ token, value }: LockPlace): string {
   const text = holderText(value);
   return text === "" ? `token ${token}` : `${text} (token ${token})`;
 }
 
-/** Returns the exit code to use if the lock was not acquired. */
 function notAcquiredExit({ command }: WantedLock): ExitCode {
   return command === undefined ? ExitCode.condition : ExitCode.notAcquired;
 }
 
-/**
- * Builds the error for a lock that was not acquired. The error names the current holder, if the
- * queue can be read.
- */
 async function notAcquired(
   store: KeyValueAccess,
   wanted: WantedLock,
@@ -147,9 +129,8 @@ async function notAcquired(
 }
 
 /**
- * Acquires the lock, or throws if that fails. With `--try --quiet` and text output, returns null
- * instead if the lock is already held. That case must print nothing, because cron sends any output
- * by email.
+ * With `--try --quiet`, returns null instead of throwing if the lock is held, because cron sends
+ * any output by email.
  */
 async function acquire(
   context: CommandContext,
@@ -191,10 +172,6 @@ async function acquire(
   throw await notAcquired(store, wanted);
 }
 
-/**
- * Returns the environment variables that describe the lock to the command. `variables` is the
- * prefix of their names.
- */
 export function lockVariables(
   { name, token, key }: HeldLock,
   variables: string,
@@ -207,8 +184,7 @@ export function lockVariables(
 }
 
 /**
- * Acquires a lock and runs the command while the lock is held. Without a command, prints the
- * fencing token and holds the lock until the user stops this process.
+ * Without a command, prints the fencing token and holds the lock until the user stops this process.
  *
  * @throws {CommandFailure} If the lock was not acquired, or was lost.
  */

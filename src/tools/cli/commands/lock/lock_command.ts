@@ -21,10 +21,7 @@ import {
 } from "./held_lock.ts";
 import { readOptions } from "../../key_value_requests.ts";
 
-/**
- * Time that `raft lock break` gives the holder to release the lock, before it revokes the holder's
- * lease.
- */
+/** The time that the holder gets to release the lock before its lease is revoked. */
 const BREAK_PATIENCE_MS = 5_000;
 
 const theLock = settings({ name: text({ placeholder: "NAME", summary: "The name of the lock" }) });
@@ -86,8 +83,8 @@ export const lock = declareCommand({
 });
 
 /**
- * Returns the sorted names of all held locks. It finds them through the leases, because a lock's
- * keys are named `<lock name>/<lease id in hex>`.
+ * Finds the held locks through the leases, because a lock's keys are named `<lock name>/<lease id
+ * in hex>`.
  */
 async function lockNames(context: CommandContext): Promise<string[]> {
   const { keyValue } = await context.cluster();
@@ -95,7 +92,7 @@ async function lockNames(context: CommandContext): Promise<string[]> {
   for await (const { id, keyCount } of keyValue.leases(readOptions(context))) {
     if (keyCount === 0) continue;
     const end = `/${id.toString(16)}`;
-    // The lease may have expired since it was listed. It then holds no lock.
+    // The lease may have expired since it was listed.
     const lease = await keyValue.lease(id, readOptions(context)).catch(() => null);
     for (const { key } of lease?.items ?? []) {
       const name = toText(key) ?? "";
@@ -137,10 +134,7 @@ export const lockLs = declareCommand({
   },
 });
 
-/**
- * Returns the queue of a lock: the holder, then the waiting clients. Throws if the lock is not
- * held.
- */
+/** Returns the holder, then the waiting clients. Throws if the lock is not held. */
 async function readPlaces(
   context: CommandContext,
   name: string,

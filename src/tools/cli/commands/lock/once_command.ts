@@ -39,16 +39,12 @@ import {
 } from "./held_lock.ts";
 import { signalExitCode } from "../../terminal.ts";
 
-/**
- * Exit codes of a process that was killed by SIGHUP, SIGINT, SIGKILL or SIGTERM, for example during
- * a host shutdown.
- */
+/** The exit codes for SIGHUP, SIGINT, SIGKILL and SIGTERM. */
 const KILLED = [129, 130, 137, 143];
 
 /** Time allowed after a signal to leave the lock's queue, or to record the end of the run. */
 const STOP_MS = 3_000;
 
-/** Thrown if the job's command exited with a non-zero code, or was interrupted by a signal. */
 class JobFailure extends Error {
   override readonly name = "JobFailure";
   readonly exit: number;
@@ -59,7 +55,6 @@ class JobFailure extends Error {
   }
 }
 
-/** The parsed arguments of `raft once`. */
 interface WantedRun {
   readonly name: string;
   readonly command: readonly string[];
@@ -125,8 +120,7 @@ async function runIt(context: CommandContext, wanted: WantedRun): Promise<Comman
   const timers: TimerHandle[] = timer === null ? [] : [timer];
   let stoppedBy: SignalName | null = null;
   let isAtWork = false;
-  // After a signal, force an exit within `withinMs`. Cleanup could otherwise block for a long time
-  // if the cluster is unreachable.
+  // Force an exit after a signal, because cleanup could block if the cluster is unreachable.
   const endIfStopped = (withinMs: number): void => {
     if (stoppedBy === null) return;
     const exit = signalExitCode(stoppedBy);

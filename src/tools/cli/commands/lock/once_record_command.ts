@@ -22,12 +22,11 @@ import { pageOptions } from "../../key_value_requests.ts";
 import { flagWithValue, typedAgain } from "../../line/typed_again.ts";
 import { holderText } from "./held_lock.ts";
 
-/** The last run of a job, as the commands print it. */
 type JobSummary = {
   readonly name: string;
   readonly state: StoredRun["state"] | "interrupted";
   readonly by: string;
-  /** Start time by the system clock of the job's host, in ISO 8601. Null if it was not recorded. */
+  /** ISO 8601, by the system clock of the job's host. Null if it was not recorded. */
   readonly started: string | null;
   readonly attempts: number;
   readonly failures: number;
@@ -67,7 +66,6 @@ async function inspect(
   return { state, summary };
 }
 
-/** Finds the jobs whose names start with a prefix. Other keys with the same suffix are ignored. */
 async function jobNames(context: CommandContext, prefix: string): Promise<string[]> {
   const { keyValue } = await context.cluster();
   const options = pageOptions(context);

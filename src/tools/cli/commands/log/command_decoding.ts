@@ -46,10 +46,8 @@ import { keyFields, keyFieldsAs, printable, valueFields } from "../../bytes_text
 import type { JsonObject } from "../../format/json.ts";
 import { transactionFields } from "../txn/transaction_json.ts";
 
-/** Keys and values longer than this are truncated in the output. */
 const SHOWN_BYTES = 60;
 
-/** A decoded log entry, in JSON form and in text form. */
 export interface Decoded {
   readonly document: JsonObject;
   readonly text: string;
@@ -61,8 +59,7 @@ export interface DecodeOptions {
 }
 
 /**
- * Decodes a command or configuration entry. Returns null for other kinds of entries, and for
- * unknown commands.
+ * Returns null for unknown commands, and for entries that are neither commands nor configurations.
  */
 export function decodeEntry(entry: StoredEntry, options: DecodeOptions): Decoded | null {
   const { kind, payload } = entry;
@@ -87,7 +84,6 @@ export function decodeEntry(entry: StoredEntry, options: DecodeOptions): Decoded
   }
 }
 
-/** Returns the JSON output for a configuration. */
 export function configurationFields(configuration: Configuration): JsonObject {
   const { voters, votersOld, learners, promotions, witness } = configuration;
   const machineVersion = machineVersionOf(configuration);
@@ -103,25 +99,18 @@ export function configurationFields(configuration: Configuration): JsonObject {
   };
 }
 
-/**
- * Returns the state machine version as a suffix for a line of text. Returns an empty string if the
- * version was never upgraded.
- */
+/** Empty if the state machine version was never upgraded. */
 export function machineVersionText(configuration: Configuration): string {
   const version = machineVersionOf(configuration);
   return version === MACHINE_VERSION_MIN ? "" : `; state machine version ${version}`;
 }
 
-/**
- * Returns the state machine version as a labeled row. Returns no rows if the version was never
- * upgraded.
- */
+/** Empty if the state machine version was never upgraded. */
 export function machineVersionRows(configuration: Configuration): (readonly [string, string])[] {
   const version = machineVersionOf(configuration);
   return version === MACHINE_VERSION_MIN ? [] : [["machine", `version ${version}`]];
 }
 
-/** Formats the members of a configuration as one line. */
 export function configurationText(configuration: Configuration): string {
   const { voters, votersOld, learners } = configuration;
   const list = (members: readonly Member[]): string =>
@@ -160,9 +149,6 @@ function sessionCommand(
   return { document: { session, sequence, command: document }, text };
 }
 
-/**
- * Decodes a command of the key-value store. The text form resembles the corresponding CLI command.
- */
 function keyValueCommand(bytes: Uint8Array, { isWhole }: DecodeOptions): Decoded {
   const command = decodeKvCommand(bytes);
   const { type } = command;
@@ -218,9 +204,7 @@ function keyValueCommand(bytes: Uint8Array, { isWhole }: DecodeOptions): Decoded
   }
 }
 
-/**
- * Formats the commands that have only numeric fields, which need no conversion for the JSON form.
- */
+/** Formats the commands that have only numeric fields. */
 function numbersText(
   command: KvLeaseGrant | KvLeaseChange | KvCompact | KvKeepHistory | KvSetQuota,
 ): string {
@@ -255,10 +239,6 @@ function putFields(command: KvPut, isWhole: boolean): JsonObject {
   };
 }
 
-/**
- * Returns the JSON fields for a value. Unless `isWhole` is set, a long value is truncated and its
- * full length is added.
- */
 function cutValue(value: Uint8Array, isWhole: boolean): JsonObject {
   if (isWhole || value.length <= SHOWN_BYTES) return valueFields(value);
   return { ...valueFields(startOf(value)), valueBytes: value.length, valueIsCut: true };
@@ -317,7 +297,6 @@ function conditionText(condition: KvCondition): string {
   return ` if ${condition.type}`;
 }
 
-/** Formats bytes for text output. Escapes control characters and truncates long input. */
 function shown(bytes: Uint8Array): string {
   if (bytes.length === 0) return '""';
   if (bytes.length <= SHOWN_BYTES) return printable(bytes);

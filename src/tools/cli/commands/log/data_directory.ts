@@ -28,7 +28,6 @@ export const directoryText = text({
   summary: "The data directory of a running or stopped node",
 });
 
-/** The argument list of a command whose only argument is DIR. */
 export const directoryArgument = settings({ directory: directoryText });
 
 /** Throws if `path` does not exist or is not the data directory of a node. */
@@ -42,23 +41,19 @@ export async function requireDirectory(runtime: Runtime, path: string): Promise<
       cause: error,
     });
   });
-  // `readOwner` throws a suitable error if there is no identity file. Skip it if the directory has
-  // data, so that a directory that lost only this file can still be inspected.
+  // `readOwner` throws a suitable error if there is no identity file. A directory that has data can
+  // be inspected without that file.
   const hasData = names.includes("log") || names.includes("hard_state");
   const isNewcomer = names.includes(NEWCOMER_FILE) && !names.includes("identity");
   if (!hasData || isNewcomer) await readOwner(runtime, path);
 }
 
-/**
- * Like `requireDirectory`, for commands that modify the directory. Also checks that this user has
- * the file permissions that a node needs.
- */
+/** Like `requireDirectory`, but also checks the file permissions that a node needs. */
 export async function requireUsableDirectory(runtime: Runtime, path: string): Promise<void> {
   await checkUsable(runtime.files, path);
   await requireDirectory(runtime, path);
 }
 
-/** Opens the log of a data directory, calls `read`, and closes the log afterwards. */
 export async function withLog<Result>(
   context: CommandContext,
   path: string,
@@ -77,13 +72,11 @@ export async function withLog<Result>(
   return await read(view).finally(() => view.close());
 }
 
-/** Returns the JSON output for a problem. */
 export function problemFields(problem: Problem): JsonObject {
   const { segment, offset, index, lastIndex, kind, isHarmless, message } = problem;
   return { segment, offset, index, lastIndex, kind, isHarmless, message };
 }
 
-/** Formats a problem as one line, with its file, offset and log indexes. */
 export function problemText({ segment, offset, index, lastIndex, message }: Problem): string {
   const range = index === undefined
     ? ""
@@ -93,16 +86,12 @@ export function problemText({ segment, offset, index, lastIndex, message }: Prob
   return `${segment}, offset ${offset}${range}: ${message}`;
 }
 
-/**
- * Returns the label for a problem. Unreadable files and files in a newer format may be intact, so
- * they are not labeled "damage".
- */
+/** Unreadable files and files in a newer format may be intact, so they are not labeled "damage". */
 export function problemWord({ kind }: Problem): string {
   if (kind === "newer_format") return "newer";
   return kind === "unreadable" ? "unreadable" : "damage";
 }
 
-/** Verifies a data directory and returns the report. Shows a progress bar if that takes long. */
 export async function readReport(
   context: CommandContext,
   directory: string,

@@ -22,10 +22,6 @@ export interface Obstacle {
   readonly fix: readonly string[];
 }
 
-/**
- * Returns the problem that blocks diagnosis and repair: a newer format, an unreadable file or a
- * damaged identity file. Returns null if there is none.
- */
 export function obstacleOf(
   { problems }: Pick<DirectoryReport, "problems">,
 ): Obstacle | null {
@@ -50,7 +46,7 @@ export function obstacleOf(
   };
 }
 
-/** An unreadable file may be intact, so this does not report the directory as damaged. */
+/** An unreadable file may be intact, so it is not reported as damage. */
 function unreadableObstacle(problem: Problem): Obstacle {
   const failure = fileFailureFor(problem.code ?? "");
   const exit = failure?.exit ?? ExitCode.failed;
@@ -84,11 +80,10 @@ function withoutOthers(path: string, { isAlone }: Menders): string[] {
 }
 
 /**
- * Returns an error if the other members cannot repair this node because they have no quorum without
- * it. Returns null otherwise.
+ * Returns an error if the other members have no quorum without this node, and so cannot repair it.
  *
- * `isForced` overrides the check, because the member list in the directory may be out of date. It
- * has no effect if the node is the only voter.
+ * `isForced` overrides the check unless the node is the only voter, because the stored member list
+ * may be out of date.
  */
 export function rejoinObjection(
   report: DirectoryReport,
@@ -111,7 +106,6 @@ export function rejoinObjection(
   });
 }
 
-/** Returns the advice for corruption that affects no log entry, vote or snapshot. */
 function harmlessAdvice(problems: readonly Problem[]): string[] {
   return [
     "no log entry, vote or snapshot is affected: the node can start with this directory",
@@ -129,7 +123,6 @@ function harmlessAdvice(problems: readonly Problem[]): string[] {
   ];
 }
 
-/** Returns the advice for all problems in the directory at `path`, with one step per element. */
 export function directoryAdvice(report: DirectoryReport, path: string): readonly string[] {
   const { problems, log, holder } = report;
   if (problems.length === 0) return [];

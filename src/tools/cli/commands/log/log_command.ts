@@ -184,14 +184,13 @@ export const logVerify = declareCommand({
   },
 });
 
-/** Returns one item of the dump. It is printed as JSON in every output format. */
+/** A dump is printed as JSON in every output format. */
 function item(document: () => JsonObject): Item {
   return { document, line: () => formatJson(document(), false).trimEnd() };
 }
 
 /**
- * Dumps the identity, the hard state and the snapshot headers. A part that cannot be read is
- * printed with a `fault` field. Returns false if any part had a fault.
+ * Prints a part that cannot be read with a `fault` field. Returns false if any part had a fault.
  */
 async function dumpContents(runtime: Runtime, path: string, items: ItemPrinter): Promise<boolean> {
   const parts: readonly (readonly [string, () => Promise<JsonObject[]>])[] = [
@@ -276,7 +275,6 @@ export const logDump = declareCommand({
     dump(context, directory, decode),
 });
 
-/** Warning about the risk of truncating entries that the node may have acknowledged. */
 const ACKNOWLEDGED =
   "this node may have acknowledged these entries: if it votes without them, it can elect a " +
   "leader that lacks them, and the cluster loses committed writes";
@@ -293,9 +291,6 @@ function tailLine({ segment, offset, bytes, fault }: BadTail): string {
   return `${formatSize(bytes)} starting at offset ${offset} of ${segment}: ${fault}`;
 }
 
-/**
- * Builds the error for a truncation that the user has not confirmed with `--yes` or `--confirm`.
- */
 function needsConsent(tail: BadTail, directory: string): CommandFailure {
   const command = `raft log repair ${shellPath(directory)} --truncate-tail --yes`;
   if (tail.state === "torn") {
@@ -327,7 +322,6 @@ function needsConsent(tail: BadTail, directory: string): CommandFailure {
   });
 }
 
-/** Builds the error for damage that truncating the tail would not repair. */
 function notAtTail(
   finding: Extract<TailFinding, { type: "elsewhere" }>,
   directory: string,
@@ -354,10 +348,7 @@ function notAtTail(
   });
 }
 
-/**
- * Truncates the tail of the log if the user passed `--yes`. For a damaged tail, `confirm` must also
- * equal the first index that will be lost.
- */
+/** Truncation needs `--yes`. For a damaged tail, `confirm` must also equal the first lost index. */
 async function repair(
   context: CommandContext,
   directory: string,

@@ -32,13 +32,11 @@ const INDEX_WIDTH = 10;
 const KIND_WIDTH = 13;
 const BYTES_WIDTH = 8;
 
-/** Returns the metadata of an entry, without the payload. */
 function entryFields(entry: StoredEntry): JsonObject {
   const { index, term, kind, timestampMs, payload, segment, offset } = entry;
   return { index, term, kind: KINDS[kind], timestampMs, bytes: payload.length, segment, offset };
 }
 
-/** Formats an entry for a listing, as JSON or as one line. Long decoded values are truncated. */
 export function entryItem(entry: StoredEntry, decode: boolean): Item {
   return {
     document: () => ({
@@ -56,10 +54,7 @@ export function entryItem(entry: StoredEntry, decode: boolean): Item {
   };
 }
 
-/**
- * Returns the complete entry as JSON. The payload is decoded if `decode` is true and its format is
- * known. Otherwise it is included as base64.
- */
+/** The payload is base64, unless `decode` is true and its format is known. */
 export function wholeEntry(entry: StoredEntry, decode: boolean): JsonObject {
   const decoded = decode ? decodeEntry(entry, { isWhole: true }) : null;
   if (decoded !== null) return { ...entryFields(entry), ...decoded.document };
@@ -70,23 +65,17 @@ export interface ListOptions {
   readonly from: number;
   readonly to: number;
   readonly entry: (entry: StoredEntry) => Item;
-  /**
-   * Formats a problem so that it is printed among the entries. If omitted, problems are reported
-   * only on stderr.
-   */
+  /** Formats a problem for printing among the entries. Default: problems go only to stderr. */
   readonly problem?: (problem: Problem) => Item;
-  /** The data directory. */
   readonly directory: string;
   readonly items: ItemPrinter;
 }
 
 /**
- * Prints the entries of a log as it reads them, so that memory use stays small. Corruption is
- * reported on stderr, and the intact entries after it are still printed.
+ * Streams the entries of a log. Reports corruption on stderr and continues after it.
  *
- * @returns The number of problems, with exit code 9 if there were any. If the output pipe is closed
- *   before any problem is found, the exit code is `BROKEN_PIPE_EXIT`, because the rest of the log
- *   was not checked.
+ * If the output pipe closes before any problem is found, the exit code is `BROKEN_PIPE_EXIT`,
+ * because the rest of the log was not checked.
  */
 export async function listEntries(
   context: CommandContext,
@@ -106,7 +95,7 @@ export async function listEntries(
   return { document: { ok: problems === 0, problems }, exit, isPrinted: true };
 }
 
-/** Prints the entries, and returns the number of problems found. */
+/** Returns the number of problems found. */
 async function printEntries(
   context: CommandContext,
   view: LogView,

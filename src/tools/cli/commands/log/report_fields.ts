@@ -17,7 +17,6 @@ import { alignColumns } from "../../format/style.ts";
 import { problemFields, problemText, problemWord } from "./data_directory.ts";
 import { configurationFields, configurationText, machineVersionRows } from "./command_decoding.ts";
 
-/** Returns the total size of the segment files, and the number of those bytes that hold data. */
 function logBytes(
   { log }: DirectoryReport,
 ): { readonly bytes: number; readonly usedBytes: number } {
@@ -63,7 +62,6 @@ function snapshotFields({ fileName, name, fileBytes, snapshot }: FoundSnapshot):
   };
 }
 
-/** Returns the JSON output of `raft log info`. */
 export function infoFields(report: DirectoryReport): JsonObject {
   const { identity, hardState, log, holder, snapshots } = report;
   const configuration = latestConfiguration(log, snapshots);
@@ -98,7 +96,6 @@ export function infoFields(report: DirectoryReport): JsonObject {
   };
 }
 
-/** Returns the text output of `raft log info` as pairs of label and value. */
 export function infoRows(report: DirectoryReport): (readonly [string, string])[] {
   const { hardState, log, holder, snapshots } = report;
   const configuration = latestConfiguration(log, snapshots);
@@ -157,7 +154,6 @@ function nodeText({ identity }: DirectoryReport): string {
     `${state}${identity.isWitness ? ", a witness" : ""}`;
 }
 
-/** Summarizes the log in one line: entry count, index range, terms and log time. */
 export function logText({ log }: DirectoryReport): string {
   if (log.entries === 0) return `no entries, the next index is ${log.lastIndex + 1}`;
   const { firstIndex, lastIndex, lastTerm, termRuns, entries, lastTimestampMs } = log;
@@ -176,7 +172,6 @@ function segmentsText(report: DirectoryReport): string {
   return `${segments.length}${rest}, ${formatSize(bytes)}, ${formatSize(usedBytes)} in use`;
 }
 
-/** Describes the state of the end of the log in one line, for example a torn write. */
 export function tailText({ log, tornTail }: DirectoryReport): string {
   const { state, segment, offset, bytes, fault } = log.tail;
   const where = `${counted(bytes, "byte")} starting at offset ${offset} of ${segment}`;

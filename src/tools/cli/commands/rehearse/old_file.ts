@@ -14,13 +14,12 @@ import { readOwner } from "../../../../core/storage/inspection/directory_content
 import type { CommandContext } from "../../command.ts";
 import { loadUserMachine, notedMachine, type UserMachine } from "../start/user_machine.ts";
 
-/** The path of the old code (null if unknown), and notes for the user about how it was chosen. */
+/** The path of the old code (null if unknown), and notes on how it was chosen. */
 interface OldFile {
   readonly path: string | null;
   readonly notes: readonly string[];
 }
 
-/** The path of the new code, and the values of `--old` and `--data`. */
 interface Named {
   readonly file: string;
   readonly old: string | undefined;
@@ -66,9 +65,8 @@ export async function oldFile(
 }
 
 /**
- * Returns the name of the code that the node ran last, if that code differs from the given state
- * machine. Otherwise returns null. A data directory records its code only if the state machine
- * declares no versions.
+ * Returns the name of the code that the node ran last, or null if it matches the given code. A data
+ * directory records its code only if the state machine declares no versions.
  */
 async function otherCodeAt(
   context: CommandContext,

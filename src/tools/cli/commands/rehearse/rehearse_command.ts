@@ -23,10 +23,7 @@ import { reportText } from "./report_text.ts";
 const KEEP_MORE = "To retain more commands for rehearsals, start the nodes with raft start " +
   "--rehearsal-bytes SIZE";
 
-/**
- * Runs `work` with console output suppressed. Commands are replayed several times, so the state
- * machine's output would be repeated and mixed into the report.
- */
+/** Mutes the console, because a state machine's output would be mixed into the report. */
 async function withoutConsole<Result>(work: () => Promise<Result>): Promise<Result> {
   const { log, info, debug, warn, error } = console;
   const mute = (): void => {};
@@ -118,8 +115,7 @@ export const rehearseCommand = declareCommand({
         : readSnapshotFile(context, backup, (backupPath) => run({ backupPath }))
     );
     const more = found.commands === 0 && backup === undefined ? [KEEP_MORE] : [];
-    // Show the path that the user gave. A backup from a pipe is read through a temporary copy, and
-    // `found.origin` would name that copy.
+    // For a piped backup, `found.origin` would name the temporary copy.
     const origin = backup === undefined ? found.origin : `the backup ${backup}`;
     const report = { ...found, origin, notes: [...found.notes, ...notes, ...more] };
     return {

@@ -1,9 +1,4 @@
-/**
- * Formats the report of `raft rehearse` as text: the tested data first, then each finding, then the
- * overall result.
- *
- * @module
- */
+/** Formats the report of `raft rehearse` as text. */
 import { formatDuration } from "../../../../core/config/units.ts";
 import { counted } from "../../../../base/counted.ts";
 import type {
@@ -15,7 +10,6 @@ import { labeledLines, type Style } from "../../format/style.ts";
 
 type Row = readonly [label: string, text: string];
 
-/** The text shown for each check that passed. */
 const PASSED: Readonly<Record<RehearsalCheck, string>> = {
   "old_snapshot": "reads the old snapshots",
   throws: "throws no exceptions",
@@ -28,7 +22,6 @@ const PASSED: Readonly<Record<RehearsalCheck, string>> = {
 
 const SAME_STATE = "has the same state as the old code";
 
-/** The paths of the new and the old code, and the terminal style. */
 interface Setting {
   readonly file: string;
   readonly oldPath: string | null;

@@ -1,16 +1,10 @@
-/**
- * Batch mode of `raft shell`, used if the input is piped. Each line is one command, and is split
- * into arguments with shell-like quoting.
- *
- * @module
- */
+/** Batch mode of `raft shell`, used if the input is piped. Each line is one command. */
 import { UsageError } from "../../../../core/config/usage_error.ts";
 import type { CommandContext, LineOutcome } from "../../command.ts";
 import { errorDocument, reportError } from "../../errors/error_report.ts";
 import { ExitCode } from "../../errors/exit_codes.ts";
 import { readLines, standardInputOf } from "../../terminal.ts";
 
-/** True if the line is `exit` or `quit`. */
 export function isExit(words: readonly string[]): boolean {
   return words.length === 1 && (words[0] === "exit" || words[0] === "quit");
 }
@@ -25,17 +19,12 @@ export function wordsOf(line: string): string[] {
 }
 
 export interface BatchOptions {
-  /** True to continue with the next line after an error. Default: false. */
   readonly keepsGoing?: boolean;
-  /** The lines to run. Default: the lines of standard input. */
+  /** Default: the lines of standard input. */
   readonly lines?: Iterable<string> | AsyncIterable<string>;
 }
 
-/**
- * Runs one command per line. Empty lines and comments are skipped.
- *
- * @returns The exit code of the last command that failed, or 0.
- */
+/** Runs one command per line. Returns the exit code of the last command that failed, or 0. */
 export async function runBatch(context: CommandContext, options: BatchOptions): Promise<number> {
   const { host, isJson } = context;
   const { keepsGoing = false } = options;
@@ -54,7 +43,7 @@ export async function runBatch(context: CommandContext, options: BatchOptions): 
       if (isExit(words)) break;
       outcome = await context.runLine(words, { print: !isJson });
     } catch (error) {
-      // The line could not be split into arguments, for example because of an unclosed quote.
+      // The line could not be split, for example because of an unclosed quote.
       const report = reportError(error);
       if (!isJson) {
         [`error: ${report.message}`, ...report.fix].forEach((text) => context.talk(text));
@@ -74,10 +63,9 @@ export async function runBatch(context: CommandContext, options: BatchOptions): 
   return exit;
 }
 
-/** The backslash escape sequences that are recognized inside double quotes. */
+/** Escape sequences inside double quotes. */
 const ESCAPES: Readonly<Record<string, string>> = { n: "\n", t: "\t", r: "\r", "0": "\0" };
 
-/** The tokenizer behind {@link splitWords}. */
 class WordSplitter {
   readonly words: string[] = [];
   readonly #line: string;
@@ -123,7 +111,6 @@ class WordSplitter {
     return character;
   }
 
-  /** Consumes the input through the closing quote, and returns the quoted text. */
   #until(quote: string, hasEscapes: boolean): string {
     let text = "";
     for (;;) {

@@ -14,13 +14,10 @@ import type { CommandContext } from "../../command.ts";
 import { completeLine, type FindKeys } from "../../line/completion.ts";
 import { isExit, wordsOf } from "./run_batch.ts";
 
-/** The maximum number of keys that tab completion offers. */
 const KEYS_OFFERED_MAX = 50;
 
-/** The timeout of the key lookup for tab completion. */
 const KEYS_TIMEOUT_MS = 500;
 
-/** Returns the key lookup for tab completion. The lookup returns no keys if the request fails. */
 function keyFinder(context: CommandContext): FindKeys {
   return async (prefix) => {
     try {
@@ -42,16 +39,12 @@ function keyFinder(context: CommandContext): FindKeys {
 export interface PromptOptions {
   /** The lines printed before the first prompt. */
   readonly greeting: readonly string[];
-  /**
-   * True if Ctrl-C exits the shell while no command is running and the input line is empty.
-   * Default: false.
-   */
+  /** True if Ctrl-C exits the shell when it is idle and the input line is empty. */
   readonly endsWithInterrupt?: boolean;
   /** The shell exits when this promise resolves, even if a command is running. */
   readonly ended?: Promise<unknown>;
 }
 
-/** Reads and runs lines from the terminal until the user presses Ctrl-D or types `exit`. */
 export async function runInteractive(
   context: CommandContext,
   { greeting, endsWithInterrupt = false, ended }: PromptOptions,
@@ -78,7 +71,7 @@ export async function runInteractive(
     isRunning = false;
     editor.prompt();
   };
-  /** Runs one line. Returns true if the line is `exit` or `quit`. */
+  /** Returns true if the shell should exit. */
   const runLine = async (line: string): Promise<boolean> => {
     try {
       const words = wordsOf(line);
@@ -127,14 +120,12 @@ export async function runInteractive(
 /** The only command that is registered with `cliffy`. Its argument is a ticket number. */
 const COMMAND = "run";
 
-/** Runs command lines one at a time. */
 export interface CommandLoop {
   /** Queues a command line. Resolves after the command has finished. */
   run(words: readonly string[]): Promise<void>;
   close(): void;
 }
 
-/** A queued command line, and the callback that reports its completion. */
 interface Ticket {
   readonly words: readonly string[];
   readonly done: () => void;
@@ -142,12 +133,7 @@ interface Ticket {
 
 type CliOptions = NonNullable<ConstructorParameters<typeof CLI>[0]>;
 
-/**
- * Starts a `cliffy` loop that runs command lines one at a time.
- *
- * @param pipe The input and output streams for `cliffy`.
- * @param execute Runs one command line. Must not reject.
- */
+/** Starts a `cliffy` loop on `pipe`. `execute` runs one command line, and must not reject. */
 export function openCommandLoop(
   pipe: LinePipe,
   execute: (words: readonly string[]) => Promise<void>,

@@ -1,9 +1,4 @@
-/**
- * `raft shell`: runs CLI commands, one per line, over a shared connection. Terminal input is
- * handled in run_interactive.ts, and piped input in run_batch.ts.
- *
- * @module
- */
+/** `raft shell`: runs CLI commands, one per line, over a shared connection. */
 import { settings, toggle } from "../../../../core/config/settings.ts";
 import { declareCommand } from "../../command.ts";
 import type { ExitCode } from "../../errors/exit_codes.ts";

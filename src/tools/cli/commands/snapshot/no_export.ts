@@ -1,9 +1,8 @@
 /**
  * Detects files that users mistake for a raft export or snapshot, such as archives and etcd or
- * Consul backups. Files are recognized by their first bytes. Each error explains how to import the
- * data instead.
+ * Consul backups. Each error explains how to import the data instead.
  *
- * @module
+ * The `head` parameters hold the start of the file, with one character per byte.
  */
 import { ETCD_DATABASE_FIX } from "../../../../core/storage/directory/etcd_directory_advice.ts";
 import { UsageError } from "../../../../core/config/usage_error.ts";
@@ -17,11 +16,10 @@ const SHOWN_MAX = 40;
 
 const BINARY_FILES: readonly {
   readonly magic: string;
-  /** The byte offset of `magic` in the file. Default: 0. */
   readonly offset?: number;
   readonly what: string;
   readonly fix: string | readonly string[];
-  /** True for a backup of etcd or Consul, which users may mistake for a raft snapshot. */
+  /** True for a backup of etcd or Consul. */
   readonly isBackup?: boolean;
 }[] = [
   { magic: "\x1f\x8b", what: "a gzip-compressed file", fix: "zcat FILE | raft import" },
@@ -57,12 +55,7 @@ const BINARY_FILES: readonly {
   },
 ];
 
-/**
- * Rejects input for `raft import` that is in one of the known unsupported formats.
- *
- * @param head The start of the file, with one character per byte.
- * @throws {UsageError} With advice on how to import the keys.
- */
+/** Rejects input for `raft import` that has a known unsupported format. */
 export function refuseBinary(head: string): void {
   const file = formOf(head);
   if (file !== undefined) {
@@ -70,12 +63,7 @@ export function refuseBinary(head: string): void {
   }
 }
 
-/**
- * Rejects an etcd or Consul backup that was passed as a raft snapshot.
- *
- * @param head The start of the file, with one character per byte.
- * @throws {BadDataError} With advice on how to import the keys.
- */
+/** Rejects an etcd or Consul backup that was passed as a raft snapshot. */
 export function refuseForeignBackup(head: string): void {
   const file = formOf(head);
   if (file?.isBackup !== true) return;
@@ -86,13 +74,7 @@ function formOf(head: string): typeof BINARY_FILES[number] | undefined {
   return BINARY_FILES.find(({ magic, offset }) => head.startsWith(magic, offset));
 }
 
-/**
- * Rejects input that does not start with a JSON object. This gives one clear error instead of an
- * error for every line.
- *
- * @param head The start of the file, with one character per byte.
- * @throws {UsageError} With advice on how to create an export.
- */
+/** Rejects input that does not start with a JSON object, to avoid one error per line. */
 export function refuseText(head: string): void {
   const [beginning] = /\S.*/.exec(head) ?? ["{"];
   if (beginning.startsWith("{")) return;

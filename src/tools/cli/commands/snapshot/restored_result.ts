@@ -15,7 +15,6 @@ import type { JsonObject } from "../../format/json.ts";
 import { machineVersionText } from "../log/command_decoding.ts";
 import { integer, optional } from "../../../../core/config/settings.ts";
 
-/** The node that a restore has created. */
 interface RestoredNode extends RestoredDirectory {
   readonly id: NodeId;
   readonly data: string;
@@ -23,14 +22,12 @@ interface RestoredNode extends RestoredDirectory {
   readonly hasCustomMachine: boolean;
 }
 
-/** The `--above` flag of the commands that create a new cluster from old data. */
 export const aboveSetting = optional(integer({
   placeholder: "REVISION",
   summary: "Start new revisions above this number, such as the last revision that clients saw",
   min: 0,
 }));
 
-/** Describes the restored directory, and the commands that start the new cluster. */
 export async function restoredResult(
   files: FileSystem,
   node: RestoredNode,
@@ -65,10 +62,7 @@ export async function restoredResult(
   };
 }
 
-/**
- * Returns advice to change the owner of a data directory that belongs to root. This happens if root
- * creates the directory outside any other user's directory.
- */
+/** A data directory belongs to root if root created it outside any other user's directory. */
 export function rootsDirectoryNote(path: string): string {
   return "the directory belongs to root; if the node runs as another user, first run: chown -R " +
     `USER: ${shellText(path)}`;

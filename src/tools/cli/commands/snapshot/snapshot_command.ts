@@ -39,12 +39,11 @@ import { interruptible } from "../../terminal.ts";
 import { BASE_TEXT } from "../../../../core/storage/directory/witness_files.ts";
 
 interface Saved {
-  /** The SHA-256 checksum of the saved file. */
+  /** The SHA-256 of the saved file. */
   readonly checksum: string;
   readonly configuration: Configuration;
 }
 
-/** Streams the snapshot to `target`, and verifies each chunk before writing it. */
 async function save(
   context: CommandContext,
   { download, target }: { readonly download: SnapshotDownload; readonly target: Target },
@@ -66,10 +65,7 @@ async function save(
   return { checksum: sum.digest(), configuration: configuration! };
 }
 
-/**
- * Connects to a node and saves its snapshot. If a signal interrupts this at any point, no partial
- * file remains.
- */
+/** Downloads a snapshot. An interrupt at any point leaves no partial file. */
 async function take(
   context: CommandContext,
   target: Target,
@@ -197,8 +193,7 @@ export const snapshotRestore = declareCommand({
             clusterName,
             ...(above === undefined ? {} : { above }),
             aboveOf: (kept) => givenRevisions(runtime, kept),
-            // The file is read twice, first to verify it and then to copy it, so the progress total
-            // is twice its size.
+            // The file is read twice: first to verify it, then to copy it.
             progressed: (step, { bytes, totalBytes }) =>
               progress(step === "verify" ? bytes : totalBytes + bytes, 2 * totalBytes),
           });
@@ -212,10 +207,7 @@ export const snapshotRestore = declareCommand({
   },
 });
 
-/**
- * Warns that the restored cluster has the default name. A snapshot does not store its cluster's
- * name, so the old name can only be taken from the file name of a backup.
- */
+/** A snapshot does not store its cluster's name, so only a backup's file name can show it. */
 function warnOfDefaultName(context: CommandContext, file: string): void {
   const oldName = parseBackupName(file.slice(file.lastIndexOf("/") + 1))?.clusterName;
   if (oldName === CLUSTER_DEFAULT) return;
@@ -296,7 +288,6 @@ export const snapshotInspect = declareCommand({
   },
 });
 
-/** Returns the first `SnapshotFault` in the error's chain of causes, or null. */
 function faultOf(error: Error): SnapshotFault | null {
   for (let cause: unknown = error; cause instanceof Error; cause = cause.cause) {
     if (cause instanceof SnapshotFault) return cause;
@@ -304,9 +295,6 @@ function faultOf(error: Error): SnapshotFault | null {
   return null;
 }
 
-/**
- * Returns the result of `raft snapshot verify` for a file that is corrupt or has a newer format.
- */
 function badFile(file: string, error: BadDataError): CommandResult {
   const kind = error instanceof NewerFormatError ? "newer_format" : "bad_snapshot";
   const offset = faultOf(error)?.offset ?? 0;

@@ -18,11 +18,8 @@ import { machineVersionOf } from "../../../../base/types.ts";
 import { configurationFields } from "../log/command_decoding.ts";
 
 /**
- * Calls `readFile` with the path of a seekable file that contains the snapshot. Input from a pipe
- * is first copied to a temporary file, because it must be read more than once. The copy is deleted
- * afterwards.
- *
- * @param path The path given by the user, or `-` for standard input.
+ * Calls `readFile` with the path of a seekable file that contains the snapshot. A pipe or standard
+ * input (`-`) is first copied to a temporary file, because it must be read more than once.
  */
 export async function readSnapshotFile<Result>(
   context: CommandContext,
@@ -57,7 +54,6 @@ export async function readSnapshotFile<Result>(
   }
 }
 
-/** Returns the first `MAGIC_BYTES` bytes of a file, as a string with one character per byte. */
 async function headOf(runtime: Runtime, path: string): Promise<string> {
   const file = await runtime.files.open(path, "read");
   try {
@@ -97,7 +93,6 @@ async function requireFile(runtime: Runtime, path: string): Promise<void> {
   });
 }
 
-/** Returns the metadata of a snapshot as JSON. */
 export function snapshotFields(path: string, { meta, totalBytes }: StoredSnapshot): JsonObject {
   return {
     file: path,

@@ -1,8 +1,6 @@
 /**
- * `raft snapshot trigger`. Unlike the other snapshot commands, it reads no snapshot file. It has
- * its own module so that it starts faster, without loading the code that reads snapshots.
- *
- * @module
+ * `raft snapshot trigger`. It has its own module so that it starts without loading the code that
+ * reads snapshots.
  */
 import type { ClusterMember } from "../../../../client/administration/membership.ts";
 import { requestReportOf } from "../../../../client/pending/request_report.ts";

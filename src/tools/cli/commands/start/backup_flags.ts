@@ -15,10 +15,6 @@ import { bucketOf, openPlace } from "../backup/named_place.ts";
 
 type Values = SettingValues<(typeof startSettings)["shape"]>;
 
-/**
- * Throws a usage error if the backup destination is malformed, or if another backup flag is given
- * without `--backup`.
- */
 export function checkBackupFlags(values: Values): void {
   const { backup, backupEveryMs, backupKeep, restore } = values;
   if (backup !== undefined) return void bucketOf(backup, values);
@@ -34,8 +30,8 @@ export function checkBackupFlags(values: Values): void {
 }
 
 /**
- * Returns the backup options, or undefined without `--backup`. Does not access the destination,
- * because a member must be able to start while the destination is unavailable.
+ * Does not access the destination, because a member must be able to start while the destination is
+ * unavailable.
  */
 export async function backupOptionsOf(
   context: CommandContext,

@@ -1,9 +1,6 @@
 /**
- * Adapts error advice for a node that runs with `--find`. The standard advice explains how to
- * assign an id and add a member manually. With `--find` the cluster does both automatically, so the
- * user can restart the node with the same command.
- *
- * @module
+ * Adapts error advice for a node that runs with `--find`. The standard advice is to assign an id
+ * and add a member manually, but with `--find` the cluster does both automatically.
  */
 import { commandWords } from "../../../../base/advice.ts";
 import { REPAIR_FIX, REPAIR_OR_REPLACE_FIX } from "../../../../core/storage/storage_advice.ts";
@@ -23,10 +20,6 @@ const COME_BACK =
   "to rejoin with a new id, restart the node with the same command: it moves its old files to a " +
   "replaced-… subdirectory";
 
-/**
- * Returns the error with its advice rewritten for a node that uses `--find`. Returns the original
- * error if the advice already applies.
- */
 export function withFindAdvice(error: unknown, dataPath: string): unknown {
   if (!(error instanceof RaftError)) return error;
   const anew = `if the other nodes have a leader, rename "${dataPath}" and restart this node ` +

@@ -1,9 +1,4 @@
-/**
- * Validates the discovery flags of `raft start` (`--find`, `--expect`, `--voters`,
- * `--replace-after`), and converts them to autopilot options.
- *
- * @module
- */
+/** Validates the discovery flags of `raft start`, and converts them to autopilot options. */
 import type { Finding } from "../../../../server/autopilot/autopilot_options.ts";
 import {
   discoverBy,
@@ -20,13 +15,9 @@ import { REPLACE_AFTER_MS_DEFAULT } from "../../../../base/limits.ts";
 
 type Values = SettingValues<(typeof startSettings)["shape"]>;
 
-/**
- * The minimum for `--replace-after`, in election timeouts. With a shorter time, a slow election
- * could be mistaken for a failed node.
- */
+/** With a shorter `--replace-after`, a slow election could be mistaken for a failed node. */
 const ELECTION_TIMEOUTS_OF_SILENCE_MIN = 3;
 
-/** Throws a usage error if the discovery flags are incomplete or conflict with other flags. */
 export function checkFindFlags(values: Values): void {
   const { find, expect, voters, replaceAfterMs, electionTimeoutMs, learner, witness } = values;
   if (voters === undefined && replaceAfterMs !== REPLACE_AFTER_MS_DEFAULT) {
@@ -93,10 +84,7 @@ export function checkFindFlags(values: Values): void {
   if (!isFile(find)) parseEntries(find, port);
 }
 
-/**
- * Returns the discovery settings for the autopilot. The flags must have passed
- * {@link checkFindFlags}.
- */
+/** The flags must have passed {@link checkFindFlags}. */
 export function findingOf(
   values: Values,
   options: Omit<DiscoveryOptions, "advertise">,
@@ -111,7 +99,6 @@ export function findingOf(
   };
 }
 
-/** Returns the usage error "Cannot use …", with one suggested fix. */
 export function refusal(what: string, fix: string): UsageError {
   return new UsageError(`Cannot use ${what}`, { fix: [fix] });
 }

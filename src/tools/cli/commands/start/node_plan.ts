@@ -1,9 +1,6 @@
 /**
- * Converts the flags of `raft start` into a start plan: the node's addresses, and how it bootstraps
- * or joins a cluster. Conflicting flags are rejected. `raft config` uses the same checks to report
- * problems before a node is started.
- *
- * @module
+ * Converts the flags of `raft start` into a plan: the node's addresses, and how it bootstraps or
+ * joins a cluster. `raft config` uses the same checks to report problems before a node is started.
  */
 import { hostOf, isLoopbackHost, joinAddress } from "../../../../base/address.ts";
 import { assert } from "../../../../base/assert.ts";
@@ -28,12 +25,10 @@ import { checkBackupFlags } from "./backup_flags.ts";
 import { checkFindFlags, refusal } from "./find_flags.ts";
 import { BUILT_IN } from "./user_machine.ts";
 
-/** The parsed flags of `raft start`. */
 export type StartValues = SettingValues<(typeof startSettings)["shape"]>;
 
 /**
- * How a node with a new data directory bootstraps or joins a cluster. `existing` means that the
- * directory must already belong to a cluster.
+ * How a node bootstraps or joins a cluster. With `existing`, its directory must already have one.
  */
 export type Formation =
   | { readonly kind: "bootstrap" }
@@ -41,7 +36,6 @@ export type Formation =
   | { readonly kind: "join"; readonly endpoints: readonly Address[]; readonly learner: boolean }
   | { readonly kind: "existing" };
 
-/** The identity, addresses and cluster formation of a node that is about to start. */
 export interface NodePlan {
   readonly nodeId: NodeId;
   readonly dataPath: string;
@@ -63,16 +57,10 @@ export interface NodePlan {
 
 const LISTEN_DEFAULT = "127.0.0.1:7238";
 
-/**
- * The default listen address with `--find`. It covers all interfaces, because other hosts must be
- * able to connect.
- */
+/** With `--find`, other hosts must be able to connect, so the default covers all interfaces. */
 const LISTEN_FOUND = "0.0.0.0:7238";
 
-/**
- * The election timeout must cover several heartbeats, so that one late heartbeat does not start an
- * election.
- */
+/** One late heartbeat must not start an election. */
 const HEARTBEATS_IN_ELECTION_TIMEOUT_MIN = 3;
 
 function formationOf({ bootstrap, peers, join, learner }: StartValues): Formation {
@@ -100,10 +88,6 @@ function formationOf({ bootstrap, peers, join, learner }: StartValues): Formatio
   return bootstrap ? { kind: "bootstrap" } : { kind: "existing" };
 }
 
-/**
- * Rejects server-only flags on a witness and witness-only flags on a server. Also rejects a new
- * witness that does not join an existing cluster.
- */
 function checkWitness(values: StartValues, known: KnownAs | null): void {
   const { id, witness, witnessStoreBytes, etcd, stateMachine, learner, bootstrap, peers } = values;
   if (witness && known !== null && !known.isWitness) {
@@ -150,10 +134,6 @@ function checkWitness(values: StartValues, known: KnownAs | null): void {
   );
 }
 
-/**
- * Returns this node's entry in `--peers`, or undefined without that flag. Throws if the list omits
- * this node.
- */
 function ownEntry({ id, peers }: StartValues): Peer | undefined {
   const own = peers?.find((peer) => peer.id === id);
   if (peers !== undefined && own === undefined) {
@@ -206,32 +186,20 @@ function listedAnew({ id, peers }: StartValues, known: KnownAs | null): Address 
   return isFounding ? undefined : peers.find((peer) => peer.id === id)?.address;
 }
 
-/**
- * Returns the address that an existing member advertises, based on `--listen` and its recorded
- * address. Returns null if the data directory has no recorded address.
- */
+/** Returns the address that an existing member advertises, or null if none is recorded. */
 function movedTo({ listen }: StartValues, known: KnownAs | null): Address | null {
   const address = known?.address ?? null;
   if (address === null || listen === undefined || !isWildcard(listen)) {
     return address === null ? null : listen ?? address;
   }
-  // A wildcard address cannot be advertised. Keep the recorded host, and take the port from
-  // `--listen`.
+  // A wildcard address cannot be advertised, so keep the recorded host.
   return joinAddress({ host: parseAddress(address).host, port: parseAddress(listen).port });
 }
 
-/**
- * Returns the addresses of other nodes in `--peers` and `--join`. A node that already has a cluster
- * uses them as fallback addresses for the members.
- */
 function otherAddressesOf({ id, peers = [], join = [] }: StartValues): NodePlan["otherAddresses"] {
   return [...peers.filter((peer) => peer.id !== id), ...join.map((address) => ({ address }))];
 }
 
-/**
- * Rejects a join through the node's own address, and a join from a loopback address that remote
- * members could not reach.
- */
 function checkJoin(endpoints: readonly Address[], advertise: Address): void {
   if (endpoints.includes(advertise)) {
     throw new UsageError(`Cannot join at ${advertise}: that is this node's own address`, {
@@ -258,10 +226,7 @@ function checkJoin(endpoints: readonly Address[], advertise: Address): void {
   );
 }
 
-/**
- * Rejects conflicting ports in `--listen`, `--etcd` and `--http`. Otherwise the "address in use"
- * error would wrongly suggest that another process has the port.
- */
+/** Without this check, the "address in use" error would wrongly blame another process. */
 function checkPorts(listen: Address, { http, etcd }: StartValues): void {
   const taken = [{ flag: "--listen", address: listen }];
   for (const [flag, address] of [["--etcd", etcd], ["--http", http]] as const) {
@@ -277,10 +242,7 @@ function checkPorts(listen: Address, { http, etcd }: StartValues): void {
   }
 }
 
-/**
- * True if the two addresses cannot both be bound. Port 0 never conflicts, because it selects any
- * free port.
- */
+/** True if the two addresses cannot both be bound. Port 0 selects any free port. */
 function meets(one: Address, other: Address): boolean {
   const { host, port } = parseAddress(one);
   const second = parseAddress(other);
@@ -288,18 +250,11 @@ function meets(one: Address, other: Address): boolean {
   return isSameHost && port === second.port && port !== 0;
 }
 
-/**
- * True if `address` is a wildcard that includes `host`. The IPv4 wildcard does not include IPv6
- * hosts.
- */
+/** The IPv4 wildcard does not cover IPv6 hosts. */
 function covers(address: Address, host: string): boolean {
   return isWildcard(address) && !(address.startsWith("0.0.0.0:") && host.includes(":"));
 }
 
-/**
- * Returns the path of the data directory. Default: `raft-data/ID`, or `raft-data/CLUSTER` with
- * `--find`.
- */
 export function dataPathOf({ data, id, find, cluster = CLUSTER_DEFAULT }: StartValues): string {
   return data ?? `raft-data/${find === undefined ? id : cluster.replace(/[^\w-]/g, "_")}`;
 }
@@ -312,11 +267,7 @@ function checkTiming({ heartbeatMs, electionTimeoutMs }: StartValues): void {
   );
 }
 
-/**
- * Validates the discovery and backup flags, and requires exactly one of `--id` and `--find`.
- *
- * @returns True if the node's id is set with `--id`.
- */
+/** Validates the discovery and backup flags. Returns true for `--id`, and false for `--find`. */
 export function isNamed(values: StartValues): boolean {
   checkFindFlags(values);
   checkBackupFlags(values);
@@ -330,10 +281,7 @@ export function isNamed(values: StartValues): boolean {
   });
 }
 
-/**
- * Returns the partial plan for a node that uses `--find`. The autopilot supplies the id, the
- * advertised address and the formation later.
- */
+/** The autopilot supplies the id, the advertised address and the formation later. */
 export function planFound(
   values: StartValues,
   known: KnownAs | null,
@@ -351,23 +299,15 @@ export function planFound(
   return { dataPath: dataPathOf(values), clusterName, listen };
 }
 
-/**
- * Returns the plan for a node that has an `--id`. Fills in defaults, and throws a usage error if
- * flags conflict.
- *
- * @param known The cluster and address recorded in the data directory, or null if the directory
- *   belongs to no cluster yet.
- */
+/** Plans a node that has an `--id`. `known` is null if its directory has no cluster yet. */
 export function planNode(values: StartValues, known: KnownAs | null = null): NodePlan {
   const { id } = values;
   assert(id !== undefined, "a node that is planned has an id");
   checkTiming(values);
   checkWitness(values, known);
-  // Ignore `--peers`, `--bootstrap` and `--join` if the node already has a cluster. They apply only
-  // to the first start.
+  // `--peers`, `--bootstrap` and `--join` apply only to the first start.
   const formation: Formation = known === null ? formationOf(values) : { kind: "existing" };
-  // A restored node has no recorded address before its first start. Like a new node, it takes its
-  // address from `--peers`.
+  // A restored node has no recorded address yet, so it takes its address from `--peers`.
   const isUnplaced = known === null || (known.address === null && values.restore !== undefined);
   const own = isUnplaced ? ownEntry(values) : undefined;
   const listen = values.listen ?? listedAnew(values, known) ?? known?.address ?? own?.address ??
@@ -388,18 +328,12 @@ export function planNode(values: StartValues, known: KnownAs | null = null): Nod
   };
 }
 
-/**
- * The flags that set a node's identity, addresses and cluster. They are omitted from suggested
- * `raft start` commands.
- */
+/** These flags are omitted from suggested `raft start` commands. */
 const FLAGS_OF_PLACE: ReadonlySet<string> = new Set(
   ["id", "data", "listen", "advertise", "cluster", "bootstrap", "peers", "join", "restore", "new"],
 );
 
-/**
- * Returns the nodes listed in `--peers` or `--join`, and the flags that do not depend on the
- * cluster. The node uses them to suggest a corrected `raft start` command.
- */
+/** Returns what the node needs to suggest a corrected `raft start` command. */
 export function commandLineOf(
   { peers = [], join = [] }: StartValues,
   resolved: readonly ResolvedField[],
@@ -433,18 +367,11 @@ export async function listenOf(
   return listen;
 }
 
-/**
- * Returns the name of a setting as the user wrote it: an environment variable, a configuration file
- * key or a flag.
- */
 function nameOf({ field, source }: ResolvedField): string {
   if (source === "environment") return field.environment ?? field.flag;
   return source === "file" ? field.fileKey : `--${field.flag}`;
 }
 
-/**
- * Runs `call`, and returns the message of the `UsageError` that it throws, or null if it succeeds.
- */
 async function refusalOf(call: () => unknown): Promise<string | null> {
   try {
     await call();
@@ -456,10 +383,8 @@ async function refusalOf(call: () => unknown): Promise<string | null> {
 }
 
 /**
- * Returns the errors that `raft start` would report for these settings: one message per invalid
- * value. If all values are valid, returns the first conflict between them, if any.
- *
- * @param resolved The settings to check. Settings that `raft start` does not use are ignored.
+ * Returns the errors that `raft start` would report: one per invalid value, or else the first
+ * conflict between values. Settings that `raft start` does not use are ignored.
  */
 export async function startRefusals(
   context: Pick<CommandContext, "runtime">,
@@ -478,8 +403,7 @@ export async function startRefusals(
     const message = await refusalOf(check);
     if (message !== null) refusals.push(message);
   }
-  // Without `--id` or `--find`, the checks for conflicts cannot run. This is not an error, because
-  // the user may pass the id on the command line.
+  // The conflict checks need `--id` or `--find`, which the user may still pass on the command line.
   if (refusals.length > 0 || (raw["id"] ?? raw["find"]) === undefined) return refusals;
   const values = checkSettings({ group: startSettings, raw, nameOf: ({ flag }) => `--${flag}` });
   const known = await readKnownAs(await context.runtime(), dataPathOf(values)).catch(() => null);

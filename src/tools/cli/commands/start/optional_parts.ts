@@ -10,7 +10,7 @@ import type * as autopilot from "../../../../server/autopilot/autopilot.ts";
 
 let autopilotLoaded: Promise<typeof autopilot> | null = null;
 
-/** Loads the autopilot, which `--find`, `--self-repair` and `--backup` need. */
+/** Needed for `--find`, `--self-repair` and `--backup`. */
 export function loadAutopilot(): Promise<typeof autopilot> {
   return autopilotLoaded ??= import("../../../../server/autopilot/autopilot.ts");
 }

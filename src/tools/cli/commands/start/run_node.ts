@@ -1,9 +1,4 @@
-/**
- * Runs one node for `raft start` until it stops. This module plans the start, loads the state
- * machine, handles signals and reports readiness.
- *
- * @module
- */
+/** Runs one node for `raft start` until it stops, handles signals and reports readiness. */
 import type { Place } from "../../../../server/autopilot/autopilot_options.ts";
 import { parseAddress } from "../../../../core/config/address.ts";
 import { nodeSettings } from "../../../../core/config/start_settings.ts";
@@ -40,16 +35,12 @@ const GIVE_UP_AHEAD_MS = 500;
 /** The process is forced to exit this long before `--stop-timeout` expires. */
 export const END_AHEAD_MS = 300;
 
-/**
- * True if the log format is text and not JSON. A text log is read by a person, so suggested next
- * commands are printed with it.
- */
+/** A text log is read by a person, so suggested next commands are printed with it. */
 export function isTextLog(context: CommandContext, { logFormat }: StartValues): boolean {
   if (logFormat === "auto") return context.host.standardError.isTerminal;
   return logFormat === "text";
 }
 
-/** Returns the commands to suggest to a user who has just started a node. */
 function nextSteps(
   { formation }: NodePlan,
   node: Raft,
@@ -107,18 +98,14 @@ async function announce(
 }
 
 /**
- * Reloads the TLS certificate on SIGHUP. The node itself logs a new certificate or an error, so
- * only the unchanged case is logged here.
+ * The node itself logs a new certificate or an error, so only the unchanged case is logged here.
  */
 async function reloadCertificate(node: Raft, logger: LogtapeLogger): Promise<void> {
   const isNew = await node.renewCertificate().catch(() => true);
   if (!isNew) logger.info("SIGHUP: no new certificate found");
 }
 
-/**
- * Stops the node gracefully. Exits the process with code 1 if that does not finish within
- * `--stop-timeout`.
- */
+/** Stops the node gracefully, or exits with code 1 if that takes too long. */
 function stopInTime(
   context: CommandContext,
   { node, logger, values }: { node: Raft; logger: LogtapeLogger; values: StartValues },
@@ -140,14 +127,13 @@ function stopInTime(
 
 type NodeSettingName = keyof typeof nodeSettings;
 
-/** Returns the flags that are passed to the node unchanged, as options of the same name. */
+/** Returns the flags that are passed to the node unchanged. */
 export function nodeSettingsOf(values: StartValues): Pick<NodeOptions, NodeSettingName> {
   const names = Object.keys(nodeSettings) as NodeSettingName[];
   const chosen = Object.fromEntries(names.map((name) => [name, values[name]]));
   return chosen as Pick<StartValues, NodeSettingName>;
 }
 
-/** Returns the options of the etcd gateway, or undefined without `--etcd`. */
 function etcdOptionsOf(values: StartValues): NodeOptions["etcd"] {
   return values.etcd === undefined ? undefined : {
     ...parseAddress(values.etcd),
@@ -156,10 +142,6 @@ function etcdOptionsOf(values: StartValues): NodeOptions["etcd"] {
   };
 }
 
-/**
- * Builds the start plan from the flags, the current state of the data directory and the autopilot's
- * overrides.
- */
 async function planStart(
   runtime: Runtime,
   { values, logger, place }: Pick<NodeRun, "values" | "logger" | "place">,
@@ -179,7 +161,6 @@ async function planStart(
   return { ...plan, listen, ...place };
 }
 
-/** The inputs of {@link runNode}. */
 export interface NodeRun {
   readonly values: StartValues;
   readonly logger: LogtapeLogger;
@@ -187,18 +168,12 @@ export interface NodeRun {
   readonly runtime: Runtime;
   /** The node stops when this promise resolves. */
   readonly released?: Promise<void> | undefined;
-  /**
-   * The node options determined by the autopilot, such as the id. Omitted if the autopilot is not
-   * used.
-   */
+  /** The node options that the autopilot determines, such as the id. */
   readonly place?: Place;
   readonly started?: (node: Raft) => void;
 }
 
-/**
- * Calls `stop` on the first stop signal (SIGINT or SIGTERM). Returns a function that removes the
- * handlers.
- */
+/** Calls `stop` on the first SIGINT or SIGTERM. Returns a function that removes the handlers. */
 export function heedStopSignals(
   context: CommandContext,
   { logger, stop }: { readonly logger: LogtapeLogger; readonly stop: () => void },
@@ -210,7 +185,7 @@ export function heedStopSignals(
   });
 }
 
-/** Runs the node until a signal or a failure stops it. Returns the node id. */
+/** Runs the node until a signal or a failure stops it. */
 export async function runNode(context: CommandContext, run: NodeRun): Promise<NodeId> {
   const { host, program } = context;
   const { values, logger, http, runtime, released } = run;
@@ -248,15 +223,14 @@ export async function runNode(context: CommandContext, run: NodeRun): Promise<No
     isLeaving = values.leaveOnStop;
     if (!isOver) stopInTime(context, { node, logger, values });
   };
-  // With the autopilot, run_piloted.ts handles the stop signals, because they must also work
-  // between node restarts.
+  // With the autopilot, run_piloted.ts handles the stop signals, even between node restarts.
   const releaseSignals = run.place === undefined
     ? heedStopSignals(context, { logger, stop })
     : null;
   const releaseReload = host.onSignal("SIGHUP", () => void reloadCertificate(node, logger));
   released?.then(stop);
   try {
-    // Also wait for the node to stop, because it may stop before it becomes ready.
+    // The node may stop before it becomes ready.
     await Promise.race([tellWhenReady(context, { ...run, node, plan }), node.stopped]);
     const { error } = await node.stopped;
     if (error !== null) throw error;
@@ -273,7 +247,6 @@ export async function runNode(context: CommandContext, run: NodeRun): Promise<No
   }
 }
 
-/** The interval at which {@link waitForReplay} polls the node's status. */
 const REPLAY_CHECK_MS = 20;
 
 /** Resolves when the state machine has caught up, or is stuck. Rejects if the node stops. */
@@ -287,7 +260,6 @@ async function waitForReplay(context: CommandContext, node: Raft): Promise<void>
   }
 }
 
-/** Waits until the node is ready, then reports its readiness. */
 function tellWhenReady(
   context: CommandContext,
   { node, plan, values, logger, http }: NodeRun & { readonly node: Raft; readonly plan: NodePlan },
@@ -298,11 +270,10 @@ function tellWhenReady(
     return announce(context, { node, values, http });
   });
   if (isTextLog(context, values)) {
-    // Print the suggested commands only after a leader exists. A node that is listening may still
-    // be rejected by the cluster.
+    // Wait for a leader, because the cluster may still reject a node that is listening.
     ready.then(() => node.ready("leader"))
       .then(() => nextSteps(plan, node, { ...values, ...context.globals }).forEach(context.talk))
-      // Ignore errors here, because the caller awaits `ready` and handles its failure.
+      // The caller handles a failure of `ready`.
       .catch(() => {});
   }
   return ready;

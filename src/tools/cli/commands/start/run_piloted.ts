@@ -28,10 +28,7 @@ import {
   runNode,
 } from "./run_node.ts";
 
-/**
- * Runs the node, and restarts it whenever the autopilot requires. Returns the id of the last node
- * that ran, or null if none ran.
- */
+/** Restarts the node whenever the autopilot requires. Returns its last id, or null if none ran. */
 export async function runPiloted(context: CommandContext, given: NodeRun): Promise<NodeId | null> {
   const absoluteNames = new Set<string>();
   const network = withAbsoluteNames(given.runtime.network, absoluteNames);
@@ -50,8 +47,7 @@ export async function runPiloted(context: CommandContext, given: NodeRun): Promi
   const listen = parseAddress(plan.listen);
   const readText = (path: string): Promise<string> => readTextFile(host.files, path);
   const machine = await openMachine(context, { dataPath, path: values.stateMachine });
-  // Wait for a valid certificate here, because discovery presents the certificate before the node
-  // starts.
+  // Discovery presents the certificate before the node starts.
   if (!await awaitValidCertificate(context, { ...run, nodeId: ANY_ID })) return null;
   const stopping = new AbortController();
   const stop = (): void => stopping.abort();
@@ -87,14 +83,12 @@ export async function runPiloted(context: CommandContext, given: NodeRun): Promi
     },
     run: async (place, started) => {
       nodeId = await runNode(context, { ...run, released, place, started }).finally(() => {
-        // Keep reporting the process as alive while the autopilot inspects the data directory,
-        // however long that takes.
+        // Keep reporting the process as alive while the autopilot inspects the data directory.
         if (!signal.aborted) http.waits("the node has stopped, and may restart automatically");
       });
     },
   }).catch((error) => {
-    // A restore that was aborted by a stop signal is not a failure. It runs again at the next
-    // start.
+    // A restore that a stop signal aborted is not a failure. It runs again at the next start.
     if (signal.aborted && error instanceof AbortedError) return;
     throw values.find === undefined ? error : withFindAdvice(error, dataPath);
   }).finally(releaseSignals);

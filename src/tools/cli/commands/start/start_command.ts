@@ -1,8 +1,6 @@
 /**
  * `raft start`: sets up logging and the HTTP server, then runs the node directly (run_node.ts) or
- * under the autopilot (run_piloted.ts). The flags are validated and interpreted in node_plan.ts.
- *
- * @module
+ * under the autopilot (run_piloted.ts).
  */
 import { settings } from "../../../../core/config/settings.ts";
 import { startSettings } from "../../../../core/config/start_settings.ts";
@@ -30,10 +28,7 @@ import { tlsFilesOf } from "../../tls_flags.ts";
 import { isTextLog, runNode } from "./run_node.ts";
 import { runPiloted } from "./run_piloted.ts";
 
-/**
- * The maximum time that the process keeps running after its node has stopped, to flush pending
- * responses and log lines.
- */
+/** The time allowed to flush responses and log lines after the node has stopped. */
 const LEFTOVERS_TIMEOUT_MS = 2_000;
 
 function createLogger(context: CommandContext, values: StartValues): LogtapeLogger {
@@ -54,9 +49,7 @@ function createLogger(context: CommandContext, values: StartValues): LogtapeLogg
 }
 
 /**
- * Removes a stale ready file from an earlier run, so that this node is not considered ready too
- * early. Keeps the file if another node is running on the same data directory, because this start
- * will then fail.
+ * Removes the ready file of an earlier run, unless a running node still holds the data directory.
  */
 async function clearReadyFile(context: CommandContext, values: StartValues): Promise<void> {
   if (values.readyFile === undefined) return;
@@ -64,10 +57,7 @@ async function clearReadyFile(context: CommandContext, values: StartValues): Pro
   await context.host.files.remove(values.readyFile);
 }
 
-/**
- * Logs a warning for each duplicate key. Duplicates are not an error, because earlier releases
- * accepted them.
- */
+/** Duplicate keys are not an error, because earlier releases accepted them. */
 function warnOfDuplicateKeys(logger: LogtapeLogger, file: ConfigurationFile | null): void {
   if (file === null) return;
   for (const { key, previousLine, line } of file.duplicates) {
@@ -82,7 +72,6 @@ function warnOfDuplicateKeys(logger: LogtapeLogger, file: ConfigurationFile | nu
   }
 }
 
-/** Reloads the log level from the configuration file on SIGHUP. */
 async function reloadLogLevel(context: CommandContext, logger: LogtapeLogger): Promise<void> {
   const { host, globals } = context;
   const path = globals.config ?? readVariable(host.environment, "RAFT_CONFIG");
@@ -103,7 +92,6 @@ async function reloadLogLevel(context: CommandContext, logger: LogtapeLogger): P
   }
 }
 
-/** Returns the TLS credentials of the HTTP server, or undefined without `--http-tls`. */
 async function pageCredentials(
   context: CommandContext,
   { http, httpTls }: StartValues,
@@ -118,8 +106,8 @@ async function pageCredentials(
 }
 
 /**
- * Returns the runtime for the node. With `--stop-with-input`, the parent process can control the
- * node through standard input, and `released` resolves when that input closes.
+ * With `--stop-with-input`, the parent process controls the node through standard input, and
+ * `released` resolves when that input closes.
  */
 async function worldOf(
   { host, runtime }: CommandContext,
@@ -184,8 +172,7 @@ export const start = declareCommand({
     isNamed(values);
     const logger = createLogger(context, values);
     warnOfDuplicateKeys(logger, context.configurationFile);
-    // Check the permissions of all files first. Reading the directory would report only the first
-    // inaccessible file.
+    // Check all permissions first, because reading would report only the first inaccessible file.
     await checkUsable((await context.runtime()).files, dataPathOf(values));
     await clearReadyFile(context, values);
     // Start the HTTP server first, so that it responds while the node is still starting.
@@ -198,8 +185,8 @@ export const start = declareCommand({
       clock: (await context.runtime()).clock,
       logger,
     });
-    // Handle SIGHUP before the node starts. An operator may send it after renewing a certificate
-    // that the node is waiting for, and an unhandled SIGHUP would kill the process.
+    // An operator may send SIGHUP after renewing a certificate that the node is waiting for. An
+    // unhandled SIGHUP would kill the process.
     const release = context.host.onSignal("SIGHUP", () => void reloadLogLevel(context, logger));
     try {
       const run = { values, logger, http, ...await worldOf(context, values) };
@@ -208,8 +195,8 @@ export const start = declareCommand({
       const nodeId = await (isPiloted ? runPiloted : runNode)(context, run);
       return { document: { nodeId, stopped: true }, isPrinted: true };
     } finally {
-      // Also force an exit if the node stopped by itself, because a supervisor reacts only after
-      // the process has exited.
+      // Force an exit even if the node stopped by itself, because a supervisor reacts only to an
+      // exit.
       context.host.endWithin(LEFTOVERS_TIMEOUT_MS);
       await http.close();
       release();

@@ -17,33 +17,24 @@ import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 /** The value of `--state-machine` that selects the built-in key-value store. */
 export const BUILT_IN = "kv";
 
-/** A loaded custom state machine, with the version string and checksum that identify its code. */
 export interface UserMachine {
   readonly stateMachine: StateMachine;
-  /**
-   * The node's version string, `VERSION+FILE.CHECKSUM`. It lets `raft status` show which nodes run
-   * different state machine code.
-   */
+  /** `VERSION+FILE.CHECKSUM`, which lets `raft status` show nodes that run different code. */
   readonly version: string;
   readonly code: Code;
 }
 
 const METHODS = ["apply", "query", "takeSnapshot", "restoreSnapshot"] as const;
 
-/** The advice that is shown if a module does not export a valid state machine. */
 const FORM = "expected `export default class " +
   "{ apply(command, context) … query(query) … *takeSnapshot() … async restoreSnapshot(chunks) … }`, " +
   "an object with these methods, or a function that returns one";
 
-/** An error from importing a module. Some runtimes add the source position of a syntax error. */
+/** Some runtimes add the source position of a syntax error. */
 interface TextError extends Error {
   readonly position?: { readonly file: string; readonly line: number; readonly column: number };
 }
 
-/**
- * Converts an import failure to a usage error, with the position of the syntax error or the stack
- * of the exception.
- */
 function explainImport(path: string, thrown: unknown): UsageError {
   const error = (thrown instanceof AggregateError ? thrown.errors[0] : thrown) as TextError;
   const { position, message = String(thrown), name } = error ?? {};
@@ -65,23 +56,17 @@ function explainImport(path: string, thrown: unknown): UsageError {
   });
 }
 
-/** A default export that is a state machine class or a factory function. */
 interface MachineMaker {
   readonly prototype?: Partial<StateMachine>;
   new (): unknown;
   (): unknown;
 }
 
-/** True if the function is a class and needs `new`. False for a factory function. */
 function isClass(value: MachineMaker): boolean {
   return /^class\b/.test(Function.prototype.toString.call(value)) ||
     typeof value.prototype?.apply === "function";
 }
 
-/**
- * Creates and validates the state machine from a module's default export, which can be a class, a
- * factory function or an object.
- */
 async function makeMachine(path: string, exported: unknown): Promise<StateMachine> {
   if (exported === undefined) {
     throw new UsageError(`Cannot use ${path} as the state machine: it has no default export`, {
@@ -113,12 +98,8 @@ async function makeMachine(path: string, exported: unknown): Promise<StateMachin
 }
 
 /**
- * Adds the stack location and repair advice to an exception from a custom state machine. Such an
- * exception stops the node of a single-node cluster, and repeats on every start because the command
- * stays in the log. Other errors are returned unchanged.
- *
- * @param path The value of `--state-machine`.
- * @param error The error that stopped the node.
+ * Adds the stack location and advice to an exception from a custom state machine. Such an exception
+ * repeats on every start, because the command stays in the log.
  */
 export function explainMachineFailure(path: string, error: unknown): unknown {
   if (!(error instanceof StateMachineError) || path === BUILT_IN) return error;
@@ -134,7 +115,6 @@ export function explainMachineFailure(path: string, error: unknown): unknown {
   });
 }
 
-/** True if the bytes decode as a command of the key-value store, such as `raft put` sends. */
 function isKeyValueCommand(bytes: Uint8Array): boolean {
   try {
     const command = decodeKvCommand(bytes);
@@ -146,9 +126,8 @@ function isKeyValueCommand(bytes: Uint8Array): boolean {
 }
 
 /**
- * Extends the state machine's `refusal` hook, so that the leader rejects key-value commands before
- * they enter the log. Otherwise an accidental `raft put` could make the state machine throw on
- * every node, and again after every restart.
+ * Makes the leader reject key-value commands before they enter the log. Otherwise an accidental
+ * `raft put` could make the state machine throw on every node, and again after every restart.
  */
 function refuseKeyValueCommands(machine: StateMachine, path: string): void {
   if (machine instanceof KeyValueStore) return;
@@ -160,8 +139,8 @@ function refuseKeyValueCommands(machine: StateMachine, path: string): void {
 }
 
 /**
- * Returns a factory for instances of the state machine in `path`. Each call imports a separate copy
- * of the module, so that the instances share no module-level variables.
+ * Each call of the returned factory imports a separate copy of the module, so that the instances
+ * share no module-level variables.
  */
 export function machineMaker(
   { host, program: { library } }: CommandContext,
@@ -178,13 +157,11 @@ export function machineMaker(
   };
 }
 
-/** The name of the file in a data directory that records the path of its custom state machine. */
+/**
+ * The file in a data directory that records the `--state-machine` path, exactly as it was typed.
+ */
 const NOTE = "state-machine";
 
-/**
- * Returns the `--state-machine` path recorded in a data directory, exactly as it was typed, or null
- * if none is recorded.
- */
 export async function notedMachine(
   { host }: Pick<CommandContext, "host">,
   dataPath: string,
@@ -193,10 +170,7 @@ export async function notedMachine(
   return note && new TextDecoder().decode(note).trim();
 }
 
-/**
- * Records the path of a custom state machine in the data directory, so that a later start without
- * `--state-machine` can be rejected.
- */
+/** Records the path, so that a later start without `--state-machine` can be rejected. */
 export async function noteMachine(
   { host }: Pick<CommandContext, "host">,
   dataPath: string,
@@ -205,11 +179,7 @@ export async function noteMachine(
   if (path !== BUILT_IN) await host.files.replace(`${dataPath}/${NOTE}`, `${path}\n`);
 }
 
-/**
- * Returns the node options for `--state-machine`. The result is empty for the key-value store,
- * which is the node's default. Throws if the key-value store is selected but a custom state machine
- * wrote the data.
- */
+/** Returns the node options for `--state-machine`. The default key-value store needs none. */
 export async function openMachine(
   context: CommandContext,
   { dataPath, path }: { readonly dataPath: string; readonly path: string },
@@ -224,16 +194,10 @@ export async function openMachine(
   );
 }
 
-/**
- * Imports and creates the state machine in `path`, and computes the checksum of its code.
- *
- * @throws {UsageError} If the module cannot be imported, or its default export is not a state
- *   machine.
- */
+/** Imports and creates the state machine in `path`, and computes the checksum of its code. */
 export async function loadUserMachine(context: CommandContext, path: string): Promise<UserMachine> {
   const { host, program } = context;
-  // Read the file first, so that a missing or unreadable file gives the usual file error and not an
-  // import error.
+  // Read the file first, so that an unreadable file gives a file error and not an import error.
   await host.files.read(path);
   const options = { path, libraryName: "raft", library: program.library };
   const module = await host.importModule(options).catch((thrown) => {

@@ -1,8 +1,4 @@
-/**
- * A wrapper around an X.509 certificate that exposes the fields that the `raft tls` commands need.
- *
- * @module
- */
+/** Wraps an X.509 certificate for the `raft tls` commands. */
 import { isSameBytes } from "../../../../base/bytes.ts";
 import {
   AuthorityKeyIdentifierExtension,
@@ -21,25 +17,21 @@ import {
 export class Certificate {
   readonly #read: X509Certificate;
 
-  /** Parses a DER-encoded certificate. Throws if it is malformed. */
   constructor(content: ArrayBuffer) {
     this.#read = new X509Certificate(content);
   }
 
-  /**
-   * The common name (CN), or an empty string if there is none. If the subject has several, the last
-   * is used.
-   */
+  /** The last common name (CN), or an empty string if there is none. */
   get commonName(): string {
     return this.#read.subjectName.getField("CN").at(-1) ?? "";
   }
 
-  /** The organization (O). Certificates issued by `raft tls` store the cluster name here. */
+  /** `raft tls` stores the cluster name in the organization (O). */
   get organization(): string {
     return this.#read.subjectName.getField("O").at(-1) ?? "";
   }
 
-  /** The organizational units (OU). A client certificate stores its role here. */
+  /** A client certificate stores its role in the organizational units (OU). */
   get units(): readonly string[] {
     return this.#read.subjectName.getField("OU");
   }
@@ -48,10 +40,7 @@ export class Certificate {
     return this.#read.subject;
   }
 
-  /**
-   * The subject in its original encoding, for use as the issuer name of certificates that this CA
-   * signs.
-   */
+  /** The subject in its original encoding, for use as an issuer name. */
   get subjectName(): Name {
     return this.#read.subjectName;
   }
@@ -60,55 +49,46 @@ export class Certificate {
     return this.#read.issuer;
   }
 
-  /** The DNS names and IP addresses in the subject alternative names. */
   get hosts(): readonly string[] {
     const names = this.#read.getExtension(SubjectAlternativeNameExtension)?.names.items ?? [];
     return names.filter(({ type }) => type === "dns" || type === "ip").map(({ value }) => value);
   }
 
-  /** The start of the validity period, in milliseconds since the Unix epoch. */
   get startsAtMs(): number {
     return this.#read.notBefore.getTime();
   }
 
-  /** The end of the validity period, in milliseconds since the Unix epoch. */
   get expiresAtMs(): number {
     return this.#read.notAfter.getTime();
   }
 
-  /** True if the basic constraints mark this certificate as a CA. */
   get isAuthority(): boolean {
     return this.#read.getExtension(BasicConstraintsExtension)?.ca ?? false;
   }
 
-  /**
-   * The maximum number of intermediate CAs allowed below this CA. `Infinity` if there is no limit.
-   */
+  /** The maximum number of intermediate CAs below this CA. */
   get pathLengthMax(): number {
     return this.#read.getExtension(BasicConstraintsExtension)?.pathLength ?? Infinity;
   }
 
-  /** True if the subject equals the issuer, as in a root CA. The signature is not checked. */
+  /** The signature is not checked. */
   get isRoot(): boolean {
     return this.subject === this.issuer;
   }
 
-  /** True if the extended key usage allows TLS server authentication. */
   get isForServers(): boolean {
     return this.#isFor(ExtendedKeyUsage.serverAuth);
   }
 
-  /** True if the extended key usage allows TLS client authentication. */
   get isForClients(): boolean {
     return this.#isFor(ExtendedKeyUsage.clientAuth);
   }
 
-  /** True if the key usage allows digital signatures, which the TLS 1.3 handshake requires. */
+  /** The TLS 1.3 handshake requires this key usage. */
   get isForSigning(): boolean {
     return this.#mayBeUsedFor(KeyUsageFlags.digitalSignature);
   }
 
-  /** True if the key usage allows signing certificates. */
   get isForCertificates(): boolean {
     return this.#mayBeUsedFor(KeyUsageFlags.keyCertSign);
   }
@@ -118,7 +98,6 @@ export class Certificate {
     return new Uint8Array(this.#read.publicKey.rawData);
   }
 
-  /** The algorithm of the public key, in Web Crypto form. */
   get keyAlgorithm(): Algorithm & {
     readonly namedCurve?: string;
     readonly modulusLength?: number;
@@ -126,15 +105,11 @@ export class Certificate {
     return this.#read.publicKey.algorithm;
   }
 
-  /**
-   * The hash algorithm of the signature, such as `SHA-256`. Empty if the signature algorithm has no
-   * separate hash.
-   */
+  /** For example `SHA-256`. Empty if the signature algorithm has no separate hash. */
   get signatureHash(): string {
     return this.#read.signatureAlgorithm.hash?.name ?? "";
   }
 
-  /** The subject key identifier, or null if the certificate has none. */
   get keyId(): string | null {
     return this.#read.getExtension(SubjectKeyIdentifierExtension)?.keyId ?? null;
   }
@@ -143,23 +118,18 @@ export class Certificate {
     return `${this.#read.toString("pem")}\n`;
   }
 
-  /** True if the certificate contains this public key (in SPKI format). */
   hasKey(publicKey: Uint8Array): boolean {
     return isSameBytes(this.publicKey, publicKey);
   }
 
-  /**
-   * True if this certificate's signature verifies with the public key of `other`. Validity dates
-   * are not checked.
-   */
+  /** Validity dates are not checked. */
   async isSignedBy(other: Certificate): Promise<boolean> {
     const { publicKey } = other.#read;
     return await this.#read.verify({ publicKey, signatureOnly: true }).catch(() => false);
   }
 
   /**
-   * Messages for the RFC 5280 rules that this certificate violates. `openssl verify -x509_strict`
-   * rejects such a certificate.
+   * The violations of RFC 5280 for which `openssl verify -x509_strict` rejects this certificate.
    */
   get faults(): readonly string[] {
     const read = this.#read;
@@ -199,7 +169,6 @@ export class Certificate {
   }
 }
 
-/** Parses all certificates in a PEM text, in order. */
 export function parseCertificates(pem: string): Certificate[] {
   return PemConverter.decode(pem).map((content) => new Certificate(content));
 }

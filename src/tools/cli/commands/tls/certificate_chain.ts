@@ -1,9 +1,4 @@
-/**
- * Builds and checks the chain from a certificate to a trusted CA, in the same way as a TLS peer
- * does.
- *
- * @module
- */
+/** Builds and checks the chain from a certificate to a trusted CA, as a TLS peer does. */
 import { counted } from "../../../../base/counted.ts";
 import type { Certificate } from "./certificate.ts";
 
@@ -15,15 +10,12 @@ export interface Chain {
 }
 
 export interface ChainParts {
-  /** The leaf certificate, followed by the intermediate certificates that are sent with it. */
+  /** The leaf certificate, followed by the intermediates that are sent with it. */
   readonly shown: readonly Certificate[];
   readonly trusted: readonly Certificate[];
 }
 
-/**
- * Follows the issuers from the leaf certificate. Stops at a root CA, at the highest trusted CA, or
- * at a missing issuer.
- */
+/** Stops at a root CA, at the highest trusted CA, or at a missing issuer. */
 export async function findChain({ shown, trusted }: ChainParts): Promise<Chain> {
   const certificates = [shown[0]!];
   const pool = [...trusted, ...shown.slice(1)];
@@ -56,10 +48,6 @@ function nameOf({ commonName, subject }: Certificate): string {
   return `"${commonName || subject}"`;
 }
 
-/**
- * Returns a message for each issuer in the chain that was not allowed to sign, starting at the
- * leaf's issuer.
- */
 export function authorityFaults({ certificates }: Chain): string[] {
   return certificates.slice(1).flatMap((one, below) => {
     if (!one.isAuthority) return [`${nameOf(one)} signed a certificate, but is not a CA`];

@@ -1,8 +1,6 @@
 /**
- * The TLS checks of `raft tls check` and `raft doctor`. They can examine a directory of a node,
- * client or CA, a single file, or the certificate of a running node.
- *
- * @module
+ * The TLS checks of `raft tls check` and `raft doctor`, for a directory, a single file or the
+ * certificate of a running node.
  */
 import { type HostAndPort, joinAddress } from "../../../../base/address.ts";
 import { RaftError } from "../../../../base/errors.ts";
@@ -19,25 +17,18 @@ import { authoritiesFileOf } from "../../tls_flags.ts";
 import { Certificate, parseCertificates } from "./certificate.ts";
 import { judgeAuthorities, judgeCertificate, judgeKey } from "./judge_certificate.ts";
 
-/**
- * The base names of the certificate and key files in a TLS directory, each with its expected
- * holder. `tls.crt` can belong to a node or a client.
- */
+/** The base names of the certificate and key files, each with its expected holder. */
 const PAIRS = [["node", "node"], ["client", "client"], ["tls", undefined]] as const;
 
-/** The file mode bits that grant read access to the group and to other users. */
 const OTHERS_READ = 0o044;
 
-/** The paths of a certificate and its private key. */
 interface Pair {
   readonly certificate: string;
   readonly key: string;
   readonly holder?: "node" | "client" | undefined;
 }
 
-/** Runs checks on TLS files and servers, and collects the results. */
 export class CredentialChecks {
-  /** The results of all checks so far. */
   readonly found: Check[] = [];
   readonly #context: CommandContext;
   readonly #nowMs: number;
@@ -47,10 +38,7 @@ export class CredentialChecks {
     this.#nowMs = nowMs;
   }
 
-  /**
-   * Checks the certificate and key files given by the TLS flags. Checks the TLS directory instead
-   * unless both files are given.
-   */
+  /** Checks the files given by the TLS flags. */
   async checkNamed({ directory = ".", caFile, certificateFile, keyFile }: TlsFiles): Promise<void> {
     if (certificateFile === undefined || keyFile === undefined) {
       return await this.checkDirectory(directory).catch((error) => this.#keep(directory, error));
@@ -59,10 +47,6 @@ export class CredentialChecks {
     await this.#checkFiles(caFile ?? `${directory}/ca.crt`, [pair]);
   }
 
-  /**
-   * Checks all known TLS files in a directory. Rejects with a `FileError` if the directory cannot
-   * be listed.
-   */
   async checkDirectory(directory: string): Promise<void> {
     const names = await (await this.#context.runtime()).files.readDirectory(directory);
     const pairs = PAIRS.filter(([name]) => names.some((one) => one.startsWith(`${name}.`)))
@@ -77,10 +61,7 @@ export class CredentialChecks {
     }
   }
 
-  /**
-   * Checks a CA file, then each certificate and key against it. Returns the CA certificates, or
-   * null if the CA file is unusable.
-   */
+  /** Returns the CA certificates, or null if the CA file is unusable. */
   async #checkFiles(ca: string, pairs: readonly Pair[]): Promise<Certificate[] | null> {
     const trusted = await this.#read(ca, "certificate", parseCertificates);
     if (trusted !== null) {
@@ -99,9 +80,7 @@ export class CredentialChecks {
     return trusted;
   }
 
-  /**
-   * Checks a single file, which may contain a private key, CA certificates or a leaf certificate.
-   */
+  /** The file may contain a private key, CA certificates or a leaf certificate. */
   async checkFile(path: string): Promise<void> {
     const { name, nowMs } = { name: baseName(path), nowMs: this.#nowMs };
     const content = await this.#context.host.files.read(path);
@@ -121,7 +100,6 @@ export class CredentialChecks {
     );
   }
 
-  /** Connects to a node and checks the certificate chain that it presents. */
   async checkServer(
     address: HostAndPort,
     { name, files }: { readonly name: string; readonly files: TlsFiles | undefined },
@@ -153,17 +131,13 @@ export class CredentialChecks {
     this.found.push(...await judgeCertificate(shown, trusted, options));
   }
 
-  /**
-   * Loads the client's own credentials. Returns null if they are unusable, because the file checks
-   * report that problem.
-   */
+  /** Returns null if the client's credentials are unusable, because the file checks report that. */
   async #readOwn(source: TlsFiles): Promise<TlsOptions | null> {
     const runtime = await this.#context.runtime();
     const credentials = new Credentials(source, { ...runtime, holder: "client" });
     return await credentials.latest().catch(() => null);
   }
 
-  /** Reads and parses a PEM file. On failure, records a problem and returns null. */
   async #read<T>(path: string, wanted: PemContent, parse: (pem: string) => T): Promise<T | null> {
     try {
       const content = await this.#context.host.files.read(path);
@@ -174,7 +148,6 @@ export class CredentialChecks {
     }
   }
 
-  /** Records an error from reading or parsing a file as a failed check. */
   #keep(path: string, error: unknown): void {
     if (!(error instanceof Error)) throw error;
     const name = baseName(path);
@@ -195,10 +168,6 @@ export class CredentialChecks {
     }
   }
 
-  /**
-   * Checks that the private key matches one of the certificates in `of`, and that other users
-   * cannot read the key file.
-   */
   async #checkKey(path: string, of: readonly Certificate[] | null, file: string): Promise<void> {
     const key = await this.#read(path, "private key", readPrivateKey);
     if (key === null) return;

@@ -27,7 +27,6 @@ const CURVE = { name: "ECDSA", namedCurve: "P-256" };
 /** Certificates are backdated by this much, so that hosts with a slow clock accept them. */
 const CLOCK_TOLERANCE_MS = 3_600_000;
 
-/** A CA certificate with its private key. */
 export interface Authority {
   readonly certificate: Certificate;
   readonly key: PrivateKeyForms;
@@ -39,30 +38,26 @@ export interface Subject {
   readonly units: readonly string[];
 }
 
-/** A validity period that starts at `nowMs` and lasts `validMs`. */
 export interface Validity {
   readonly nowMs: number;
   readonly validMs: number;
 }
 
-/** The contents of a certificate to issue. */
 export interface CertificateOrder extends Subject, Validity {
-  /** The DNS names and IP addresses for the subject alternative names. Empty for a client. */
+  /** The subject alternative names. Empty for a client. */
   readonly hosts: readonly string[];
-  /** True for a node certificate, which must also allow TLS server authentication. */
   readonly isForServers: boolean;
   /** The holder's public key in SPKI format. */
   readonly publicKey: Uint8Array;
 }
 
-/** Generates a P-256 private key, and returns it as PKCS #8 PEM. */
+/** Returns the key as PKCS #8 PEM. */
 export async function newPrivateKey(): Promise<string> {
   const { privateKey } = await crypto.subtle.generateKey(CURVE, true, ["sign", "verify"]);
   const content = await crypto.subtle.exportKey("pkcs8", privateKey);
   return `${PemConverter.encode(content, "PRIVATE KEY")}\n`;
 }
 
-/** Creates a self-signed CA certificate for a cluster. */
 export function createAuthority(
   key: PrivateKeyForms,
   cluster: string,
@@ -72,10 +67,7 @@ export function createAuthority(
   return signSelf(key, { subject, algorithm: CURVE, validity });
 }
 
-/**
- * Reissues a CA certificate with a new validity period. The key and subject stay the same, so
- * existing certificates remain valid.
- */
+/** The key and subject stay the same, so existing certificates remain valid. */
 export function renewAuthority(
   { certificate, key }: Authority,
   validity: Validity,
@@ -109,7 +101,7 @@ async function signSelf(
   return new Certificate(made.rawData);
 }
 
-/** Issues a certificate signed by the given CA. The certificate expires no later than the CA. */
+/** The certificate expires no later than the CA. */
 export async function issueCertificate(
   { certificate, key }: Authority,
   order: CertificateOrder,
@@ -147,10 +139,6 @@ function subjectOf({ name, cluster, units }: Subject): Record<string, string[]>[
   return [...organization, ...units.map((unit) => ({ OU: [unit] })), { CN: [name] }];
 }
 
-/**
- * Imports a private key for signing, and returns it with the signing algorithm. Supports any key
- * type that Web Crypto can sign with.
- */
 async function signing(
   { pkcs8 }: PrivateKeyForms,
   keyAlgorithm: Algorithm,
@@ -166,9 +154,7 @@ async function signing(
   return { signingKey, signingAlgorithm };
 }
 
-/**
- * Copies the bytes into a plain `ArrayBuffer`, because Web Crypto does not accept shared memory.
- */
+/** Copies the bytes, because Web Crypto does not accept shared memory. */
 function asSource(bytes: Uint8Array): Uint8Array<ArrayBuffer> {
   return new Uint8Array(bytes);
 }

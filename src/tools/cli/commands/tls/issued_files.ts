@@ -26,33 +26,26 @@ import {
   type Validity,
 } from "./issue_certificate.ts";
 
-/** Added to every node certificate, so that the node can always be reached from its own host. */
+/** Added to every node certificate, so that the node is reachable from its own host. */
 const OWN_HOSTS = ["localhost", "127.0.0.1", "::1"];
 
 export interface IssueOptions extends Validity {
-  /** The output directory. */
   readonly out: string;
-  /** True to replace an existing certificate. False to create the first certificate. */
   readonly renew: boolean;
 }
 
-/**
- * The node or client to issue a certificate to. On renewal, omitted fields are copied from the
- * previous certificate.
- */
+/** On renewal, omitted fields are copied from the previous certificate. */
 export interface Holder {
   /** The common name. */
   readonly name: string;
-  /** The kind of holder, which is also the base name of the files, as in `node.crt`. */
+  /** Also the base name of the files, as in `node.crt`. */
   readonly kind: "node" | "client";
   readonly hosts?: readonly string[] | undefined;
   readonly role?: string | undefined;
   readonly cluster?: string | undefined;
-  /** True to generate a new private key on renewal. */
   readonly newKey: boolean;
 }
 
-/** Returns the contents of a file, or null if it does not exist. */
 async function readIfThere(files: UserFiles, path: string): Promise<Uint8Array | null> {
   try {
     return await files.read(path);
@@ -70,10 +63,7 @@ function keyIn(content: Uint8Array, path: string): PrivateKeyForms {
   return readPrivateKey(readPem(content, { path, wanted: "private key" }));
 }
 
-/**
- * Returns the existing certificates with `renew`, and null without it. Throws if there is nothing
- * to renew, or if a file would be overwritten without `renew`.
- */
+/** Returns the existing certificates with `renew`, and null without it. */
 async function readBefore(
   files: UserFiles,
   kind: string,
@@ -103,10 +93,7 @@ async function readBefore(
   });
 }
 
-/**
- * Reads a CA's certificate and key. `trusted` holds all certificates in `ca.crt`, which the CA's
- * nodes and clients must trust.
- */
+/** `trusted` holds all certificates in `ca.crt`. */
 async function readAuthority(
   files: UserFiles,
   directory: string,
@@ -135,9 +122,8 @@ async function readAuthority(
 }
 
 /**
- * Returns the certificates to write to the `ca.crt` of a node or client, or null if that file
- * already contains all of `wanted`. On renewal, previously trusted CAs stay in the file, so that
- * the CA can be rotated without downtime.
+ * Returns the new contents of a holder's `ca.crt`, or null if it needs no change. On renewal,
+ * previously trusted CAs stay in the file, so that the CA can be rotated without downtime.
  */
 async function newlyTrusted(
   files: UserFiles,
@@ -162,10 +148,6 @@ async function newlyTrusted(
   );
 }
 
-/**
- * Creates or renews a CA, and writes its files. Certificates that the CA has issued stay valid
- * after a renewal.
- */
 export async function writeAuthority(
   files: UserFiles,
   cluster: string,
@@ -178,8 +160,7 @@ export async function writeAuthority(
     const key = await newPrivateKey();
     trusted = [await createAuthority(readPrivateKey(key), cluster, options)];
     await files.makeDirectory(out);
-    // Keep the CA key private to the current user. Nodes do not need it, and anyone who has it can
-    // issue operator certificates.
+    // Nodes do not need the CA key, and anyone who has it can issue operator certificates.
     await files.replace(`${out}/ca.key`, key, { isPrivate: true, staysOwn: true });
   } else {
     const authority = await readAuthority(files, out);
@@ -190,9 +171,6 @@ export async function writeAuthority(
   return resultOf(trusted[0]!, { out, written: ["ca.crt", ...before === null ? ["ca.key"] : []] });
 }
 
-/**
- * Issues or renews a certificate with the CA in the directory `ca`, and writes the holder's files.
- */
 export async function writeCertificate(
   files: UserFiles,
   { ca, ...options }: IssueOptions & { readonly ca: string },
@@ -261,7 +239,6 @@ function pemOf(certificates: readonly Certificate[]): string {
   return certificates.map(({ pem }) => pem).join("");
 }
 
-/** Returns the command output for a certificate that was written. */
 function resultOf(
   certificate: Certificate,
   { out, written }: { readonly out: string; readonly written: readonly string[] },

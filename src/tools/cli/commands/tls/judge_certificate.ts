@@ -26,31 +26,24 @@ import { authorityFaults, findChain } from "./certificate_chain.ts";
 /** The runtimes reject shorter RSA keys. */
 const RSA_BITS_MIN = 2048;
 
-/** Matches the key types that all runtimes support, as formatted by {@linkcode describeKey}. */
+/** The key types that all runtimes support, as formatted by {@linkcode describeKey}. */
 const KEY_KINDS = /^(?:RSA with|ECDSA P-|Ed25519$)/;
 
 export interface JudgeOptions {
   /** The label of the check results, such as `node.crt`. */
   readonly name: string;
   readonly nowMs: number;
-  /** The expected holder of the certificate. Default: derived from the certificate. */
+  /** Default: derived from the certificate. */
   readonly holder?: "node" | "client" | undefined;
-  /**
-   * The address of the node that presented the certificate. If set, the certificate must be valid
-   * for this host.
-   */
+  /** If set, the certificate must be valid for this address's host. */
   readonly address?: Address | undefined;
 }
 
-/** Returns a failed check for a problem that would make a peer reject the connection. */
+/** A problem that would make a peer reject the connection. */
 function refusal(name: string, message: string, ...fix: readonly string[]): Check {
   return problem(name, { message, fix, exit: ExitCode.denied });
 }
 
-/**
- * Describes the identity that nodes derive from the certificate: one node, any node on a host, or a
- * client with its role.
- */
 function describeHolder(certificate: Certificate): string {
   const { commonName, organization, hosts, isForServers } = certificate;
   const id = nodeNamedBy(certificate);
@@ -63,12 +56,10 @@ function describeHolder(certificate: Certificate): string {
   return `client "${commonName}"${cluster}, ${role}${orNode}`;
 }
 
-/** Returns a text such as `364 days left, until 2027-01-31`. */
 function timeLeft({ expiresAtMs }: Certificate, nowMs: number): string {
   return `${formatTimeLeft(expiresAtMs - nowMs)} left, until ${dayOf(expiresAtMs)}`;
 }
 
-/** Returns advice on how to renew the certificate. */
 function renewalOf(certificate: Certificate): string {
   const { commonName, isAuthority } = certificate;
   const node = isAuthority ? null : nodeNamedBy(certificate) ?? hostNamedBy(certificate);
@@ -77,7 +68,6 @@ function renewalOf(certificate: Certificate): string {
     "certificate";
 }
 
-/** Checks that the certificate is valid now. Returns a warning if it is due for renewal. */
 function judgeTime(
   certificate: Certificate,
   { name, nowMs }: JudgeOptions,
@@ -100,7 +90,6 @@ function judgeTime(
   return isDue ? warning(name, text, [renewalOf(certificate)]) : fine(name, text);
 }
 
-/** Returns a failed check for each property that makes the certificate unusable for its holder. */
 function judgeUse(certificate: Certificate, { name, holder, address }: JudgeOptions): Check[] {
   const { hosts, isForServers, isForClients, isAuthority } = certificate;
   const isNode = holder === "node" || nodeNamedBy(certificate) !== null;
@@ -150,10 +139,8 @@ function judgeUse(certificate: Certificate, { name, holder, address }: JudgeOpti
 }
 
 /**
- * Checks the certificate of a node or client: its validity period, its usage and its chain.
- *
- * @param shown The leaf certificate, followed by any intermediate certificates.
- * @param trusted The CAs that the peer trusts, or null to skip the chain check.
+ * Checks the certificate of a node or client. `shown` holds the leaf and any intermediates. If
+ * `trusted` is null, the chain is not checked.
  */
 export async function judgeCertificate(
   shown: readonly Certificate[],
@@ -165,7 +152,6 @@ export async function judgeCertificate(
   return trusted === null ? checks : [...checks, ...await judgeChain(shown, trusted, options)];
 }
 
-/** Checks that the certificate has a valid chain to one of the trusted CAs. */
 async function judgeChain(
   shown: readonly Certificate[],
   trusted: readonly Certificate[],
@@ -186,8 +172,7 @@ async function judgeChain(
   if (fault !== undefined) {
     return [refusal(name, fault, "contact the operator of that certificate authority")];
   }
-  // Check the dates of the intermediate CAs only. The trusted CAs are checked by
-  // {@link judgeAuthorities}.
+  // `checkAuthorities` checks the dates of the trusted CAs.
   const times = certificates.slice(1).filter((one) => !trusted.includes(one))
     .map((one) => judgeTime(one, { ...options, name }, `authority "${one.commonName}"`))
     .filter(({ status }) => status !== "ok");
@@ -204,7 +189,6 @@ async function judgeChain(
   return [fine(name, `signed by ${authorities.join(", by ")}, which is trusted`)];
 }
 
-/** Checks that each trusted certificate is a CA and is currently valid. */
 export function judgeAuthorities(trusted: readonly Certificate[], options: JudgeOptions): Check[] {
   return trusted.map((one) => {
     if (one.isAuthority) return judgeTime(one, options, `authority "${one.commonName}"`);
@@ -216,7 +200,6 @@ export function judgeAuthorities(trusted: readonly Certificate[], options: Judge
   });
 }
 
-/** Checks that a private key matches one of the certificates from `file`. */
 export function judgeKey(
   { publicKey }: PrivateKeyForms,
   certificates: readonly Certificate[],
@@ -231,7 +214,6 @@ export function judgeKey(
   });
 }
 
-/** Returns a text such as `ECDSA P-256` or `RSA with 2048 bits`. */
 function describeKey({ keyAlgorithm: { name, namedCurve, modulusLength } }: Certificate): string {
   if (modulusLength !== undefined) return `RSA with ${modulusLength} bits`;
   return namedCurve === undefined ? name : `${name} ${namedCurve}`;

@@ -29,13 +29,11 @@ import { tlsFilesOf } from "../../tls_flags.ts";
 
 const DAY_MS = 86_400_000;
 
-/** The default directory of the CA. */
 const DIRECTORY_DEFAULT = "tls";
 
 /** The X.509 length limit for the common name and the organization. */
 const NAME_CHARACTERS_MAX = 64;
 
-/** Declares the `--valid` flag, with a default of `days` days. */
 const validity = (days: number) =>
   duration({
     summary: "How long the certificate is valid",
@@ -44,7 +42,6 @@ const validity = (days: number) =>
   });
 const renew = toggle({ summary: "Replace the existing certificate with one that expires later" });
 
-/** The flags shared by `raft tls issue`, `host` and `client`. */
 const issueSettings = {
   ca: text({
     placeholder: "DIR",
@@ -66,7 +63,6 @@ const issueSettings = {
   newKey: toggle({ summary: "With --renew: also create a new private key" }),
 };
 
-/** Rejects a name that is too long for a certificate subject. */
 function checkName(name: string, what: string): void {
   if ([...name].length <= NAME_CHARACTERS_MAX) return;
   throw new UsageError(`Cannot use "${name}" as ${what}: it is too long`, {
@@ -82,10 +78,7 @@ async function issueOptions(
   return { out, validMs: valid, renew, nowMs: clock.wallMs() };
 }
 
-/**
- * Issues a certificate and writes its files. `usage` is the command to suggest for using the
- * certificate, without the `--tls-dir` flag.
- */
+/** `usage` is the command to suggest for using the certificate, without `--tls-dir`. */
 async function issueFor(
   context: CommandContext,
   options: SettingValues<typeof issueSettings>,
@@ -247,10 +240,7 @@ export const tlsClient = declareCommand({
   },
 });
 
-/**
- * Checks `target` as a directory, a file or a node address, in that order. Without a target, checks
- * the files from the TLS flags, or else the default directory.
- */
+/** Tries `target` as a directory, a file and a node address, in that order. */
 async function checkTarget(
   context: CommandContext,
   checks: CredentialChecks,

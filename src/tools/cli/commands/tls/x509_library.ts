@@ -1,8 +1,4 @@
-/**
- * Re-exports the X.509 library, and ensures that the polyfill that it needs is loaded first.
- *
- * @module
- */
+/** Re-exports the X.509 library after loading the polyfill that it needs. */
 import "reflect-metadata";
 
 export {

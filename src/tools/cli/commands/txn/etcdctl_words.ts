@@ -10,7 +10,7 @@
 import { UsageError } from "../../../../core/config/usage_error.ts";
 import { escapeBytes } from "../../../../base/runtime/escaped_text.ts";
 
-/** A parsed word: its unquoted text, and the offset of the first character after it. */
+/** `text` is unquoted, and `end` is the offset of the first character after the word. */
 interface Word {
   readonly text: string;
   readonly end: number;
@@ -42,8 +42,7 @@ const SIMPLE_ESCAPES: Readonly<Record<string, string>> = {
   "v": "\v",
   "\\": "\\",
   '"': '"',
-  // etcdctl rejects the following escapes. They are accepted because files written for earlier raft
-  // releases may contain them.
+  // etcdctl rejects the following escapes, but files for earlier raft releases may contain them.
   "0": "\0",
   "'": "'",
   "$": "$",
@@ -51,11 +50,8 @@ const SIMPLE_ESCAPES: Readonly<Record<string, string>> = {
 };
 
 /**
- * Splits a step, such as `put KEY VALUE`, into words.
- *
- * @param isComplete Returns true if the words so far form a complete step. An unquoted `#` starts a
- *   comment only after a complete step, because etcdctl treats `#fff` in `put color #fff` as the
- *   value.
+ * Splits a step, such as `put KEY VALUE`, into words. An unquoted `#` starts a comment only after a
+ * complete step, because etcdctl treats `#fff` in `put color #fff` as the value.
  */
 export function splitStep(
   line: string,
@@ -71,10 +67,7 @@ export function splitStep(
   return words;
 }
 
-/**
- * Splits a comparison into its parts, ignoring a trailing comment. Returns null if the line is
- * malformed.
- */
+/** Ignores a trailing comment. Returns null if the line is malformed. */
 export function splitCompare(line: string): CompareWords | null {
   const [opening, target] = /^(\w+)\([ \t]*/.exec(line) ?? [];
   if (opening === undefined || target === undefined) return null;
@@ -90,10 +83,7 @@ export function splitCompare(line: string): CompareWords | null {
   return { target, key: key.text, relation, operand: operand.text };
 }
 
-/**
- * Returns the offset of the next match from `start`. There is always a match, because each pattern
- * also matches the end of the line.
- */
+/** There is always a match, because each pattern also matches the end of the line. */
 function find(pattern: RegExp, line: string, start: number): number {
   pattern.lastIndex = start;
   return pattern.exec(line)!.index;
@@ -106,12 +96,11 @@ function readWord(line: string, start: number): Word {
   return { text: line.slice(start, end), end };
 }
 
-/** Reads a word in a comparison. Here etcdctl also accepts Go raw strings in backquotes. */
+/** In a comparison, etcdctl also accepts Go raw strings in backquotes. */
 function readCompareWord(line: string, start: number): Word {
   return line[start] === "`" ? readLiteral(line, start) : readWord(line, start);
 }
 
-/** Reads the key of a comparison, up to but not including the closing parenthesis. */
 function readCompareKey(line: string, start: number): Word {
   const word = readCompareWord(line, start);
   const isQuoted = /["'`]/.test(line.charAt(start));

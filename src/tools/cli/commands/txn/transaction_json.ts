@@ -30,7 +30,6 @@ import { describeJsonFault } from "../../errors/json_fault.ts";
 import { isJsonObject, type Json, type JsonObject } from "../../format/json.ts";
 import { lifetimeFields } from "../../key_value_requests.ts";
 
-/** The JSON fields whose value is a key or a key prefix. */
 const KEY_FIELDS = ["key", "prefix", "put", "get", "list", "delete", "deletePrefix"];
 
 const COMPARE_FIELDS = [
@@ -44,7 +43,6 @@ const STEP_FIELDS = [
   ...["compare", "then", "else"],
 ];
 
-/** Parses a transaction from JSON. Throws a {@linkcode UsageError} if the input is invalid. */
 export function parseTransactionJson(text: string): Transaction {
   let document: Json;
   try {
@@ -84,10 +82,7 @@ function listOf(value: Json | undefined, name: string): readonly Json[] {
   throw new UsageError(`Invalid "${name}": expected a list`);
 }
 
-/**
- * Checks that `document` is an object with only known fields. Unknown fields are rejected, because
- * ignoring a misspelled field could change what the transaction does.
- */
+/** Rejects unknown fields, because ignoring a misspelled field could change the transaction. */
 function fieldsOf(document: Json, known: readonly string[]): JsonObject {
   if (!isJsonObject(document)) {
     throw new UsageError(`Cannot use ${JSON.stringify(document)} here: expected an object`);
@@ -104,7 +99,7 @@ function fieldsOf(document: Json, known: readonly string[]): JsonObject {
   return document;
 }
 
-/** Validates an object like {@link fieldsOf}, and decodes its keys and values to bytes. */
+/** Validates an object, and decodes its keys and values to bytes. */
 function readBytes(document: Json, known: readonly string[]): Record<string, unknown> {
   const { keyEncoding, encoding, ...fields } = fieldsOf(document, known);
   const read: Record<string, unknown> = { ...fields };
@@ -122,10 +117,9 @@ function readBytes(document: Json, known: readonly string[]): Record<string, unk
   return read;
 }
 
-/** Converts a value to JSON fields. May truncate a long value. */
+/** May truncate a long value. */
 type ShowValue = (value: Uint8Array) => JsonObject;
 
-/** Converts a transaction from a log entry to JSON. */
 export function transactionFields(transaction: KvTransaction, showValue: ShowValue): JsonObject {
   const { compares, then, else: otherwise } = transaction;
   const steps = (list: readonly KvOperation[]) => list.map((step) => stepFields(step, showValue));
@@ -182,10 +176,6 @@ function rangeFields({ keys, revision, limit, withValues }: KvRange): JsonObject
   };
 }
 
-/**
- * Converts a key range to JSON. Uses the field name `one` for a single key, and `prefix` for a
- * prefix. Any other range uses `one` for its start, plus an `end` field.
- */
 function keysFields(
   { key, end }: KvKeys,
   { one, prefix }: { readonly one: string; readonly prefix: string },

@@ -42,23 +42,18 @@ import { lifetimeFields } from "../../key_value_requests.ts";
 
 type Words = readonly string[];
 
-/** A mutable transaction that the parser fills line by line. */
 interface Parts {
   readonly compare: Compare[];
   readonly then: TransactionStep[];
   readonly else: TransactionStep[];
 }
 
-/**
- * Parses a transaction in either text format. Throws a {@linkcode UsageError} with the line number
- * if the input is invalid.
- */
 export function parseTransactionText(text: string): Transaction {
   const parts: Parts = { compare: [], then: [], else: [] };
   const lines = text.split(/\r?\n/);
   const first = lines.find((line) => /^\s*[^\s#]/.test(line)) ?? "";
   const isOurs = /^\s*(if|then|else)\s/.test(first);
-  // The current section of the etcdctl format. Each empty line starts the next section.
+  // In the etcdctl format, each empty line starts the next section.
   let part = 0;
   for (const [position, line] of lines.entries()) {
     try {
@@ -93,10 +88,7 @@ function addEtcdctlLine(parts: Parts, part: number, line: string): void {
     );}
 }
 
-/**
- * Maps the names of numeric comparison targets, in both raft and etcdctl spelling, to fields of
- * `Compare`.
- */
+/** Maps numeric comparison targets, in raft and etcdctl spelling, to fields of `Compare`. */
 const NUMBERS = {
   revision: "revision",
   mod: "revision",
@@ -155,8 +147,8 @@ function parseEtcdctlCompare(line: string): Compare {
 }
 
 /**
- * Converts a lease id of 16 hexadecimal digits, as etcdctl prints it, to decimal. Any other id is
- * returned unchanged, because `raft lease grant` prints decimal ids without padding.
+ * etcdctl prints lease ids as 16 hexadecimal digits. Any other id is already decimal, because `raft
+ * lease grant` prints ids without padding.
  */
 function decimalLeaseId(id: string): string {
   if (!/^[\da-f]{16}$/i.test(id)) return id;
@@ -203,14 +195,12 @@ function parseEtcdctlStep(line: string): TransactionStep {
   return parseStep(words[0] === "put" ? withDecimalLeaseId(words) : words);
 }
 
-/** True if the step has all its operands. Flags and their values do not count as operands. */
 function isCompleteStep([name, ...words]: Words): boolean {
   if (name === "put") return readFlags(withDecimalLeaseId(words), PUT).operands.length >= 2;
   const flags: Settings = name === "del" ? DELETE : GET;
   return readFlags(words, flags).operands.length >= 1;
 }
 
-/** Returns the arguments of a `put` step, with the value of `--lease` converted to decimal. */
 function withDecimalLeaseId(words: Words): Words {
   const flagsEnd = words.includes("--") ? words.indexOf("--") : words.length;
   return words.map((word, at) => {
@@ -220,7 +210,6 @@ function withDecimalLeaseId(words: Words): Words {
   });
 }
 
-/** Reads `put KEY VALUE`, `get KEY`, `ls PREFIX` or `del KEY`, each with flags. */
 function parseStep([name, ...words]: Words): TransactionStep {
   switch (name) {
     case "put": {
@@ -256,10 +245,7 @@ function parseStep([name, ...words]: Words): TransactionStep {
   }
 }
 
-/**
- * Parses the flags and operands of a step. Throws unless the number of operands matches `usage`,
- * such as `put KEY VALUE`.
- */
+/** The number of operands must match `usage`, such as `put KEY VALUE`. */
 function parseWords<S extends SettingShape>(
   words: Words,
   group: Settings<S>,

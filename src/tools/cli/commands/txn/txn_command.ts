@@ -30,7 +30,6 @@ import { readAllLines, standardInputOf } from "../../terminal.ts";
 import { parseTransactionJson } from "./transaction_json.ts";
 import { parseTransactionText } from "./transaction_text.ts";
 
-/** Reads and parses a transaction from `file`, or from standard input if `file` is `-`. */
 async function readTransaction(context: CommandContext, file: string): Promise<Transaction> {
   const { host, isInShell } = context;
   const isInput = file === "-";
@@ -46,8 +45,7 @@ async function readTransaction(context: CommandContext, file: string): Promise<T
     ? standardInputOf(host, ["pass a file name, or redirect standard input: raft txn < FILE"])
     : host.files.chunks(file);
   const words = (await readAllLines(pieces)).join("\n");
-  // Reject empty input. An empty transaction would succeed, and hide a failure of the script that
-  // should have produced the input.
+  // An empty transaction would succeed, and hide a failure of the script that produces the input.
   if (words.trim() === "") {
     const source = isInput ? "standard input" : `"${file}"`;
     throw new UsageError(`Cannot read a transaction: ${source} is empty`, {
@@ -59,14 +57,10 @@ async function readTransaction(context: CommandContext, file: string): Promise<T
     : parseTransactionText(words);
 }
 
-/** The result of one step, formatted as JSON and as text lines. */
 interface Described {
   readonly document: JsonObject | null;
   readonly lines: readonly string[];
-  /**
-   * The lines that contain data and not just a confirmation. They are printed even with `--quiet`.
-   * Default: all of `lines`.
-   */
+  /** The lines that contain data, which are printed even with `--quiet`. Default: `lines`. */
   readonly asked?: readonly string[];
 }
 
@@ -81,7 +75,7 @@ function describeSteps(
   return results.map((result, place) => describeStep(steps[place]!, result));
 }
 
-/** Formats the result of a step. The kind of `step` determines the type of `result`. */
+/** The kind of `step` determines the type of `result`. */
 function describeStep(step: TransactionStep, result: unknown): Described {
   if ("put" in step) {
     const { created, previous } = result as PutStepResult;

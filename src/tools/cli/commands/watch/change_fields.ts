@@ -11,13 +11,9 @@ import { formatJson, type JsonObject } from "../../format/json.ts";
 
 const WORDS = { put: "put", delete: "del", expire: "expire" } as const;
 
-/**
- * The size limit for an environment variable's value. Linux limits each variable to 128 KiB,
- * including its name.
- */
+/** Linux limits each environment variable to 128 KiB, including its name. */
 const VARIABLE_BYTES_MAX = 127 * 1024;
 
-/** Returns a change as JSON. The `previous` field is included only if `withPrevious` is true. */
 export function changeDocument(change: KvChange, withPrevious: boolean): JsonObject {
   const { op, key, value, revision, createRevision, version, leaseId, previous } = change;
   const before = previous && { ...valueFields(previous.value), revision: previous.revision };
@@ -38,10 +34,6 @@ export function changeLine({ op, key, value, revision, previous }: KvChange): st
   return `${revision}  ${WORDS[op].padEnd(6)}  ${printable(key)}${now}${was}`;
 }
 
-/**
- * Returns the environment variables and the standard input (one line of JSON) for the command that
- * runs for a change.
- */
 export function changeInput(change: KvChange, withPrevious: boolean): {
   readonly environment: Readonly<Record<string, string | undefined>>;
   readonly input: Uint8Array;
@@ -59,9 +51,8 @@ export function changeInput(change: KvChange, withPrevious: boolean): {
 }
 
 /**
- * Converts bytes to the value of an environment variable. Returns undefined if they are too long,
- * contain a NUL byte or are not UTF-8. The variable is then unset, so the command never sees an
- * altered value.
+ * Leaves the variable unset if it cannot hold the bytes, so the command never sees an altered
+ * value.
  */
 function variableOf(bytes: Uint8Array): string | undefined {
   if (bytes.length > VARIABLE_BYTES_MAX || bytes.includes(0)) return undefined;

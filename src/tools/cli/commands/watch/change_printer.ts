@@ -1,9 +1,4 @@
-/**
- * The interface for handling the changes that `raft watch` receives, and the two handlers that
- * output them.
- *
- * @module
- */
+/** The handlers that output the changes that `raft watch` receives. */
 import type { Clock } from "../../../../base/runtime/runtime.ts";
 import type { KvChange } from "../../../../core/wire/messages/kv_messages.ts";
 import type { CommandContext, CommandResult } from "../../command.ts";
@@ -11,19 +6,13 @@ import type { ItemPrinter } from "../../format/item_printer.ts";
 import { type JsonObject, NoSuchFieldError, readField } from "../../format/json.ts";
 import { changeDocument, changeLine } from "./change_fields.ts";
 
-/**
- * Handles the changes of a watch. The optional methods are needed only by a handler that runs child
- * processes (change_runner.ts).
- */
+/** Only a handler that runs child processes needs the optional methods. */
 export interface ChangeReaction {
   /** True if the handler accepts no more changes, so the watch should end. */
   readonly isOver: boolean;
-  /** Handles a change. Resolves when the handler is ready for the next change. */
+  /** Resolves when the handler is ready for the next change. */
   take(change: KvChange): Promise<void>;
-  /**
-   * Called if the watch ends early. Stops any child process that would otherwise run until the next
-   * change.
-   */
+  /** Called if the watch ends early. Stops a child process that would run until the next change. */
   breakOff?(): void;
   /** Called after the last change. Resolves after all pending work has finished. */
   end(): Promise<CommandResult>;
@@ -47,7 +36,7 @@ const ALL_FIELDS: JsonObject = {
   previous: { value: "", encoding: "", revision: 1 },
 };
 
-/** Prints changes as they arrive. Changes that arrive together are batched into one write. */
+/** Changes that arrive together are printed in one write. */
 export class ChangePrinter implements ChangeReaction {
   readonly #clock: Clock;
   readonly #withPrevious: boolean;
@@ -56,7 +45,6 @@ export class ChangePrinter implements ChangeReaction {
   #isFlushDue = false;
   #failure: unknown = null;
 
-  /** Throws if `--field` names a field that no change can have. */
   constructor(context: CommandContext, clock: Clock, withPrevious: boolean) {
     const { field } = context.globals;
     if (field !== undefined) readField(ALL_FIELDS, field);
@@ -96,13 +84,12 @@ export class ChangePrinter implements ChangeReaction {
     try {
       await this.#items.flush();
     } catch (error) {
-      // Ignore a missing `--field` value, because not every change has every field.
+      // Not every change has the field that `--field` names.
       if (!(error instanceof NoSuchFieldError)) throw error;
     }
   }
 }
 
-/** Collects all changes, and returns them as one JSON document at the end. */
 export class ChangeCollector implements ChangeReaction {
   readonly isOver = false;
   readonly #changes: JsonObject[] = [];

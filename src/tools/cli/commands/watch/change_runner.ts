@@ -23,13 +23,10 @@ export const EXEC_MODES = ["queue", "latest", "restart"] as const;
 
 export type ExecMode = (typeof EXEC_MODES)[number];
 
-/** The time between SIGTERM and SIGKILL for a child process that does not exit. */
+/** The time between SIGTERM and SIGKILL. */
 const STOP_MS = 10_000;
 
-/**
- * True if the exit code means that the command is not executable (126) or was not found (127).
- * Running it again would not help.
- */
+/** The command is not executable (126) or was not found (127), so a retry would not help. */
 export function isUnrunnable(exit: number): boolean {
   return exit === 126 || exit === 127;
 }
@@ -39,21 +36,16 @@ export interface ChangeRunnerOptions {
   readonly clock: Clock;
   readonly command: readonly string[];
   readonly mode: ExecMode;
-  /** True to include the key's previous value in the command's input. */
   readonly withPrevious: boolean;
-  /** Called with the exit code after each run, unless the runner stopped that run. */
+  /** Called after each run, unless the runner stopped that run. */
   readonly ended: (exit: number) => void;
 }
 
 export class ChangeRunner implements ChangeReaction {
   readonly #options: ChangeRunnerOptions;
-  /** The change to run the command for next, or null if no change is pending. */
   #next: KvChange | null = null;
   #child: ProcessGroup | null = null;
-  /**
-   * True if the current child process is being stopped on purpose. Its exit code is then not
-   * reported.
-   */
+  /** True if the child is being stopped on purpose. Its exit code is then not reported. */
   #isStopping = false;
   #work: Promise<void> | null = null;
   /** The exit code of the last run that was not stopped. */
@@ -63,12 +55,10 @@ export class ChangeRunner implements ChangeReaction {
     this.#options = options;
   }
 
-  /** True if the command cannot be executed. */
   get isOver(): boolean {
     return isUnrunnable(this.#exit);
   }
 
-  /** Schedules a run for the change. In `queue` mode, waits for that run to finish. */
   async take(change: KvChange): Promise<void> {
     const { mode } = this.#options;
     this.#next = change;
@@ -77,28 +67,19 @@ export class ChangeRunner implements ChangeReaction {
     if (mode === "queue") await this.#work;
   }
 
-  /**
-   * In `restart` mode, terminates the command. It would otherwise keep running, because no further
-   * change will arrive.
-   */
+  /** In `restart` mode, only the next change would otherwise terminate the command. */
   breakOff(): void {
     if (this.#options.mode !== "restart") return;
     this.#next = null;
     this.#makeRoom();
   }
 
-  /**
-   * Waits for the current and pending runs to finish. The result has the exit code of the last run.
-   */
   async end(): Promise<CommandResult> {
     await this.#work;
     return { document: { exit: this.#exit }, exit: this.#exit, isPrinted: true };
   }
 
-  /**
-   * Drops the pending change. The running command is not signalled here, because this process's
-   * signals are already forwarded to it.
-   */
+  /** Does not signal the command, because this process's signals are already forwarded to it. */
   stop(): void {
     this.#next = null;
     this.#isStopping = true;
@@ -121,7 +102,6 @@ export class ChangeRunner implements ChangeReaction {
     this.#work = null;
   }
 
-  /** Sends SIGTERM to the child process, and SIGKILL if it has not exited after `STOP_MS`. */
   #makeRoom(): void {
     const child = this.#child;
     if (child === null || this.#isStopping) return;

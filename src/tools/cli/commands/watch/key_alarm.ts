@@ -10,14 +10,13 @@ import type { Clock } from "../../../../base/runtime/runtime.ts";
 export class KeyAlarm {
   readonly #clock: Clock;
   readonly #watch: KeyValueWatch;
-  /** True while the watch is established, so every change will be reported. */
   #isSet = false;
   #hasRung = false;
   #wake = (): void => {};
 
   /**
-   * Starts reading from the watch. The waiter is also woken once when the watch is established,
-   * because the key may have changed before that.
+   * The waiter is also woken when the watch is established, because the key may have changed
+   * earlier.
    */
   constructor(clock: Clock, watch: KeyValueWatch) {
     this.#clock = clock;
@@ -25,11 +24,7 @@ export class KeyAlarm {
     void this.#listen();
   }
 
-  /**
-   * Resolves after the key may have changed since the previous call, or after a timeout. The
-   * timeout is `leftMs` while the watch is established, and the polling interval `pauseMs`
-   * otherwise.
-   */
+  /** Resolves after the key may have changed since the previous call, or after a timeout. */
   async wait({ pauseMs, leftMs }: { pauseMs: number; leftMs: number }): Promise<void> {
     if (!this.#hasRung) {
       await new Promise<void>((resolve) => {
@@ -54,8 +49,7 @@ export class KeyAlarm {
       this.#ring();
       for await (const _ of this.#watch) this.#ring();
     } catch {
-      // The watch failed, for example because an older cluster does not support watches. Fall back
-      // to polling.
+      // Fall back to polling. For example, an older cluster does not support watches.
     }
     this.#isSet = false;
     this.#ring();

@@ -1,9 +1,4 @@
-/**
- * The `raft wait` commands. Each polls the cluster until a condition is true. The commands that
- * wait for a key use a watch, and check again after each change.
- *
- * @module
- */
+/** The `raft wait` commands, which poll the cluster or watch a key until a condition is true. */
 import { isSameBytes } from "../../../../base/bytes.ts";
 import type { Membership } from "../../../../client/administration/membership.ts";
 import { isSafeToStop } from "../../../../client/health/safe_to_stop.ts";
@@ -237,8 +232,7 @@ function missing(membership: Membership, id: NodeId, state: State): string | nul
   if (isJoint && state !== "caught-up") return "a membership change is in progress";
   if (state === "gone") return member === undefined ? null : `node ${id} is still a member`;
   if (member === undefined) return `node ${id} is not a member`;
-  // In a cluster with a witness, a drained member keeps its vote. Being a voter therefore does not
-  // show that the node is running again, so also require it to be reachable.
+  // With a witness, a drained member keeps its vote, so a vote does not show that it is running.
   if (witness !== undefined && !member.reachable) {
     return `node ${id} is not connected to the leader`;
   }
@@ -262,9 +256,8 @@ function missing(membership: Membership, id: NodeId, state: State): string | nul
 }
 
 /**
- * Queries the member directly, and returns a message if it has not yet applied the log up to
- * `index`. The leader's view is not enough, because older versions do not report their applied
- * index, and a restarted node may not have reported it yet.
+ * Returns a message if the member has not applied the log up to `index`. It queries the member
+ * directly, because an older or a restarted node may not have reported its index to the leader.
  */
 async function unapplied(
   context: CommandContext,
@@ -297,8 +290,7 @@ export const waitMember = declareCommand({
   }),
   async run(context, { arguments: { id, state } }) {
     const cluster = await context.cluster();
-    // The index that the member must apply. It is set only once, because under load a follower is
-    // always a few entries behind the commit index.
+    // The target index is set only once, because under load a follower always lags a few entries.
     let index: Index | undefined;
     return waitUntil(context, {
       what: `node ${id} ${STATE_TEXTS[state].awaited}`,
@@ -315,25 +307,20 @@ export const waitMember = declareCommand({
   },
 });
 
-/** The pause between checks starts at this value, and doubles up to `PAUSE_MS_MAX`. */
 const PAUSE_MS_MIN = 50;
 const PAUSE_MS_MAX = 500;
 
-/**
- * The outcome of one check: the command's result, or the reason why the condition is not true yet.
- */
 type Look = { readonly result: CommandResult } | { readonly missing: string };
 
 interface WaitOptions {
   /** Describes the condition in messages, such as `a leader`. */
   readonly what: string;
-  /** Checks the condition once. A `RaftError` other than `DeniedError` counts as "not yet". */
+  /** A `RaftError` other than `DeniedError` counts as "not yet". */
   readonly look: () => Promise<Look>;
   /** Opens a watch whose events trigger the next check. If omitted, the condition is polled. */
   readonly watch?: () => KeyValueWatch;
 }
 
-/** Runs one check. Treats a transient error as "not yet", with the error message as the reason. */
 async function lookOnce(look: () => Promise<Look>): Promise<Look> {
   try {
     return await look();
@@ -346,10 +333,6 @@ async function lookOnce(look: () => Promise<Look>): Promise<Look> {
   }
 }
 
-/**
- * Repeats the check until the condition is true. Fails with exit code 4 if the command's deadline
- * passes first.
- */
 async function waitUntil(
   context: CommandContext,
   { what, look, watch }: WaitOptions,
@@ -365,8 +348,7 @@ async function waitUntil(
       if (context.signal.aborted) throw new CommandFailure("stopped", { exit: ExitCode.condition });
       context.detail(`not yet: ${seen.missing}`);
       context.waitsFor(what, seen.missing);
-      // The last check may fail only because little time was left. Keep the more useful reason from
-      // the check before it.
+      // The last check may fail only for lack of time, so keep the reason from the check before it.
       const leftMs = context.remainingMs() - PAUSE_MS_MIN;
       if ((!isLast && leftMs > 0) || missing === "") missing = seen.missing;
       if (leftMs <= 0) throw notInTime(context, what, missing);

@@ -55,7 +55,7 @@ const watchOptions = settings({
 
 type WatchFlags = SettingValues<(typeof watchOptions)["shape"]>;
 
-/** The condition of `--until KEY=VALUE`: the watch ends when the key has this value. */
+/** The condition of `--until KEY=VALUE`. */
 interface Goal {
   readonly key: Uint8Array;
   readonly value: Uint8Array;
@@ -72,7 +72,6 @@ function goalOf(until: string | undefined): Goal | null {
   return { key: keyBytes(until.slice(0, at)), value: toBytes(until.slice(at + 1)) };
 }
 
-/** Validates the flags, and starts a watch on a key, a range or a prefix. */
 function openWatch(
   keyValue: KeyValueAccess,
   { key, flags, options }: {
@@ -101,10 +100,7 @@ function openWatch(
   return keyValue.watch(keyBytes(key), all);
 }
 
-/**
- * True if the key already had the `--until` value before the first change that the watch will
- * deliver.
- */
+/** True if the key had the `--until` value before the first change that the watch will deliver. */
 async function isReached(
   context: CommandContext,
   { keyValue, watch, goal }: {
@@ -119,15 +115,11 @@ async function isReached(
 }
 
 /**
- * The reason why a watch ended:
- * - `met`: `--count` or `--until` was satisfied.
- * - `unwanted`: the consumer accepts no more changes, for example because the output pipe was
- *   closed.
- * - `ended`: a signal or the timeout closed the watch.
+ * `met`: `--count` or `--until` was satisfied. `unwanted`: the handler accepts no more changes.
+ * `ended`: a signal or the timeout closed the watch.
  */
 type Ending = "met" | "unwanted" | "ended";
 
-/** Passes each change to `reaction` until the watch ends, and returns the reason for the end. */
 async function follow(
   watch: KeyValueWatch,
   { count, goal, reaction }: {
@@ -144,17 +136,13 @@ async function follow(
     taken += 1;
     isMet ||= goal !== null && change.op === "put" && isSameBytes(change.key, goal.key) &&
       isSameBytes(change.value, goal.value);
-    // The revision is 0 while the watch delivers the `--initial` values. Deliver all of those
-    // values, even if one of them already satisfies `--until`.
+    // The revision is 0 during the `--initial` values, which must all be delivered.
     if ((isMet && watch.revision > 0) || taken === count) return "met";
   }
   return reaction.isOver ? "unwanted" : "ended";
 }
 
-/**
- * Suggests `--prefix` if the key looks like a prefix, because `raft watch flags/` would otherwise
- * wait forever. Runs concurrently, so the watch is not delayed.
- */
+/** Suggests `--prefix`, because `raft watch flags/` would otherwise wait forever. */
 async function hintAtPrefix(context: CommandContext, key: string): Promise<void> {
   const asked = {
     key: toBytes(key),
@@ -164,22 +152,17 @@ async function hintAtPrefix(context: CommandContext, key: string): Promise<void>
   (await prefixHint(context, asked)).forEach(context.talk);
 }
 
-/** Interval between checks that the watch is connected to a node, in milliseconds. */
 const LOOK_MS = 1_000;
-/** Number of consecutive failed connection checks after which the user is warned. */
+/** The number of consecutive failed connection checks before a warning. */
 const LOOKS_MAX = 3;
 
-/**
- * Prints a notice when no node can serve the watch, and another when the watch resumes. Returns a
- * function that stops the checks.
- */
+/** Reports when the watch loses and regains its connection. Returns a function that stops this. */
 function tellCutOff(context: CommandContext, clock: Clock, watch: KeyValueWatch): () => void {
   let count = 0;
   let hasBegun = false;
   watch.ready().then(() => hasBegun = true, () => {});
   const look = (): void => {
-    // A watch that has not started yet needs no warning, because it fails if no node accepts it
-    // before the timeout.
+    // A watch that has not started needs no warning, because it fails at the timeout.
     if (hasBegun) tell();
     else if (watch.isCutOff) context.waitsFor("a node to accept the watch");
     timer = clock.setTimer(look, LOOK_MS);
@@ -197,13 +180,10 @@ function tellCutOff(context: CommandContext, clock: Clock, watch: KeyValueWatch)
   return () => clock.clearTimer(timer);
 }
 
-/**
- * Closes the watch when the user's `--timeout` expires. Returns a function that cancels the timer.
- */
+/** Closes the watch at `--timeout`. Returns a function that cancels the timer. */
 function limitTime(context: CommandContext, clock: Clock, watch: KeyValueWatch): () => void {
   let forget: (() => void) | null = () => {};
-  // Set the timer only after a node has accepted the watch. If the timeout expires before that, the
-  // command must fail instead of ending normally.
+  // Wait until a node accepts the watch, because an earlier timeout must fail the command.
   watch.ready().then(() => {
     if (forget !== null) forget = onTimeOver(context, clock, () => watch.close());
   }, () => {});
@@ -222,16 +202,12 @@ function explainCompacted(error: unknown): never {
       `start at the oldest available revision: --from ${keptFrom}`,
       "or start with the current values: --initial",
     ],
-    // Keep exit code 3 even with `-- CMD`, so that a script can detect the compaction and start a
-    // new watch.
+    // Keep exit code 3 even with `-- CMD`, so that a script can detect the compaction.
     keepsExit: true,
     cause: error,
   });
 }
 
-/**
- * Creates the consumer of the changes, which runs the program, prints the changes or collects them.
- */
 async function reactionOf(
   context: CommandContext,
   { command, flags: { previous: withPrevious, execMode: mode = "queue" } }: {
@@ -270,18 +246,11 @@ function checkProgram(
   }
 }
 
-/**
- * True if `--count` or `--until` is set, so that the exit code reports whether the condition was
- * met.
- */
 function awaitsSomething({ count, until }: WatchFlags): boolean {
   return count !== undefined || until !== undefined;
 }
 
-/**
- * Called after the timeout has expired. Throws if the watch was waiting for `--count` or `--until`.
- * Without those flags, the timeout is the normal end of the watch.
- */
+/** Without `--count` or `--until`, the timeout is the normal end of the watch. */
 function checkDone({ globals }: CommandContext, flags: WatchFlags): void {
   if (!awaitsSomething(flags)) return;
   const { count, until } = flags;
@@ -347,8 +316,6 @@ export const watch = declareCommand({
       onStopSignals(context, stop, () => reaction.kill?.()),
       tellCutOff(context, clock, watch),
       limitTime(context, clock, watch),
-      // Close the watch when the output pipe is closed. This does not apply if the changes go to a
-      // program instead.
       ...(command === undefined ? [context.host.onReaderGone(() => watch.close())] : []),
     ];
     try {
@@ -363,8 +330,7 @@ export const watch = declareCommand({
       const isCut = ending === "unwanted" && command === undefined && awaitsSomething(flags);
       return isCut ? { ...result, exit: BROKEN_PIPE_EXIT } : result;
     } catch (error) {
-      // Stop the running program. Otherwise it would run concurrently with the program that the
-      // next `raft watch` starts.
+      // Otherwise the program would overlap with the one that the next `raft watch` starts.
       reaction.breakOff?.();
       await reaction.end();
       explainCompacted(error);
