@@ -17,27 +17,22 @@
 import { clockOffsets } from "./clock_offsets.ts";
 import { type MessageEnd, type Run, timeOf } from "./runs.ts";
 
-/** The minimum latency that is assumed for a message, in milliseconds. */
+/** The minimum latency that is assumed for a message. */
 const WAY_MS_MIN = 0.01;
 
-/**
- * Tolerance for errors in the clock alignment. An arrival may appear up to this many milliseconds
- * before its send.
- */
+/** An arrival may appear this long before its send, because clock alignment is imprecise. */
 const DOUBT_MS = 2;
 
-/** The sends and arrivals of all messages with identical content. */
 interface Alike {
   readonly sendings: MessageEnd[];
   readonly arrivals: MessageEnd[];
 }
 
 /**
- * Converts the times of all runs to one common clock, and links each arrival to its send. Modifies
- * the runs in place.
+ * Converts the times of all runs to one clock, and links each arrival to its send. Modifies the
+ * runs in place.
  *
- * @returns One element per turn, in causal order. Each element is the run to which the turn
- *   belongs.
+ * @returns The run of each turn, in causal order.
  */
 export function orderTurns(tracks: readonly (readonly Run[])[]): Run[] {
   const groups = groupsOf(tracks.flat());
@@ -59,10 +54,6 @@ function isSurelyFirst(sending: MessageEnd): boolean {
   return options !== undefined || timeOf(sending) - timesMs[0]! > 2 * heartbeatMs;
 }
 
-/**
- * Groups the sends and arrivals by message content. Returns only the groups that have both a send
- * and an arrival.
- */
 function groupsOf(runs: readonly Run[]): Alike[] {
   const groups = new Map<string | null, Alike>();
   for (const sending of runs.flatMap((run) => run.sendings)) {
@@ -77,9 +68,8 @@ function groupsOf(runs: readonly Run[]): Alike[] {
 }
 
 /**
- * Pairs the sends and arrivals of identical messages. Starts with the last arrival, and pairs each
- * arrival with the latest send that could have caused it. Unpaired sends were lost, and unpaired
- * arrivals are duplicates.
+ * Pairs each arrival, starting with the last, with the latest send that could have caused it.
+ * Unpaired sends were lost, and unpaired arrivals are duplicates.
  */
 function pair({ sendings, arrivals: all }: Alike): void {
   if (sendings.length === 1 && all.length === 1 && all[0]!.cause !== null) return;
@@ -108,7 +98,6 @@ function mayBeOf(arrival: MessageEnd, sending: MessageEnd): boolean {
   );
 }
 
-/** The position of the merge in one track. */
 class Cursor {
   /** Number of merged turns in each run. Shared by all cursors. */
   readonly #doneCounts: Map<Run, number>;
@@ -130,8 +119,7 @@ class Cursor {
   }
 
   /**
-   * The time of the next turn by this track's clock, including its offset. Infinity at the end of
-   * the track.
+   * The time of the next turn by this track's clock and offset. Infinity at the end of the track.
    */
   get ownMs(): number {
     return this.run === undefined ? Infinity : this.run.timesMs[this.#turn]! + this.#offsetMs;
@@ -139,7 +127,7 @@ class Cursor {
 
   /**
    * The earliest time for the next turn at which all its messages have been sent. Infinity while
-   * one of those sends has not been merged yet.
+   * one of those sends is not merged.
    */
   get dueMs(): number {
     const arrivals = this.run?.arrivals ?? [];
@@ -153,7 +141,7 @@ class Cursor {
     return atMs;
   }
 
-  /** An arrival in the next turn whose send has not been merged yet, if there is one. */
+  /** An arrival in the next turn whose send has not been merged yet. */
   get awaited(): MessageEnd | undefined {
     const arrivals = this.run?.arrivals ?? [];
     for (let at = this.#arrival; arrivals[at]?.turn === this.#turn; at += 1) {
@@ -163,7 +151,7 @@ class Cursor {
     return undefined;
   }
 
-  /** The latency of the `awaited` message, according to the estimated clock offsets. */
+  /** The latency of the `awaited` message, according to the estimated offsets. */
   get awaitedWayMs(): number {
     const cause = this.awaited!.cause!;
     const sentMs = timeOf(cause) + (this.#offsets.get(cause.run) ?? 0);
@@ -212,10 +200,9 @@ function merge(tracks: readonly (readonly Run[])[], offsets: ReadonlyMap<Run, nu
 }
 
 /**
- * Returns the cursor in a wait cycle whose arrival is most likely paired with the wrong send. It
- * first looks among repeated messages, and picks the lowest (often negative) latency. It then looks
- * for the pre-vote that was sent soonest after its recording began, because an identical pre-vote
- * may have been sent in the preceding gap.
+ * Returns the cursor in a wait cycle whose arrival is most likely paired wrongly. Prefers the
+ * repeated message with the lowest latency. Next comes the pre-vote sent soonest after its
+ * recording began, because the preceding gap may contain an identical one.
  */
 function wrongPairOf(circle: readonly Cursor[]): Cursor {
   const repeated = circle.filter(({ awaited }) => awaited!.cause!.isRepeat);
@@ -226,8 +213,8 @@ function wrongPairOf(circle: readonly Cursor[]): Cursor {
 }
 
 /**
- * Starting at `first`, follows each cursor to the cursor whose send it waits for. Returns the
- * cursors that form a cycle, or an empty list if there is no cycle.
+ * Returns the cycle of cursors that wait for each other's sends, searching from `first`. Empty if
+ * there is no cycle.
  */
 function circleBefore(first: Cursor, cursors: readonly Cursor[]): Cursor[] {
   const path: Cursor[] = [];

@@ -1,12 +1,9 @@
 /**
- * Estimates the clock offsets between runs, which are the continuous recordings of one process (see
- * runs.ts).
+ * Estimates the clock offsets between runs (see runs.ts).
  *
  * The wall clocks of different hosts disagree, so the offsets are derived from messages, assuming a
- * similar latency in both directions. A run that exchanged no messages is aligned with the other
- * runs of its node or, as a last resort, by its wall clock.
- *
- * The offsets are estimates, and clocks drift. causal_order.ts corrects any message that would
+ * similar latency in both directions. A run without messages is aligned with the other runs of its
+ * node or, as a last resort, by its wall clock. causal_order.ts corrects any message that would
  * still arrive before it was sent.
  *
  * @module
@@ -14,36 +11,23 @@
 import { type Run, timeOf } from "./runs.ts";
 
 /**
- * Maximum number of messages to sample in each direction. The earliest messages are used, because
- * clock drift affects them least.
+ * The limit per direction. The earliest messages are used, because clock drift affects them least.
  */
 const SAMPLES_MAX = 1_000;
 
-/**
- * Maximum difference between the wall clock and the monotonic clock that does not count as a clock
- * jump, in milliseconds.
- */
+/** A larger difference between the wall clock and the monotonic clock counts as a clock jump. */
 const WALL_DOUBT_MS = 100;
 
-/**
- * Tolerance for rounding errors. Wall clocks are recorded in whole milliseconds, and an estimate
- * combines several readings.
- */
+/** Wall clocks are recorded in whole milliseconds, and an estimate combines several readings. */
 const ROUNDING_MS = 5;
 
-/**
- * The longest plausible message delay. If a wall clock implies a longer delay, the clock is assumed
- * to have been stepped.
- */
+/** If a wall clock implies a longer message delay, the clock is assumed to have jumped. */
 const DELAY_MS_MAX = 5_000;
 
-/**
- * The apparent message latencies (arrival time minus send time, without clock correction), by
- * sending run and then by receiving run.
- */
+/** Message latencies without clock correction, by sending run and then by receiving run. */
 type Delays = Map<Run, Map<Run, number[]>>;
 
-/** Returns the offset to add to the times of each run to convert them to one common clock. */
+/** Returns the offset to add to each run's times to convert them to one clock. */
 export function clockOffsets(tracks: readonly (readonly Run[])[]): Map<Run, number> {
   // Start with the longest run, because it provides the most data.
   const runs = tracks.flat().sort((a, b) => b.timesMs.length - a.timesMs.length);
@@ -58,9 +42,7 @@ export function clockOffsets(tracks: readonly (readonly Run[])[]): Map<Run, numb
 }
 
 /**
- * Picks the unaligned run that has the most message samples with an aligned run, and returns it
- * with its estimated offset. Returns null if no unaligned run exchanged messages with an aligned
- * run.
+ * Returns the unaligned run that has the most message samples with an aligned run, and its offset.
  */
 function byMessages(delays: Delays, offsets: ReadonlyMap<Run, number>): [Run, number] | null {
   let best = null;
@@ -82,10 +64,8 @@ function byMessages(delays: Delays, offsets: ReadonlyMap<Run, number>): [Run, nu
 }
 
 /**
- * Chooses the offset of a run between the bounds that follow from the messages in both directions.
- * Normally this is the midpoint. The bounds are far apart if all messages in one direction were
- * delayed. In that case the estimate from the node's wall clock is used, if it lies within the
- * bounds.
+ * Normally returns the midpoint. The bounds are far apart if all messages in one direction were
+ * delayed. The wall-clock estimate is then used if it lies within the bounds.
  */
 function betweenBounds(
   run: Run,
@@ -101,9 +81,8 @@ function betweenBounds(
 }
 
 /**
- * Returns the offset of a run that only received or only sent messages. Such messages give only a
- * bound, because a partition or a stalled disk may have delayed them. The estimate from the node's
- * wall clock is used if it is consistent with the bound.
+ * Messages in one direction give only a bound, because they may all have been delayed. The
+ * wall-clock estimate is used if it is consistent with the bound.
  */
 function byOneDirection(
   run: Run,
@@ -144,13 +123,7 @@ function delaysOf(runs: readonly Run[]): Delays {
   return delays;
 }
 
-/**
- * Picks an unaligned run that is adjacent to an aligned run of the same track, and returns it with
- * its estimated offset. Returns null if there is no such run.
- *
- * Only the wall clock shows how long a node was down between two runs, and that clock may have
- * jumped. The shortest downtime is therefore preferred, and a negative downtime is used last.
- */
+/** Returns an unaligned run next to an aligned run of the same track, and its offset. */
 function besideOwnRuns(
   tracks: readonly (readonly Run[])[],
   offsets: ReadonlyMap<Run, number>,
@@ -160,8 +133,9 @@ function besideOwnRuns(
 }
 
 /**
- * Returns wall-clock estimates for the offsets of runs that are adjacent to an aligned run. The
- * most reliable estimate comes first.
+ * Returns wall-clock estimates for the offsets of runs next to an aligned run, best first. The wall
+ * clock may have jumped between two runs, so the shortest downtime is preferred and a negative one
+ * comes last.
  */
 function guessesOf(
   tracks: readonly (readonly Run[])[],

@@ -1,7 +1,6 @@
 /** Advice for errors that concern incident files. */
 import type { Words } from "../../base/advice.ts";
 
-/** The advice if the given file is not an incident file. */
 export const NO_INCIDENT_FIX: Words = {
   program: "save one with the command line: raft incident save FILE",
   command: "save one: raft incident save FILE",

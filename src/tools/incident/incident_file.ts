@@ -24,35 +24,29 @@ import { INCIDENT_LINE_CHARACTERS_MAX } from "../../base/limits.ts";
 import type { Address, NodeId } from "../../base/types.ts";
 import { happeningIn } from "./runs.ts";
 
-/**
- * The format version that this release writes, which is also the newest version that it can read.
- */
+/** The format version that this release writes, and the newest that it reads. */
 export const INCIDENT_VERSION = 1;
 
-/** The first line of an incident file. */
 export interface IncidentHeader {
-  /** The format version of the file. */
+  /** The format version. */
   readonly incident: number;
-  /**
-   * The wall-clock time at 0 ms, in milliseconds since 1970. It is the median of the nodes' clocks.
-   */
+  /** The wall-clock time at 0 ms, in Unix milliseconds. It is the median of the nodes' clocks. */
   readonly startsAtMs: number;
   readonly durationMs: number;
   readonly turnsCount: number;
   /** The node id of each track. A node has one track for each data directory that it has used. */
   readonly tracks: readonly NodeId[];
-  /** The addresses of the nodes. Present only if the user chose to include them. */
+  /** Present only if the user chose to include the addresses. */
   readonly names?: Readonly<Record<NodeId, Address>>;
   /** The field names for each type of numeric row. */
   readonly rows: Readonly<Record<number, string>>;
 }
 
-/** The last record of a run. Nothing is recorded for the node until its next run begins. */
+/** The last record of a run. */
 export interface RunEnd {
   readonly type: "end";
 }
 
-/** A line after the header, which holds one turn. */
 export type IncidentLine = readonly [
   track: number,
   atMs: number,
@@ -60,17 +54,11 @@ export type IncidentLine = readonly [
   causes?: readonly number[],
 ];
 
-/**
- * A record as it is read from an incident file. Sends are numbered from 1, and each arrival refers
- * to its send by that number.
- */
+/** A decoded record. Sends are numbered from 1. */
 export type IncidentHappening =
   | Exclude<Happening, { readonly type: "send" | "input" }>
   | (Extract<Output, { readonly type: "send" }> & { readonly number: number })
-  /**
-   * `cause` is the number of the matching send. It is 0 if the input is not a message or its send
-   * is not in the file.
-   */
+  /** `cause` is the number of the matching send, or 0 if the file has none. */
   | (Extract<Happening, { readonly type: "input" }> & { readonly cause: number })
   | RunEnd;
 
@@ -78,14 +66,11 @@ export type IncidentHappening =
 export interface IncidentTurn {
   readonly track: number;
   readonly nodeId: NodeId;
-  /**
-   * Milliseconds since the start of the incident. Never less than the time of the previous turn.
-   */
+  /** Milliseconds since the start of the incident. Never decreases. */
   readonly atMs: number;
   readonly happenings: readonly IncidentHappening[];
 }
 
-/** An open incident file. */
 export interface Incident {
   readonly header: IncidentHeader;
   /**
@@ -98,7 +83,6 @@ export interface Incident {
 /** Approximate number of characters to pass to the compressor at a time. */
 const PART_CHARACTERS = 256 * 1024;
 
-/** Serializes and compresses an incident file. */
 export async function packIncident(
   header: IncidentHeader,
   lines: Iterator<IncidentLine>,
@@ -122,11 +106,9 @@ export async function packIncident(
 }
 
 /**
- * Parses the header of an incident file, and prepares to read its turns. Also accepts a file that
- * has been decompressed.
+ * Parses the header, and prepares to read the turns. Also accepts a decompressed file.
  *
- * @throws {BadDataError} If the bytes are not an incident file, or if the file has a newer format
- *   version.
+ * @throws {BadDataError} If the bytes are not an incident file, or have a newer format version.
  */
 export async function openIncident(bytes: Uint8Array): Promise<Incident> {
   const parts = linesOf(bytes);
@@ -143,7 +125,6 @@ export async function openIncident(bytes: Uint8Array): Promise<Incident> {
   return { header, turns: turns() };
 }
 
-/** Creates the error for a damaged incident file. */
 export function damaged(why: string, options?: ErrorOptions): BadDataError {
   const fix = ["copy the original file again, in binary mode"];
   return new BadDataError(`The incident file is damaged: ${why}`, fix, options);
@@ -165,8 +146,7 @@ async function* linesOf(bytes: Uint8Array): AsyncGenerator<string[], undefined> 
 }
 
 /**
- * Number of compressed bytes to decompress at a time. This limits memory use, because a runtime may
- * return all the output for one input chunk at once.
+ * Limits memory use, because a runtime may return all the decompressed output of one chunk at once.
  */
 const PACKED_PART_BYTES = 16 * 1024;
 

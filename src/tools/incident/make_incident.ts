@@ -22,9 +22,8 @@ import {
 import { Pseudonyms } from "./pseudonyms.ts";
 import { happeningIn, type Run, stretchesOf, tracksOf } from "./runs.ts";
 
-/** The flight recorder data of one node. */
 export interface GivenBox {
-  /** The origin of the data, for use in error messages. */
+  /** The origin of the data, for error messages. */
   readonly source: string;
   /** The contents of the flight recorder file, or the concatenated chunks that the node sent. */
   readonly pages: Uint8Array;
@@ -38,7 +37,7 @@ export interface MadeIncident {
 }
 
 /**
- * Builds an incident file. If `hasNames` is true, the header includes the address of each node.
+ * If `hasNames` is true, the header includes the address of each node.
  *
  * @throws {BadDataError} If all flight recorders are empty, or if one has a newer format version.
  * @throws {InvalidRequestError} If the flight recorders belong to different clusters.
@@ -92,8 +91,7 @@ function checkBoxes(
       "(size 0)",
     ]);
   }
-  // One flight recorder can contain several cluster ids, because a recovery gives the cluster a new
-  // id.
+  // One flight recorder can contain several cluster ids, because a recovery changes the id.
   const known = new Set(stretches[first]!.map(({ beginning }) => beginning.clusterId));
   const other = stretches.findIndex((own) =>
     own.length > 0 && !own.some(({ beginning }) => known.has(beginning.clusterId))
@@ -107,7 +105,7 @@ function checkBoxes(
   );
 }
 
-/** Returns the address of each node, taken from the latest configuration that contains the node. */
+/** Returns the latest known address of each node. */
 function namesOf(runs: readonly Run[]): Record<NodeId, Address> {
   const told = runs.flatMap((run) => {
     const own = [];
@@ -148,7 +146,7 @@ function* linesOf(
     const written = progress.get(run)!;
     const turn = written.turnsCount++;
     const causes: number[] = [];
-    // Handle arrivals before sends, because the inputs of a turn precede its outputs.
+    // The inputs of a turn precede its outputs, so arrivals come first.
     while (run.arrivals[written.arrivalsCount]?.turn === turn) {
       const { cause } = run.arrivals[written.arrivalsCount++]!;
       causes.push(cause === null ? 0 : sendingsCount + 1 - cause.number);

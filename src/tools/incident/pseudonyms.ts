@@ -13,16 +13,12 @@ import { splitAddress } from "../../base/address.ts";
 import type { Happening } from "../../core/black_box/happening.ts";
 import { ANY_INSTANCE } from "../../base/types.ts";
 
-/**
- * The fields whose values are fixed identifiers from raft's source code, and are therefore safe to
- * keep.
- */
+/** These fields hold fixed identifiers from raft's source code, so they are safe to keep. */
 const WORD_FIELDS: ReadonlySet<string> = new Set([
   ...["type", "role", "mode", "turn", "timer", "action", "status"],
   ...["of", "result", "at", "event", "code", "systemCode"],
 ]);
 
-/** The fields that hold random ids. */
 const ID_FIELDS: ReadonlySet<string> = new Set([
   "instanceId",
   "replaces",

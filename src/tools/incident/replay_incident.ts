@@ -18,8 +18,7 @@ import type { NodeId } from "../../base/types.ts";
 import { type IncidentHappening, openIncident } from "./incident_file.ts";
 
 /**
- * A point in the replay at which the current Raft implementation behaves differently from the
- * recording, or throws an error.
+ * A point at which the current Raft implementation differs from the recording, or throws an error.
  */
 export interface ReplayFinding {
   /**
@@ -89,7 +88,6 @@ type Found = Omit<ReplayFinding, "nodeId" | "atMs">;
 /** Number of state records (role, log and members) that follow each `begin` record. */
 const STANDING_COUNT = 3;
 
-/** Replays the records of one node on the current consensus core. */
 class ReplayedCore {
   readonly #tally: Tally;
   readonly #notebook = new Notebook();
@@ -191,9 +189,8 @@ class ReplayedCore {
 }
 
 /**
- * Describes the first field in which two values differ, including its path. Returns null if there
- * is no difference. A field that exists in only one of the objects is ignored, because releases can
- * add or remove fields.
+ * Describes the first field in which two values differ, or returns null. A field that only one
+ * object has is ignored, because releases can add or remove fields.
  */
 function differenceOf(was: unknown, is: unknown): Pick<Found, "recorded" | "today"> | null {
   const path = pathToDifference(was, is);

@@ -5,8 +5,7 @@
  * - A *run* is a sequence of turns that one process recorded without a gap.
  * - A *track* is the sequence of all runs of one data directory.
  *
- * A run keeps its records in encoded form. It decodes only the data that is needed for ordering:
- * the time of each turn, and the sends and arrivals of messages.
+ * A run keeps its records encoded, and extracts only the data that is needed for ordering.
  *
  * @module
  */
@@ -20,11 +19,10 @@ import type { NodeId } from "../../base/types.ts";
 /** The send or the arrival of a message. */
 export interface MessageEnd {
   readonly run: Run;
-  /** The index of the turn within `run`. */
   readonly turn: number;
   /**
-   * A key derived from the message content, equal for the send and the arrival. Null if the other
-   * end is handled outside the consensus core and is therefore not recorded.
+   * Derived from the message content, and equal for the send and the arrival. Null if the other end
+   * bypasses the consensus core and is not recorded.
    */
   readonly key: string | null;
   /**
@@ -33,44 +31,35 @@ export interface MessageEnd {
    */
   readonly isDated: boolean;
   /**
-   * True for a pre-vote message. Pre-votes are repeated indefinitely, so any gap in the recording
-   * may contain an identical one.
+   * Pre-votes are repeated indefinitely, so any gap in the recording may contain an identical one.
    */
   readonly isPreVote: boolean;
-  /** The time from the start of the run to the previous turn, in milliseconds. */
+  /** The time from the start of the run to the previous turn. */
   readonly recordedMs: number;
   /** For an arrival: the matching send, or null if it is unknown. */
   cause: MessageEnd | null;
   /** For a send: true if an identical message was sent earlier, or may have been. */
   isRepeat: boolean;
-  /**
-   * For a send: its position among all sends of the incident, starting at 1. It is 0 until the send
-   * is written to the file.
-   */
+  /** For a send: its position among all sends, starting at 1. It is 0 until the send is written. */
   number: number;
 }
 
-/**
- * Returns the time of a send or an arrival. The value changes when the clocks of the runs are
- * aligned.
- */
+/** The result changes when the clocks of the runs are aligned. */
 export function timeOf({ run, turn }: MessageEnd): number {
   return run.timesMs[turn]!;
 }
 
-/** Decodes a stored record, which is either a row of numbers or an object. */
 export function happeningIn(stored: Stored): Happening {
   return Array.isArray(stored) ? happeningOf(stored) : stored as Happening;
 }
 
-/** The turns that one process recorded without a gap. */
 export class Run {
   readonly beginning: Beginning;
   /** All runs of the same data directory, including this one. */
   readonly track: readonly Run[];
   /**
-   * The time of each turn. The values initially use the flight recorder's clock, and `orderTurns`
-   * converts them to the common clock of the incident.
+   * The time of each turn. `orderTurns` converts it from the flight recorder's clock to the
+   * incident's clock.
    */
   readonly timesMs: number[] = [];
   readonly sendings: MessageEnd[] = [];
@@ -84,7 +73,6 @@ export class Run {
     this.track = track;
   }
 
-  /** Appends the next section of the flight recorder data. */
   add(content: Uint8Array): void {
     this.#contents.push(content);
     const { nodeId } = this.beginning;
@@ -108,7 +96,7 @@ export class Run {
     }
   }
 
-  /** Yields the turns of the run. Each call decodes them again. */
+  /** Each call decodes the turns again. */
   *turns(): Generator<StoredTurn> {
     for (const content of this.#contents) yield* unpack(content);
   }
@@ -138,8 +126,8 @@ export class Run {
 }
 
 /**
- * Returns the fields that distinguish a message from others between the same two nodes. Returns
- * null for snapshot transfer messages, which the driver handles instead of the consensus core.
+ * Returns the fields that distinguish a message from others between the same nodes. Returns null
+ * for snapshot transfer messages, which the driver handles.
  */
 function saidBy(message: Message): (number | string | boolean | null)[] | null {
   const { term } = message;
@@ -183,7 +171,6 @@ export function isDatedMessage(message: Message): boolean {
   return message.type === "requestVoteRequest" && !message.preVote;
 }
 
-/** A section of flight recorder data, with its decoded `begin` record. */
 interface Stretch {
   readonly number: number;
   readonly isFollowed: boolean;
@@ -191,10 +178,7 @@ interface Stretch {
   readonly beginning: Beginning;
 }
 
-/**
- * Returns the sections in the pages of a flight recorder. Skips any section that does not start
- * with a `begin` record.
- */
+/** Skips any section that does not start with a `begin` record. */
 export function stretchesOf(pages: Uint8Array): Stretch[] {
   return findStretches(pages).stretches.flatMap((found) => {
     const content = contentOf(pages, found);
@@ -205,10 +189,7 @@ export function stretchesOf(pages: Uint8Array): Stretch[] {
   });
 }
 
-/**
- * Groups sections into runs and tracks, sorted by node id. If a section occurs twice, the longer
- * copy is used.
- */
+/** Sorts the tracks by node id. If a section occurs twice, the longer copy is used. */
 export function tracksOf(stretches: readonly Stretch[]): Run[][] {
   const sorted = [...stretches].sort((a, b) =>
     a.beginning.nodeId - b.beginning.nodeId ||

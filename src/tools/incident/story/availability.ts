@@ -9,10 +9,6 @@ import type { NodeId } from "../../../base/types.ts";
 import type { Scene } from "./scene.ts";
 import { type Cut, type Members, type Moment, type Span, WEIGHTS } from "./story.ts";
 
-/**
- * The data collected from the whole incident: the node states, the timeline events and the network
- * partitions.
- */
 export interface Evidence {
   readonly scene: Scene;
   readonly moments: readonly Moment[];
@@ -23,7 +19,6 @@ export interface Evidence {
 export interface Interval {
   readonly span: Span;
   readonly members: Members;
-  /** The nodes that were recording. */
   readonly recorders: readonly NodeId[];
   /** The faults of individual voters that were active throughout the interval. */
   readonly faults: readonly Moment[];
@@ -82,7 +77,6 @@ export function hasConnectedQuorum({ members, faults, cuts }: Interval): boolean
     healthy.some((id) => isQuorum(healthy.filter((other) => !isCut(id, other)), members));
 }
 
-/** True if too few voters were running to form a quorum. */
 export function isQuorumDown({ members, faults }: Interval): boolean {
   const down = faults.filter(isDown);
   return !isQuorum(members.voters.filter((id) => !affects(down, id)), members);
@@ -101,7 +95,7 @@ export function overlaps(a: Span, b: Span): boolean {
   return a[0] <= b[1] && b[0] <= a[1];
 }
 
-/** Returns the total length of the spans in milliseconds. The spans must not overlap. */
+/** Returns the total length in milliseconds. The spans must not overlap. */
 export function lengthOf(spans: readonly Span[]): number {
   return spans.reduce((sum, [fromMs, untilMs]) => sum + untilMs - fromMs, 0);
 }

@@ -21,7 +21,7 @@ export interface Blockage {
   readonly isOfLeader: boolean;
   count: number;
   lostCount: number;
-  /** The longest delay among the messages that did arrive, in milliseconds. */
+  /** The longest delay among the messages that arrived. */
   heldMs: number;
   /** True if messages in the opposite direction were delivered during the blockage. */
   worksBack: boolean;
@@ -36,9 +36,7 @@ interface Fault {
   untilMs: number;
 }
 
-/**
- * Adds the timeline events for the blockages to `scene`. Returns the links to draw as partitioned.
- */
+/** Adds the blockages to the timeline. Returns the links to draw as partitioned. */
 export function tellBlockages(blockages: readonly Blockage[], scene: Scene): Cut[] {
   const faults: Fault[] = [];
   const unexplained = blockages.filter((one) => !isExplained(one, scene));
@@ -56,7 +54,7 @@ export function tellBlockages(blockages: readonly Blockage[], scene: Scene): Cut
 function isExplained({ from, to, fromMs, untilMs }: Blockage, scene: Scene): boolean {
   const { heartbeatMs, electionTimeoutMs } = scene;
   return [scene.node(from), scene.node(to)].some(({ standstills, starts }) =>
-    // Allow a margin after a pause or a start, because connections take time to be established.
+    // Allow a margin after a pause or a start, because connecting takes time.
     [...standstills, ...starts.map((atMs) => [atMs, atMs] as const)].some(([beginMs, endMs]) =>
       fromMs >= beginMs - 2 * heartbeatMs && fromMs <= endMs + electionTimeoutMs &&
       untilMs <= endMs + 2 * electionTimeoutMs
@@ -108,10 +106,7 @@ function tellFault({ blockages, fromMs, untilMs }: Fault, scene: Scene): Cut[] {
   return ways.map(({ from, to }) => ({ from, to, span: [fromMs, untilMs] }));
 }
 
-/**
- * A node that sends as leader within this many milliseconds after the start of a fault counts as
- * the leader at that time.
- */
+/** A node that sends as leader this soon after a fault starts counts as the leader at that time. */
 const LEADS_MS = 250;
 
 function describe(
@@ -144,8 +139,8 @@ function describe(
 }
 
 /**
- * Splits the nodes into two groups so that every blocked link connects one group with the other.
- * Returns the smaller group first, or null if no such split exists.
+ * Splits the nodes into two groups so that every blocked link runs between them. Returns the
+ * smaller group first, or null if no such split exists.
  */
 function sidesOf(ways: readonly Blockage[]): [NodeId[], NodeId[]] | null {
   const sides = new Map([[ways[0]!.from, true]]);

@@ -8,11 +8,7 @@ import { damaged, type IncidentHappening } from "../incident_file.ts";
 
 const ROLES: readonly unknown[] = ["follower", "preCandidate", "candidate", "leader"];
 
-/**
- * Validates the fields that the timeline reads.
- *
- * @throws {BadDataError} If a field is missing or invalid.
- */
+/** Throws a `BadDataError` if a field that the timeline reads is missing or invalid. */
 export function checkHappening(happening: IncidentHappening, atMs: number): void {
   if (!isSound(happening)) throw damaged(`the event at ${atMs} ms has a missing or invalid field`);
 }

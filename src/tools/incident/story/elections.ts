@@ -14,21 +14,18 @@ import { WEIGHTS } from "./story.ts";
 import { capital, lasting, named } from "./wording.ts";
 
 /**
- * Maximum number of terms that are tracked at the same time. At this limit, the oldest term is
- * reported and later votes for it are ignored.
+ * Limits the terms tracked at once. At the limit, the oldest term is reported and later votes for
+ * it are ignored.
  */
 const OPEN_TERMS_MAX = 32;
 
 /**
- * If a leader stops within this many milliseconds after a requested leadership transfer, the
- * transfer is attributed to its shutdown.
+ * If a leader stops this soon after a requested leadership transfer, the transfer is attributed to
+ * its shutdown.
  */
 const STOPPING_MS = 5_000;
 
-/**
- * The reason why a node started an election. `text` is a clause that follows "because", and
- * `weight` is its severity (see `WEIGHTS`).
- */
+/** Why a node started an election. `text` follows "because", and `weight` is one of `WEIGHTS`. */
 interface Reason {
   readonly text: string;
   readonly weight: number;
@@ -47,19 +44,15 @@ interface Election {
   handover: { atMs: number; from: NodeId; to: NodeId; why: string; isAsked: boolean } | null;
 }
 
-/** The election state of one node during its current continuous recording. */
 interface View {
   /**
-   * The node's last known leader, the time of the last message from that leader, and whether the
-   * leader's process was found to have ended since then.
+   * The last known leader and the time of its last message. `isGone` is true if its process has
+   * ended since.
    */
   leader: { readonly id: NodeId; heardMs: number; isGone: boolean } | null;
   /** The time of the last request for this node to transfer its leadership. */
   askedMs: number;
-  /**
-   * The node's current series of pre-vote rounds, with the number of rounds so far. Null if the
-   * node is not requesting pre-votes.
-   */
+  /** The current series of pre-vote rounds, if any. */
   asking: (Candidacy & { count: number; lastMs: number }) | null;
 }
 
@@ -126,8 +119,7 @@ export class Elections implements Watcher {
       if (now.term > node.term && (now.role === "candidate" || now.role === "leader")) {
         const reason = this.#askedBy(node) ?? view.asking?.reason ?? this.#reasonOf(node, view);
         this.#election(now.term).candidates.set(node.id, { atMs: nowMs, reason, votes: new Map() });
-        // Do not report a single successful pre-vote round separately, because it is a normal part
-        // of the election.
+        // A single successful pre-vote round is a normal part of the election, so do not report it.
         if (view.asking?.count === 1) view.asking = null;
         this.#endAsking(node, view, "Then a majority agreed.");
       }
@@ -222,12 +214,10 @@ export class Elections implements Watcher {
 
   #vote(response: RequestVoteResponse, { by, to }: { by: NodeId; to: NodeId }): void {
     if (response.preVote) return;
-    // A rejection carries the voter's term, which can differ from the term of the election. Use the
-    // candidate's term instead.
+    // A rejection carries the voter's term, which can differ from the term of the election.
     const term = response.voteGranted ? response.term : this.#scene.node(to).term;
     const { candidates, won } = this.#elections.get(term) ?? {};
-    // Ignore a vote that comes long after the election was won, because it did not affect the
-    // result.
+    // A vote long after the win did not affect the result.
     if (won && this.#scene.nowMs - won.atMs > this.#scene.heartbeatMs) return;
     const votes = candidates?.get(to)?.votes;
     if (votes?.get(by) !== true) votes?.set(by, response.voteGranted === true);
@@ -318,10 +308,7 @@ export class Elections implements Watcher {
   }
 }
 
-/**
- * Returns the disk or state problem that makes the leader step down in the current turn, or null if
- * there is none.
- */
+/** Returns the disk or state problem that makes the leader step down in this turn, if any. */
 function unfitness(node: Figure): string | null {
   if (node.wasTold("storageStalled")) {
     return node.isFull ? "its disk was full" : "it could not sync its log to disk";

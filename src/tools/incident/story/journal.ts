@@ -44,16 +44,13 @@ const OUTCOMES: ReadonlyMap<string, Told> = new Map([
   ["transfer target_down", [notable, "rejected a leadership transfer to a node that was down"]],
 ]);
 
-/**
- * Nodes that join within this many milliseconds after the bootstrap count as part of the initial
- * cluster setup.
- */
+/** Nodes that join this soon after the bootstrap count as part of the initial setup. */
 const FORMING_MS = 60_000;
 
 export class Journal implements Watcher {
   readonly #scene: Scene;
   #configurationIndex: Index = -1;
-  /** The members in the last configuration that was not a joint configuration. */
+  /** The last configuration that was not joint. */
   #settled: Members | null = null;
 
   constructor(scene: Scene) {

@@ -19,25 +19,19 @@ import { lasting, named } from "./wording.ts";
 
 /** The evidence about a node that is not recording, collected since its last known activity. */
 interface Absence {
-  /** The time of the node's last known activity, or null if there has been none. */
+  /** The time of the node's last known activity. */
   readonly aliveMs: number | null;
   /** True if the recording that provided `aliveMs` would also have shown any later activity. */
   readonly isAliveCurrent: boolean;
-  /** The timeline event for the node's shutdown, if the node recorded one. */
+  /** The node's shutdown, if it recorded one. */
   readonly stop: Moment | null;
-  /**
-   * The first time that a connection to the node was closed (`cut`), and the first time that one
-   * was refused (`gone`).
-   */
+  /** When a connection to the node was first closed (`cut`) and first refused (`gone`). */
   cut: Observation | null;
   gone: Observation | null;
   finders: NodeId[];
   /** The period in which other nodes repeatedly sent requests to the node. */
   asked: [fromMs: number, untilMs: number] | null;
-  /**
-   * The time at which the node completed a handshake. A starting node does this before it begins to
-   * record.
-   */
+  /** When the node completed a handshake. A starting node does this before it begins to record. */
   reachedMs: number | null;
 }
 
@@ -47,18 +41,14 @@ interface Observation {
 }
 
 /**
- * How an absence ends: with a restart (`start`), with other activity of the node (`sign`), or not
- * before the recording ends (`none`).
+ * An absence ends with a restart (`start`), with other activity (`sign`), or not at all (`none`).
  */
 type Return = "start" | "sign" | "none";
 
-/** Messages from a node can still arrive for this many milliseconds after it has stopped. */
+/** Messages from a node can still arrive this long after it has stopped. */
 const LAST_WORDS_MS = 1_000;
 
-/**
- * A handshake counts as part of a node's startup if the start is recorded within this many
- * milliseconds.
- */
+/** A handshake is part of a node's startup if the start is recorded within this time. */
 const STARTUP_MS = 5_000;
 
 export class Lives implements Watcher {
@@ -106,10 +96,7 @@ export class Lives implements Watcher {
     }
   }
 
-  /**
-   * Returns the absence of a node, and creates it if necessary. Returns null if the node is
-   * recording.
-   */
+  /** Returns or creates the absence of a node. Returns null if the node is recording. */
   #of(id: NodeId): Absence | null {
     if (this.#scene.node(id).isRecording) return null;
     if (!this.#absences.has(id)) this.#absences.set(id, absence(null, null));
@@ -118,10 +105,7 @@ export class Lives implements Watcher {
     return isExpired ? this.#afterHandshake(id) : absent;
   }
 
-  /**
-   * Like `#of`, but first ends the current absence if the node has completed a handshake, even
-   * though no start was recorded.
-   */
+  /** Like `#of`, but first ends the current absence if the node has completed a handshake. */
   #afterHandshake(id: NodeId): Absence | null {
     const reachedMs = this.#absences.get(id)?.reachedMs ?? null;
     if (reachedMs !== null) {
@@ -135,8 +119,7 @@ export class Lives implements Watcher {
     const { nowMs, electionTimeoutMs } = this.#scene;
     const absent = this.#of(id);
     if (absent === null || absent.reachedMs !== null) return;
-    // Start a new period after a long pause in the requests, because the recordings of the senders
-    // can also have gaps.
+    // Start a new period after a long pause, because the senders' recordings can also have gaps.
     const goesOn = absent.asked !== null &&
       (nowMs - absent.asked[1] < 3 * electionTimeoutMs || this.#isInVain(absent));
     absent.asked = [goesOn ? absent.asked![0] : nowMs, nowMs];
@@ -179,10 +162,7 @@ export class Lives implements Watcher {
     });
   }
 
-  /**
-   * Adds a timeline event if the node's absence was a shutdown or a failure. Returns true if it
-   * added an event.
-   */
+  /** Reports the absence and returns true if it was a shutdown or a failure. */
   #judge(node: Figure, how: Return): boolean {
     const scene = this.#scene;
     const absent = this.#absences.get(node.id);
@@ -258,8 +238,8 @@ export class Lives implements Watcher {
   }
 
   /**
-   * True if the observer was running normally before the observation. An observer that was down or
-   * paused notices a failure late, so its observation does not give the time of the failure.
+   * An observer that was down or paused notices a failure late, so its observation does not give
+   * the time of the failure.
    */
   #wasRunning({ atMs, by }: Observation, sinceMs: number): boolean {
     const { electionTimeoutMs } = this.#scene;
@@ -271,7 +251,7 @@ export class Lives implements Watcher {
   }
 }
 
-/** Creates an absence. `source` is the node whose recording shows the activity at `aliveMs`. */
+/** `source` is the node whose recording shows the activity at `aliveMs`. */
 function absence(aliveMs: number | null, source: Figure | null): Absence {
   return {
     aliveMs,
@@ -289,7 +269,6 @@ function isJustStopped({ stop }: Absence, nowMs: number): boolean {
   return stop !== null && nowMs < stop.atMs + LAST_WORDS_MS;
 }
 
-/** Returns the name of a node for the start of a sentence: "Node 1", or "Node 1, the leader,". */
 export function whoIs({ id, role }: Figure): string {
   return role === "leader" ? `Node ${id}, the leader,` : `Node ${id}`;
 }

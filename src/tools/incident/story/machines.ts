@@ -15,53 +15,45 @@ import { type Condition, WEIGHTS } from "./story.ts";
 import { lasting } from "./wording.ts";
 
 /**
- * A timer delay or an fsync of at least this many milliseconds is reported. The threshold is raised
- * to two heartbeat intervals if that is longer.
+ * The threshold for reporting a timer delay or an fsync. It is raised to two heartbeat intervals if
+ * that is longer.
  */
 const LONG_MS = 250;
 
 /**
- * Wall-clock differences below this many milliseconds are not reported, because the recordings are
- * not aligned precisely enough.
+ * Smaller wall-clock differences are not reported, because the recordings are not aligned precisely
+ * enough.
  */
 const OFF_MS = 2_000;
 
-/**
- * The start time of a condition, and the label of the node at that time, such as "Node 1, the
- * leader,".
- */
+/** The start of a condition, and the node's label at that time. */
 interface Begun {
   readonly atMs: number;
   readonly who: string;
 }
 
-/** The host state of one node during its current continuous recording. */
 class Machine {
   /** The latest time at which each armed timer should fire. */
   readonly dueMs = new Map<Timer, number>();
   /**
-   * The time of the node's last `effects` record. `storesVote` is true if that turn had to persist
-   * a term or a vote.
+   * The time of the last `effects` record. `storesVote` is true if that turn had to persist a term
+   * or a vote.
    */
   turnMs = 0;
   storesVote = false;
   willStoreVote = false;
   durableIndex: Index = 0;
   /**
-   * The start of the pending fsync, or null if there is none. `isStalled` is true if the node has
-   * declared its disk stalled.
+   * The start of the pending fsync. `isStalled` is true if the node has declared its disk stalled.
    */
   sync: Begun | null = null;
   isStalled = false;
-  /**
-   * The start of the current disk-full period, or null if the disk has space. `fullMs` is the end
-   * of the previous period.
-   */
+  /** The start of the current disk-full period. `fullMs` is the end of the previous one. */
   full: Begun | null = null;
   fullMs = -Infinity;
   /**
-   * True after a `directory_gone` event. The consensus core sees a missing data directory as a full
-   * disk, so only that event distinguishes the two.
+   * The consensus core sees a missing data directory as a full disk. Only a `directory_gone` event
+   * distinguishes the two.
    */
   isDirectoryGone = false;
 }
@@ -70,10 +62,7 @@ export class Machines implements Watcher {
   readonly #scene: Scene;
   readonly #header: IncidentHeader;
   readonly #machines = new Map<NodeId, Machine>();
-  /**
-   * The last known offset of each node's wall clock from the incident's clock. Positive if the node
-   * is ahead.
-   */
+  /** The last known offset of each node's wall clock from the incident's clock. */
   readonly #aheadMs = new Map<NodeId, number>();
 
   constructor(scene: Scene, header: IncidentHeader) {
@@ -141,10 +130,7 @@ export class Machines implements Watcher {
     } else if (!machine.isStalled) machine.sync = null;
   }
 
-  /**
-   * Reports a pause if a timer is long overdue and the node has recorded no other turn in that
-   * time.
-   */
+  /** Reports a pause if a timer is long overdue and the node recorded no turn meanwhile. */
   #checkTimers(node: Figure, machine: Machine): void {
     const scene = this.#scene;
     const { nowMs } = scene;
@@ -176,8 +162,7 @@ export class Machines implements Watcher {
     const { sync, isStalled, fullMs } = machine;
     machine.sync = null;
     machine.isStalled = false;
-    // Do not report an fsync that waited for free space, because the disk-full event already covers
-    // it.
+    // The disk-full event already covers an fsync that waited for free space.
     if (sync === null || machine.full !== null || fullMs >= sync.atMs) return;
     if ((!isStalled && scene.nowMs - sync.atMs < this.#longMs)) return;
     const tookMs = scene.nowMs - sync.atMs;

@@ -18,7 +18,6 @@ import {
 import type { Condition, Moment, OutageCause, Span } from "./story.ts";
 import { listed, named } from "./wording.ts";
 
-/** The cause of an outage: a code, the nodes involved and a description. */
 export interface Cause {
   readonly code: OutageCause;
   readonly nodes: readonly NodeId[];
@@ -26,7 +25,7 @@ export interface Cause {
   readonly text: string;
 }
 
-/** The phrase that describes each condition, in singular and plural form. */
+/** The singular and plural phrase for each condition. */
 const PREDICATES: Readonly<Record<Condition, readonly [string, string]>> = {
   "down": ["was down", "were down"],
   "stopped": ["was shut down", "were shut down"],
@@ -39,10 +38,7 @@ const PREDICATES: Readonly<Record<Condition, readonly [string, string]>> = {
   "directory_gone": ["had lost its data directory", "had lost their data directories"],
 };
 
-/**
- * Returns the cause of the outage in `span`. `leaderId` is the leader before the outage, or null if
- * it is unknown.
- */
+/** `leaderId` is the leader before the outage, or null if unknown. */
 export function causeOf(
   span: Span,
   { leaderId, evidence }: { readonly leaderId: NodeId | null; readonly evidence: Evidence },

@@ -24,35 +24,31 @@ import { type Cause, causeOf } from "./outage_cause.ts";
 import { type Outage, type Span, WEIGHTS } from "./story.ts";
 import { capital, durationOf, lasting, named } from "./wording.ts";
 
-/**
- * The time between two proofs that the cluster could accept a write. outages.ts explains what
- * counts as a proof.
- */
+/** The time between two proofs that the cluster could accept a write (see outages.ts). */
 export interface UnprovenPeriod {
   readonly span: Span;
-  /** True if the period starts at a proof, false if it starts at the beginning of the recording. */
+  /** False if the period starts with the recording. */
   readonly isStartProven: boolean;
-  /** True if the period ends at a proof, false if it lasts until the end of the recording. */
+  /** False if the period ends with the recording. */
   readonly isEndProven: boolean;
   /** The leader before the period, or null if unknown. */
   readonly leaderId: NodeId | null;
-  /** The leader that was elected during the period, or null if there was no new leader. */
+  /** The leader that was elected during the period, if any. */
   readonly newLeaderId: NodeId | null;
 }
 
 /**
- * A part of an `UnprovenPeriod`. Periods are split at gaps in which no node recorded and the state
- * of the quorum is unknown.
+ * Periods are split into parts at gaps in which no node recorded and the state of the quorum is
+ * unknown.
  */
 interface Part {
   readonly period: UnprovenPeriod;
   readonly span: Span;
-  /** The intervals of the recording gap just before this part. Empty if there is no such gap. */
+  /** The recording gap just before this part, if any. */
   readonly gap: readonly Interval[];
   readonly intervals: readonly Interval[];
 }
 
-/** Returns the outages within a period, oldest first. */
 export function outagesOf(period: UnprovenPeriod, evidence: Evidence): Outage[] {
   return partsOf(period, evidence).filter((part) => isOutage(part, evidence))
     .map((part) => describe(part, evidence));
@@ -84,9 +80,8 @@ function isOutage({ period, span, gap, intervals }: Part, evidence: Evidence): b
 }
 
 /**
- * Returns the start time of the outage. In an idle cluster, the last proof can be several
- * heartbeats older than the fault. So if a notable event closely follows the proof, the outage
- * starts at that event.
+ * In an idle cluster, the last proof can be several heartbeats older than the fault. So if a
+ * notable event closely follows the proof, the outage starts at that event.
  */
 function startOf({ period, span, gap }: Part, { scene, moments }: Evidence): number {
   if (!period.isStartProven || gap.length > 0) return span[0];
@@ -169,8 +164,7 @@ function describe(part: Part, evidence: Evidence): Outage {
 }
 
 /**
- * Returns the longest span that consists only of observed intervals. Unobserved intervals are
- * excluded because writes may have succeeded during them.
+ * Returns the longest span of observed intervals. Writes may have succeeded during unobserved ones.
  */
 function observedSpan(intervals: readonly Interval[]): Span {
   let longest: Span = [0, 0];

@@ -16,13 +16,9 @@ import { outagesOf, type UnprovenPeriod } from "./outage_report.ts";
 import type { Figure, Scene, Watcher } from "./scene.ts";
 import { type Cut, type Outage, WEIGHTS } from "./story.ts";
 
-/**
- * A time at which the recording proves that a write could commit. The start of the recording is
- * also stored as a `Proof`, with a null term.
- */
+/** A time at which a write could commit. The start of the recording is stored with a null term. */
 interface Proof {
   readonly atMs: number;
-  /** Null if this value marks the start of the recording instead of a real proof. */
   readonly term: Term | null;
   readonly leaderId: NodeId | null;
 }
@@ -84,10 +80,7 @@ export class Outages implements Watcher {
     }
   }
 
-  /**
-   * Must be called after all other analyzers have finished, because it uses their events to explain
-   * the outages.
-   */
+  /** Must run after all other analyzers have finished, because their events explain the outages. */
   finish(): void {
     const scene = this.#scene;
     if (this.#last !== null) this.#add(this.#last, null);
@@ -131,10 +124,7 @@ export class Outages implements Watcher {
     this.wasWritable = true;
   }
 
-  /**
-   * Records the period between two proofs. `next` is null if the recording ends without another
-   * proof.
-   */
+  /** `next` is null if the recording ends without another proof. */
   #add(last: Proof, next: Proof | null): void {
     if (next !== null && this.#periods.length === STORY_MOMENTS_MAX) {
       this.#scene.droppedCount += 1;

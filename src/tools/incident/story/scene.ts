@@ -1,9 +1,9 @@
 /**
- * The state that is shared while an incident file is analyzed: the current state of each node, and
- * the timeline events found so far.
+ * The state that the analyzers of an incident share: the current state of each node, and the
+ * timeline events found so far.
  *
- * Each analyzer (`Watcher`) looks for one kind of fault. It receives each record before the shared
- * state is updated, so it can compare the record with the node's previous state.
+ * Each analyzer looks for one kind of fault. It receives each record before the shared state is
+ * updated, so it can compare the record with the node's previous state.
  *
  * @module
  */
@@ -22,14 +22,13 @@ import type { LogState, Members, Moment, NodeState, Span } from "./story.ts";
 import { Thinned } from "./thinned.ts";
 import { lasting } from "./wording.ts";
 
-/** Receives every record of an incident, and adds the events that it detects to the timeline. */
 export interface Watcher {
   see(happening: IncidentHappening, node: Figure): void;
   /** Called after the last record. Reports the faults that have not ended. */
   finish?(): void;
 }
 
-/** Events of the same kind are merged if they are less than this many milliseconds apart. */
+/** Events with the same key are merged if they are closer than this. */
 const REPEAT_MS = 5_000;
 
 /**
@@ -39,8 +38,7 @@ const REPEAT_MS = 5_000;
 const [INPUTS_MAX, TERM_RUNS_MAX] = [256, 4];
 
 /**
- * An idle flight recorder stops writing after `REST_MS`. Its last write can be up to this many
- * milliseconds earlier.
+ * An idle flight recorder stops writing after `REST_MS`. Its last write can be this much earlier.
  */
 const IDLE_MARGIN_MS = 2_000;
 
@@ -48,10 +46,9 @@ const IDLE_MARGIN_MS = 2_000;
 export class Figure {
   readonly id: NodeId;
   readonly runs: [fromMs: number, untilMs: number][] = [];
-  /** The periods in which the node was paused: a timer was due, but the node did not run. */
+  /** The periods in which a timer was due, but the node did not run. */
   readonly standstills: Span[] = [];
   isRecording = false;
-  /** The recorded start times of the node's process. */
   readonly starts: number[] = [];
   /** True if the latest start was the first start with this data directory. */
   isNew = false;
@@ -64,14 +61,10 @@ export class Figure {
   lastIndex: Index = 0;
   commitIndex: Index = 0;
   isFull = false;
-  /**
-   * The last time that the node's log changed or the node recorded a fault. Both make the flight
-   * recorder keep writing its file.
-   */
+  /** The last log change or fault. Both make the flight recorder keep writing. */
   activeMs = -Infinity;
   /**
-   * The inputs that the node received since its last `effects` record, except AppendEntries
-   * messages of the current term.
+   * The inputs since the last `effects` record, except AppendEntries messages of the current term.
    */
   inputs: Input[] = [];
 
@@ -79,25 +72,20 @@ export class Figure {
     this.id = id;
   }
 
-  /** Returns true if the node recorded without interruption from `fromMs` to `untilMs`. */
   hasRecorded(fromMs: number, untilMs: number): boolean {
     const run = this.runs.findLast(([beginMs]) => beginMs <= fromMs);
     return run !== undefined && run[1] >= untilMs;
   }
 
   /**
-   * Returns true if the node's flight recorder may have stopped writing at `atMs` because the node
-   * was idle. In that case, the node may have kept running for any length of time after its
-   * recording ends.
+   * True if the flight recorder may have stopped writing at `atMs` because the node was idle. The
+   * node may then have kept running for any length of time.
    */
   mayBeIdle(atMs: number): boolean {
     return atMs - this.activeMs > REST_MS - IDLE_MARGIN_MS;
   }
 
-  /**
-   * Returns true if `inputs` contains an input of the given type, or the expiry of the timer with
-   * the given name.
-   */
+  /** True if `inputs` has an input of this type, or the expiry of the timer with this name. */
   wasTold(what: string): boolean {
     return this.inputs.some((input) =>
       (input.type === "timer" ? input.timer : input.type) === what
@@ -105,11 +93,10 @@ export class Figure {
   }
 }
 
-/** A series of repeated timeline events that are merged into one event. */
 interface Repeated {
   /**
-   * The most serious event of the series, with the start time of the first event. `lengthMs` is the
-   * duration of that most serious event.
+   * The most serious event of the series, with the start time of the first. `lengthMs` is the
+   * duration of the most serious event.
    */
   first: Moment;
   lengthMs: number;
@@ -119,27 +106,20 @@ interface Repeated {
 
 export class Scene {
   nowMs = 0;
-  /**
-   * True while the records at the start of a recorded range are processed. These records describe
-   * the node's existing state, not changes to it.
-   */
+  /** True during the records that begin a section. They describe existing state, not changes. */
   isStanding = false;
   heartbeatMs = 100;
   electionTimeoutMs = 1_000;
-  /**
-   * The time at which the cluster was bootstrapped, or null if the recording does not include it.
-   */
+  /** Null if the recording does not include the bootstrap. */
   bornMs: number | null = null;
   readonly nodes = new Map<NodeId, Figure>();
   readonly members: Members[] = [];
   readonly states = new Thinned<readonly [NodeId, NodeState]>(STORY_STATES_MAX / 4);
   readonly logs = new Thinned<readonly [NodeId, LogState]>(STORY_STATES_MAX);
-  /** The number of timeline events that were dropped because of the size limit. */
   droppedCount = 0;
   #moments: Moment[] = [];
   readonly #repeated = new Map<string, Repeated>();
 
-  /** Returns the node with this id, and creates it on first use. */
   node(id: NodeId): Figure {
     let node = this.nodes.get(id);
     if (node !== undefined) return node;
@@ -148,7 +128,6 @@ export class Scene {
     return node;
   }
 
-  /** The voters of the latest known configuration. */
   get voters(): readonly NodeId[] {
     return this.members.at(-1)?.voters ?? [];
   }
@@ -159,8 +138,8 @@ export class Scene {
   }
 
   /**
-   * Adds an event to the timeline, or merges it with a recent event that has the same `sort`. A
-   * merged event uses the text of the most serious occurrence.
+   * Adds an event, or merges it with a recent event that has the same `key`. The most serious
+   * occurrence supplies the text.
    */
   tellOnce(sort: string, moment: Moment): void {
     const before = this.#repeated.get(sort);
@@ -179,8 +158,8 @@ export class Scene {
   }
 
   /**
-   * Returns the events found so far, in chronological order. Among simultaneous events the most
-   * serious comes first, because it is treated as the cause.
+   * Returns the events in chronological order. Among simultaneous events the most serious comes
+   * first, because it is treated as the cause.
    */
   moments(): Moment[] {
     for (const repeated of this.#repeated.values()) this.#tellRepeated(repeated);
@@ -195,9 +174,7 @@ export class Scene {
     this.states.add([id, { atMs, role, term, votedFor, termRuns }], atMs, id);
   }
 
-  /**
-   * Updates the node's state from a record. Called after all analyzers have processed the record.
-   */
+  /** Updates the node's state, after all analyzers have processed the record. */
   take(happening: IncidentHappening, node: Figure): void {
     if (!node.isRecording && node.runs.push([this.nowMs, this.nowMs]) > STORY_RUNS_MAX) {
       throw damaged(`node ${node.id} has more than ${STORY_RUNS_MAX} recording periods`);

@@ -10,16 +10,12 @@
 import type { Role } from "../../../core/consensus/effects.ts";
 import type { Index, NodeId, Term, TermRun } from "../../../base/types.ts";
 
-/** A time range. */
 export type Span = readonly [fromMs: number, untilMs: number];
 
 /** The state of a node from `atMs` until its next state. */
 export interface NodeState {
   readonly atMs: number;
-  /**
-   * `down` means that the process has ended. `silent` means that the node is unreachable: it does
-   * not respond to requests.
-   */
+  /** `down` means that the process has ended. `silent` means that the node is unreachable. */
   readonly role: Role | "down" | "silent" | "unknown";
   readonly term: Term;
   /** 0 if the node has not voted in this term. */
@@ -27,12 +23,11 @@ export interface NodeState {
   readonly termRuns: readonly TermRun[];
 }
 
-/** The base, last and commit index of a node's log, from `atMs` until the next log state. */
 export type LogState = readonly [atMs: number, base: Index, last: Index, commit: Index];
 
 /**
- * The history of one node. Outside its `runs`, its states are inferred from the recordings of the
- * other nodes.
+ * The history of one node. Outside its `runs`, its states are inferred from other nodes'
+ * recordings.
  */
 export interface StoryNode {
   readonly id: NodeId;
@@ -51,16 +46,15 @@ export interface Members {
   /** A quorum needs a majority of each set. A joint configuration has two sets. */
   readonly voterSets: readonly (readonly NodeId[])[];
   readonly learners: readonly NodeId[];
-  /** The id of the witness, or 0 if there is none. */
+  /** 0 if there is no witness. */
   readonly witness: NodeId;
 }
 
-/** The category of a message between nodes. */
 export type MessageKind = "heartbeat" | "entries" | "vote" | "answer" | "snapshot" | "other";
 
 /**
- * A message between two nodes. `fate` is the delivery time in milliseconds, `lost` if the message
- * never arrived, or `unknown` if the receiver was not recording.
+ * `fate` is the delivery time in milliseconds, `lost`, or `unknown` if the receiver was not
+ * recording.
  */
 export type StoryMessage = readonly [
   sentMs: number,
@@ -77,7 +71,6 @@ export interface Cut {
   readonly span: Span;
 }
 
-/** The type of a timeline event. */
 export type MomentKind =
   | "started"
   | "stopped"
@@ -110,7 +103,7 @@ export type MomentKind =
   | "broke"
   | "event";
 
-/** The severity levels of timeline events. A higher weight is more serious. */
+/** The severity levels of timeline events. */
 export const WEIGHTS = { detail: 0, notable: 1, trouble: 2, fault: 3 } as const;
 
 /** The reason why a node cannot count towards a quorum. */
@@ -129,18 +122,16 @@ export type Condition =
 export interface Moment {
   readonly kind: MomentKind;
   readonly atMs: number;
-  /** The end time, if the event has a duration. */
   readonly untilMs?: number;
-  /** The nodes that the event affects. */
   readonly nodes: readonly NodeId[];
   /** The severity: one of {@linkcode WEIGHTS}. */
   readonly weight: number;
   readonly text: string;
-  /** The node's condition during the event. Set only for a fault of a single node. */
+  /** Set only for a fault of a single node. */
   readonly condition?: Condition;
   /**
-   * The time from which the recording proves the condition. Set only if the exact start is unknown,
-   * in which case `atMs` is the earliest possible start.
+   * When the recording first proves the condition. Set only if the exact start is unknown. `atMs`
+   * is then the earliest possible start.
    */
   readonly provenFromMs?: number;
   /**
@@ -152,7 +143,6 @@ export interface Moment {
   readonly rejectsWrites?: boolean;
 }
 
-/** The reason why writes were unavailable. */
 export type OutageCause = "quorum_lost" | "leader_lost" | "leadership_transfer" | "unknown";
 
 /** A period in which no write could commit. */
@@ -164,7 +154,6 @@ export interface Outage {
    * recording may have accepted writes.
    */
   readonly certainty: "exact" | "at_least" | "at_most" | "estimated" | "unconfirmed";
-  /** True if the outage lasted until the end of the recording. */
   readonly isOngoing: boolean;
   /**
    * True if the outage began at an unknown time before a node restarted. `span` then starts at the
@@ -174,20 +163,19 @@ export interface Outage {
   readonly cause: OutageCause;
   /** The nodes involved in the cause. */
   readonly nodes: readonly NodeId[];
-  /** The leader whose election ended the outage, or null if no election ended it. */
+  /** The leader whose election ended the outage, if any. */
   readonly newLeaderId: NodeId | null;
   /** A summary of the impact on writes and of its cause. */
   readonly headline: string;
-  /** Sentences that state what the recording cannot show about this outage. */
+  /** What the recording cannot show about this outage. */
   readonly caveats: readonly string[];
 }
 
 /** A group of related timeline events that are close in time. */
 export interface Episode {
   readonly span: Span;
-  /** The weight of the episode's most serious event. */
   readonly weight: number;
-  /** The description of the episode: first the impact and its cause, then the events in order. */
+  /** The impact and its cause, then the events in order. */
   readonly sentences: readonly string[];
   /** The most important sentence of `sentences`. */
   readonly gist: string;
@@ -195,28 +183,26 @@ export interface Episode {
   readonly isMain: boolean;
 }
 
-/** The complete report of an incident. Lists of items with a time are in chronological order. */
+/** Lists of items with a time are in chronological order. */
 export interface Story {
-  /**
-   * The wall-clock time at which the incident starts (0 ms), in milliseconds since the Unix epoch.
-   */
+  /** The wall-clock time at 0 ms, in Unix milliseconds. */
   readonly startsAtMs: number;
   readonly durationMs: number;
   /** The periods in which at least one node was recording. */
   readonly recorded: readonly Span[];
   /** A summary of the impact on writes and of its cause. */
   readonly headline: string;
-  /** A summary of the whole incident in a few sentences, starting with the headline. */
+  /** A few sentences about the whole incident, starting with the headline. */
   readonly verdict: string;
   readonly outages: readonly Outage[];
   readonly episodes: readonly Episode[];
-  /** Sentences that state what is missing from the recording. */
+  /** What is missing from the recording. */
   readonly limits: readonly string[];
   readonly moments: readonly Moment[];
   readonly nodes: readonly StoryNode[];
   readonly members: readonly Members[];
   readonly cuts: readonly Cut[];
   readonly messages: readonly StoryMessage[];
-  /** The total number of messages, before routine traffic was downsampled for `messages`. */
+  /** The number of messages before downsampling. */
   readonly messagesCount: number;
 }

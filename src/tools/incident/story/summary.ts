@@ -11,7 +11,7 @@ import type { Scene } from "./scene.ts";
 import { type Episode, type Moment, type Outage, type Span, type Story, WEIGHTS } from "./story.ts";
 import { capital, durationOf, lasting, named } from "./wording.ts";
 
-/** The maximum number of events that the summary lists for one episode. */
+/** The limit on events listed for one episode. */
 const LISTED_MAX = 6;
 
 /**
@@ -20,20 +20,16 @@ const LISTED_MAX = 6;
  */
 const REACH_TIMEOUTS = 4;
 
-/**
- * The summary mentions missing recording time only if more than this many milliseconds are missing.
- */
+/** Missing recording time is mentioned only above this threshold. */
 const LACK_MS = 5_000;
 
 interface Facts {
   readonly scene: Scene;
   readonly recorded: readonly Span[];
   readonly outages: readonly Outage[];
-  /** True if the recording proves at least once that the cluster could accept a write. */
   readonly wasWritable: boolean;
 }
 
-/** An episode, with the values used to rank it by importance. */
 interface Ranked {
   readonly episode: Omit<Episode, "isMain">;
   readonly outage: Outage | undefined;
@@ -47,8 +43,8 @@ export function summarize(
   facts: Facts,
 ): Pick<Story, "headline" | "verdict" | "episodes" | "limits"> {
   const { scene, recorded } = facts;
-  // If episodes rank equally, the latest comes first, because it is probably the reason why the
-  // file was saved.
+  // Among equal episodes the latest comes first, because it probably prompted the user to save the
+  // file.
   const ranked = groupsOf(moments, scene).map((group) => episodeOf(group, facts)).reverse()
     .sort((a, b) => compareOutages(a.outage, b.outage) || b.episode.weight - a.episode.weight);
   const main = ranked[0];
@@ -87,7 +83,6 @@ function compareOutages(a: Outage | undefined, b: Outage | undefined): number {
   return Number(isUrgent(b)) - Number(isUrgent(a)) || (b?.durationMs ?? -1) - (a?.durationMs ?? -1);
 }
 
-/** Returns the sentences that describe the impact on writes over the whole recording. */
 function impactOf(moments: readonly Moment[], facts: Facts): string[] {
   const { scene, recorded, outages, wasWritable } = facts;
   const rejection = moments.find(({ rejectsWrites }) => rejectsWrites)?.text ?? "";
@@ -107,7 +102,6 @@ function impactOf(moments: readonly Moment[], facts: Facts): string[] {
   ].slice(0, wasWritable ? 2 : 1);
 }
 
-/** Describes the most serious outage, and counts the others. */
 function outageSentences(outages: readonly Outage[]): string[] {
   const [first, ...others] = outages.toReversed().sort(compareOutages);
   if (first === undefined) return [];

@@ -24,23 +24,18 @@ import type { Span, Story, StoryNode } from "./story.ts";
 import { summarize } from "./summary.ts";
 import { Ways } from "./ways.ts";
 
-/** The upper limit for wall-clock times, so that every year has four digits. */
+/** Ensures that every year has four digits. */
 const WALL_MS_MAX = Date.UTC(9999, 0);
 
-/** The maximum length of an address: a host name and a port. */
 const NAME_CHARACTERS_MAX = 260;
 
-/**
- * Reads all records of an incident and returns its report.
- *
- * @throws {BadDataError} If the file is corrupt.
- */
+/** Throws a `BadDataError` if the file is corrupt. */
 export async function tellStory({ header, turns }: Incident): Promise<Story> {
   const { startsAtMs } = header;
   const scene = new Scene();
   const ways = new Ways(scene);
   const outages = new Outages(scene, ways);
-  // The order matters: `finish` is called in this order, and the outage analyzer must be last.
+  // `finish` is called in this order, and the outage analyzer must be last.
   const watchers: readonly Watcher[] = [
     new Lives(scene),
     new Machines(scene, header),
@@ -94,10 +89,7 @@ export async function tellStory({ header, turns }: Incident): Promise<Story> {
   };
 }
 
-/**
- * The inputs that are important enough to keep the nearby messages and states in full detail during
- * downsampling.
- */
+/** Downsampling keeps the messages and states near these inputs in full detail. */
 const MARKED_INPUTS: ReadonlySet<string> = new Set([
   ...["storageStalled", "storageRoom", "transferLeadership", "connectionLost", "leaderSilent"],
 ]);
@@ -127,8 +119,7 @@ function nodesOf(scene: Scene, { names }: IncidentHeader): StoryNode[] {
     const name = names?.[id];
     return {
       id,
-      // Replace everything except printable ASCII, so that a name cannot send control sequences to
-      // a terminal.
+      // Allow only printable ASCII, so that a name cannot send control sequences to a terminal.
       name: typeof name === "string"
         ? name.slice(0, NAME_CHARACTERS_MAX).replace(/[^ -~]/g, "?")
         : "",

@@ -11,10 +11,7 @@
 /** The number of items before and after a mark that get a higher priority. */
 const NEAR_COUNT = 1_024;
 
-/**
- * The priority of an item directly next to a mark. It equals the priority of the first item of a
- * category in an interval of 2^20 ms.
- */
+/** The priority next to a mark. It equals that of a category's first item in 2^20 ms. */
 const MARK_WORTH = 20;
 
 interface Kept<Thing> {
@@ -30,24 +27,17 @@ export class Thinned<Thing> {
   #kept: Kept<Thing>[] = [];
   #sinceMarkCount = Infinity;
 
-  /**
-   * `take` returns at most `countMax` items. About twice as many are buffered while items are
-   * added.
-   */
+  /** `take` returns at most `countMax` items. About twice as many are buffered. */
   constructor(countMax: number) {
     this.#countMax = countMax;
   }
 
-  /**
-   * Adds an item. `sort` is its category. Items with a null category have the highest priority and
-   * are dropped last.
-   */
+  /** Items with a null category are dropped last. */
   add(thing: Thing, atMs: number, sort: number | string | null): void {
     this.count += 1;
     let worth = 2 * MARK_WORTH;
     if (sort !== null) {
-      // A higher level means that the item is the first of its category in a longer interval, of
-      // about 2^level ms.
+      // The item is the first of its category in an interval of about 2^level ms.
       const level = 32 - Math.clz32(atMs ^ (this.#lastMs.get(sort) ?? -1));
       this.#lastMs.set(sort, atMs);
       worth = Math.max(level, nearness(this.#sinceMarkCount));
@@ -57,10 +47,7 @@ export class Thinned<Thing> {
     if (this.#kept.length >= 2 * this.#countMax + NEAR_COUNT) this.#thin(NEAR_COUNT);
   }
 
-  /**
-   * Marks the current position as important. This raises the priority of the items just before and
-   * after it.
-   */
+  /** Raises the priority of the items just before and after the current position. */
   mark(): void {
     const count = Math.min(NEAR_COUNT, this.#sinceMarkCount, this.#kept.length);
     for (let back = 0; back < count; back += 1) {

@@ -16,22 +16,15 @@ import type { Figure, Scene, Watcher } from "./scene.ts";
 import type { Cut, MessageKind, StoryMessage } from "./story.ts";
 import { Thinned } from "./thinned.ts";
 
-/** Stop waiting for the arrival of a message after this many milliseconds. */
 const WAY_MS_MAX = 120_000;
 
-/**
- * A message counts as delayed if it takes longer than both this many milliseconds and half an
- * election timeout.
- */
+/** A message is delayed if it takes longer than both this and half an election timeout. */
 const LATE_MS = 250;
 
 interface Way {
   readonly from: NodeId;
   readonly to: NodeId;
-  /**
-   * The send time of the latest message that arrived in time. `tookMs` is the latency of that
-   * message.
-   */
+  /** The send time of the latest timely message. `tookMs` is its latency. */
   workedMs: number;
   tookMs: number;
   blockage: Blockage | null;
@@ -40,9 +33,7 @@ interface Way {
 interface Sending {
   readonly way: Way;
   readonly message: [...StoryMessage];
-  /**
-   * The `workedMs` of the link in the opposite direction, at the time when this message was sent.
-   */
+  /** The `workedMs` of the opposite link when this message was sent. */
   readonly backWorkedMs: number;
   readonly isOfLeader: boolean;
 }
@@ -54,9 +45,8 @@ export class Ways implements Watcher {
   readonly #scene: Scene;
   readonly #ways = new Map<NodeId, Map<NodeId, Way>>();
   /**
-   * The sent messages, indexed by sequence number minus `#firstNumber`. Sequence numbers have no
-   * gaps. Messages are classified in this order, and `#first` is the index of the next message to
-   * classify.
+   * Indexed by sequence number minus `#firstNumber`. Sequence numbers have no gaps. `#first` is the
+   * index of the next message to classify.
    */
   #sendings: (Sending | null)[] = [];
   #first = 0;
@@ -74,8 +64,7 @@ export class Ways implements Watcher {
     const { from, message } = happening.input;
     const way = this.#way(from, node.id);
     if (happening.cause === 0) {
-      // The recording does not include the sending of this message. Estimate the send time from the
-      // link's last latency.
+      // The send is not recorded, so estimate its time from the link's last latency.
       const sentMs = Math.max(0, rounded(nowMs - way.tookMs));
       return this.#keep([sentMs, from, node.id, kindOf(message), way.tookMs], message);
     }
@@ -111,8 +100,8 @@ export class Ways implements Watcher {
     const said = send.type === "snapshot" || send.type === "base" ? null : send.message;
     const kind = said === null ? "snapshot" : send.type === "entries" ? "entries" : kindOf(said);
     const message: Sending["message"] = [nowMs, node.id, send.to, kind, "unknown"];
-    // The arrival of a snapshot chunk does not refer to a send record. Such chunks are added to the
-    // report when they arrive.
+    // The arrival of a snapshot chunk does not refer to a send record, so chunks are added when
+    // they arrive.
     const isPaired = said !== null && !said.type.startsWith("installSnapshot");
     if (isPaired) this.#keep(message, said);
     const way = this.#way(node.id, send.to);

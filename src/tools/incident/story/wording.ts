@@ -1,13 +1,12 @@
 /**
- * Formats times and lists of nodes. The text of an incident report and its web page both use these
- * functions.
+ * Formats times and lists of nodes for the text and the web page of an incident report.
  *
  * @module
  */
 import type { NodeId } from "../../../base/types.ts";
 import type { Outage } from "./story.ts";
 
-/** Formats a duration with a readable precision: "0.2 ms", "340 ms", "1.2 s", "5 min", "3.5 h". */
+/** Formats a duration: "0.2 ms", "340 ms", "1.2 s", "5 min", "3.5 h". */
 export function lasting(ms: number): string {
   if (ms < 9.95) return `${ms.toFixed(1)} ms`;
   if (ms < 999.5) return `${Math.round(ms)} ms`;
@@ -24,17 +23,17 @@ const QUALIFIERS: Readonly<Record<Outage["certainty"], string>> = {
   "unconfirmed": "",
 };
 
-/** Formats the duration of an outage with its certainty, such as "at least 2.1 s". */
+/** Example: "at least 2.1 s". */
 export function durationOf(outage: Pick<Outage, "certainty" | "durationMs">): string {
   return QUALIFIERS[outage.certainty] + lasting(outage.durationMs);
 }
 
-/** Formats a time of day in UTC with milliseconds: "03:14:15.926". */
+/** Formats as "03:14:15.926", in UTC. */
 export function timeOfDay(wallMs: number): string {
   return new Date(wallMs).toISOString().slice(11, 23);
 }
 
-/** Formats a date and time in UTC: "2026-01-31 03:14:15". */
+/** Formats as "2026-01-31 03:14:15", in UTC. */
 export function dayAndTime(wallMs: number): string {
   return new Date(wallMs).toISOString().slice(0, 19).replace("T", " ");
 }
@@ -45,7 +44,6 @@ export function named(nodes: Iterable<NodeId>): string {
   return `${ids.length === 1 ? "node" : "nodes"} ${listed(ids)}`;
 }
 
-/** Formats a list as "a", "a and b" or "a, b and c". */
 export function listed(items: readonly (string | number)[]): string {
   return items.length < 2 ? items.join("") : `${items.slice(0, -1).join(", ")} and ${items.at(-1)}`;
 }
