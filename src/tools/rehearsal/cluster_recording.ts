@@ -31,10 +31,7 @@ import { RECORDING_PROTOCOL } from "../../core/wire/messages/hello.ts";
 import { type RecordedSnapshot, Recording } from "./recording.ts";
 import { isOfWitness } from "../../core/wire/messages/node_status.ts";
 
-/**
- * Options for connecting to the cluster whose data is rehearsed. They work like the options of
- * `RaftClient`.
- */
+/** Options for connecting to the rehearsed cluster. They work like those of `RaftClient`. */
 export interface RehearsedCluster {
   /** The addresses of one or more nodes. The other nodes are discovered automatically. */
   readonly endpoints: readonly Address[];
@@ -52,18 +49,17 @@ export interface RehearsedCluster {
 interface Source extends RecordingOpenedAnswer {
   readonly link: Link;
   readonly address: Address;
-  /** The local wall-clock time at which the node's response arrived. */
+  /** The local time at which the node's response arrived. */
   readonly wallMs: number;
 }
 
 const FIND_MS_DEFAULT = 5_000;
 
 /**
- * Downloads a snapshot and the entries after it from the cluster.
+ * `version` is the oldest state machine version that the rehearsed code supports.
  *
- * @param version The oldest state machine version that the rehearsed code supports.
  * @throws {RaftError} If no node responds, all nodes run a release that is too old, or permission
- *   is denied.
+ * is denied.
  */
 export async function recordCluster(
   runtime: Runtime,
@@ -76,8 +72,7 @@ export async function recordCluster(
     try {
       return await download(sources.reduce((best, one) => size(one) > size(best) ? one : best));
     } catch (error) {
-      // `NotFoundError` means that the node compacted the entries during the download, so try
-      // again.
+      // `NotFoundError` means that the node compacted the entries during the download.
       if (!(error instanceof NotFoundError) || count === REHEARSAL_READS_MAX) throw error;
     } finally {
       for (const { link } of sources) link.close();
@@ -109,8 +104,7 @@ async function openAll(
   const sources = tries.flatMap((one) => one.status === "fulfilled" ? [one.value] : []);
   if (sources.length > 0) return sources;
   const errors = tries.flatMap((one) => one.status === "rejected" ? [one.reason] : []);
-  // Prefer an error from an up-to-date node, because it is more useful than "this node's release is
-  // too old".
+  // Any other error is more useful than "this node's release is too old".
   throw errors.find((error) => !(error instanceof RefusedError)) ?? errors[0] ??
     nodes.find(({ error }) => error !== null)?.error ??
     new UnreachableError(`No node responded at ${where.endpoints.join(", ")}`);
@@ -120,8 +114,8 @@ async function open(
   link: Link,
   { address, version, timeoutMs }: { address: Address; version: MachineVersion; timeoutMs: number },
 ): Promise<RecordingOpenedAnswer> {
-  // Request the status first to learn the node's protocol version. An older node would close the
-  // connection without an error message if it received an unknown request.
+  // Learn the node's protocol version first. An older node would silently close the connection on
+  // an unknown request.
   await link.ask({ type: "status", requestId: 0 }, { timeoutMs, connectTimeoutMs: timeoutMs });
   if (link.protocol < RECORDING_PROTOCOL) {
     throw new RefusedError(

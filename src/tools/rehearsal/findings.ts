@@ -17,32 +17,22 @@ import { type StateDifference, stateDifference } from "./state_difference.ts";
 /** A reference run, and the run that is checked against it. */
 export type RunPair = readonly [expected: MachineRun, found: MachineRun];
 
-/** The check that a comparison belongs to, and the text for its findings. */
 export interface Subject {
   readonly check: RehearsalCheck;
-  /** The start of a finding's message, which names the code under test. Example: "The new code". */
+  /** The start of a finding's message, such as "The new code". */
   readonly who: string;
   readonly fix: string;
-  /**
-   * The subject to report instead if the code of the reference run throws while restoring a
-   * snapshot from the checked run.
-   */
+  /** Reported instead if the reference code cannot restore a snapshot from the checked run. */
   readonly ofUnread?: Subject;
 }
 
-/**
- * A difference between the states of two runs at `position`. `alikeAt` is the last position at
- * which the states were known to match, or -1 if there is none.
- */
+/** `matchedAt` is the last position at which the states were known to match, or -1. */
 interface Parting extends StateDifference {
   readonly position: number;
   readonly alikeAt: number;
 }
 
-/**
- * The number of parts into which a range of steps is split in each round of the search for the step
- * at which two states diverge.
- */
+/** Each round of the search for the diverging step splits the range into this many parts. */
 const NARROWING_PARTS = 8;
 
 const FAILED_TO = {
@@ -57,7 +47,7 @@ export class Findings {
   readonly warnings: RehearsalFinding[] = [];
   readonly checks = new Set<RehearsalCheck>();
   readonly #stage: Stage;
-  /** The runs whose exception is already reported in a finding. */
+  /** The runs whose exception is already reported. */
   readonly #told = new WeakSet<MachineRun>();
 
   constructor(stage: Stage) {
@@ -88,7 +78,6 @@ export class Findings {
     return { index: steps[position - 1]?.index ?? meta?.lastIncludedIndex ?? 0, version };
   }
 
-  /** Returns the log index, state machine version and command of `steps[position]`. */
   at(steps: readonly Step[], position: number): Omit<RehearsalFinding, "check" | "message"> {
     const step = steps[position]!;
     const command = step.type === "command"
@@ -99,7 +88,7 @@ export class Findings {
     return { ...this.behind(steps, position + 1), command: shown(command) };
   }
 
-  /** Returns a finding for the exception that ended `run`. The run must have failed. */
+  /** The run must have failed. */
   thrown(run: MachineRun, { check, who, fix }: Subject): RehearsalFinding {
     const { during, error } = run.failure!;
     this.#told.add(run);
@@ -113,8 +102,8 @@ export class Findings {
   }
 
   /**
-   * Compares two runs, and records the first difference in their results and the first difference
-   * in their states. Returns true if no fault was added.
+   * Records the first difference in results and the first difference in states. Returns true if no
+   * fault was added.
    */
   async compare(runs: RunPair, subject: Subject): Promise<boolean> {
     const [expected, found] = runs;
@@ -133,8 +122,7 @@ export class Findings {
       const isAsExpected = expected.failure !== null && found.position >= expected.position;
       if (!isAsExpected) this.fail(this.thrown(found, subject));
     }
-    // Also compare the states up to the first different result, because an earlier state difference
-    // is closer to the cause.
+    // Also compare the states, because an earlier state difference is closer to the cause.
     const first = await this.#parting(runs, alike);
     if (first !== null) {
       const parting = await this.#narrowed(runs, first);
@@ -155,8 +143,8 @@ export class Findings {
   }
 
   /**
-   * Returns the first state difference up to position `end` that is a fault. If there is none,
-   * returns the first difference that may be harmless, or null.
+   * Returns the first difference up to `end` that is a fault, or else the first that may be
+   * harmless.
    */
   async #parting([expected, found]: RunPair, end: number): Promise<Parting | null> {
     const { code } = expected.plan;
@@ -181,8 +169,8 @@ export class Findings {
   }
 
   /**
-   * Repeats both runs with state checks at ever closer positions. Stops when a single step is found
-   * to cause the difference, or when the difference no longer appears.
+   * Repeats both runs with ever closer state checks, until one step is isolated or the difference
+   * disappears.
    */
   async #narrowed(runs: RunPair, parting: Parting): Promise<Parting> {
     const { alikeAt, position } = parting;
@@ -211,9 +199,7 @@ function messageOf(error: unknown): string {
   return escaped(error instanceof Error ? error.message || error.name : describeValue(error));
 }
 
-/**
- * Returns the top stack frames of the error's root cause, up to the call into the state machine.
- */
+/** Returns the stack frames of the root cause, up to the call into the state machine. */
 function stackOf(error: unknown): string[] {
   if (!(error instanceof Error)) return [];
   if (error.cause instanceof Error) return stackOf(error.cause);

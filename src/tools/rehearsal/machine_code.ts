@@ -19,8 +19,7 @@ import { Surroundings } from "./surroundings.ts";
 export type MachineMaker = () => StateMachine | Promise<StateMachine>;
 
 /**
- * A state machine and its `CommandGate`, which adds deduplication and version handling as on a real
- * node.
+ * A state machine and the `CommandGate` that adds deduplication and versions, as on a real node.
  */
 export interface Replica {
   readonly machine: ToldMachine;
@@ -34,10 +33,7 @@ export interface MachineSnapshot {
   readonly version: MachineVersion;
 }
 
-/**
- * The factory for state machines. `isAlone` is true if nothing else runs in this process, so `Date`
- * and `Math.random` can stay replaced while an async factory is awaited.
- */
+/** `isAlone` is true if nothing else runs in this process. See `RehearsalOptions.isAlone`. */
 interface Making {
   readonly make: MachineMaker;
   readonly isAlone: boolean;
@@ -46,13 +42,9 @@ interface Making {
 const METHODS = ["apply", "query", "takeSnapshot", "restoreSnapshot"];
 
 export class MachineCode {
-  /** The range of state machine versions that the code supports. */
   readonly versions: MachineVersions;
   readonly #make: (surroundings: Surroundings) => ReturnType<MachineMaker>;
-  /**
-   * A snapshot of the initial state. Null if new instances have different snapshots, or if taking
-   * the snapshot throws.
-   */
+  /** The initial snapshot. Null if it differs between new instances, or if taking it throws. */
   #first: Uint8Array | null = null;
 
   private constructor({ make, isAlone }: Making, { gate }: Replica) {
@@ -61,10 +53,9 @@ export class MachineCode {
   }
 
   /**
-   * Validates the factory and saves the initial state. Must be called before any instance has been
-   * used.
+   * Must be called before any instance has been used, because it saves the initial state.
    *
-   * @param name The name of the option that supplied the factory, for error messages.
+   * @param name The option that supplied the factory, for error messages.
    * @throws {InvalidRequestError} If the factory does not return a state machine.
    */
   static async of(name: string, making: Making): Promise<MachineCode> {
@@ -77,22 +68,20 @@ export class MachineCode {
       const first = snapshotOf(replica).bytes;
       if (isSameBytes(first, snapshotOf(other).bytes)) code.#first = first;
     } catch {
-      // Ignore the exception here. The first run will report it.
+      // The first run will report the exception.
     }
     return code;
   }
 
-  /**
-   * Creates an instance without resetting its state. The caller must restore a snapshot into it.
-   */
+  /** Does not reset the state. The caller must restore a snapshot into the instance. */
   async make(surroundings: Surroundings): Promise<Replica> {
     const machine = await this.#make(surroundings);
     return { machine, gate: new CommandGate(machine) };
   }
 
   /**
-   * Creates an instance in the initial state, for a replay from the first log entry. If the
-   * instance shares its state with earlier instances, the initial snapshot is restored into it.
+   * Creates an instance in the initial state. Restores the initial snapshot if instances share
+   * their state.
    */
   async makeFirst(surroundings: Surroundings): Promise<Replica> {
     const replica = await this.make(surroundings);
@@ -103,7 +92,6 @@ export class MachineCode {
     return replica;
   }
 
-  /** Creates an instance and restores the given snapshot into it. */
   async makeFrom({ bytes, format, version }: MachineSnapshot): Promise<Replica> {
     const replica = await this.make(new Surroundings("still"));
     const { gate, machine } = replica;
@@ -114,10 +102,7 @@ export class MachineCode {
   }
 }
 
-/**
- * Takes a snapshot with the clock fixed, because a state machine may write the current time into
- * its snapshots.
- */
+/** Fixes the clock, because a state machine may write the current time into its snapshots. */
 export function snapshotOf({ machine, gate: { format, inForce } }: Replica): MachineSnapshot {
   const chunks = new Surroundings("still").around(() =>
     drawAll(beginSnapshot(machine, ...inForce.told))
@@ -125,10 +110,7 @@ export function snapshotOf({ machine, gate: { format, inForce } }: Replica): Mac
   return { bytes: joinBytes(chunks), format, version: inForce.version };
 }
 
-/**
- * Reads all chunks of a snapshot. Each chunk is copied, because the state machine may reuse its
- * buffer.
- */
+/** Copies each chunk, because the state machine may reuse its buffer. */
 export function drawAll(chunks: Iterator<Uint8Array, void>): Uint8Array[] {
   const all: Uint8Array[] = [];
   for (let next = chunks.next(); next.done !== true; next = chunks.next()) {

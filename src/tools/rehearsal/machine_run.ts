@@ -30,39 +30,32 @@ import { type Moment, Surroundings } from "./surroundings.ts";
 export interface Stage {
   readonly snapshot: RecordedSnapshot | null;
   readonly queries: readonly Uint8Array[];
-  /** Used to yield to the event loop between batches of steps. */
+  /** Used to yield to the event loop. */
   readonly turns: Pick<Clock, "defer">;
-  /** The clock that measures the duration of each step. */
+  /** Measures the duration of each step. */
   readonly clock: Pick<Clock, "nowMs">;
-  /**
-   * Progress callback, called with the number of steps just applied. If it throws, the rehearsal is
-   * aborted.
-   */
+  /** Called with the number of steps just applied. If it throws, the rehearsal is aborted. */
   readonly advanced: (count: number) => void;
 }
 
-/** The options of one run. */
 export interface RunPlan {
   readonly code: MachineCode;
   readonly steps: readonly Step[];
-  /**
-   * The positions at which the state is captured, in ascending order. The run ends at the last
-   * position.
-   */
+  /** In ascending order. The run ends at the last stop. */
   readonly stops: readonly number[];
   readonly moment: Moment;
   /** The state to start from. Default: the start of the recording. */
   readonly from?: SavedState | undefined;
-  /** The stops at which the run saves its full state, so that other runs can start from there. */
+  /** The stops at which the run saves its full state for other runs to start from. */
   readonly saves?: readonly number[];
   /**
-   * If true, the run checks for each command whether the state machine would have rejected it
-   * before it entered the log.
+   * True to check whether the state machine would have rejected each command before it entered the
+   * log.
    */
   readonly asksRefusal?: boolean;
   /**
-   * Simulated restarts. At each stop in `at`, the run takes a snapshot and continues with a new
-   * instance of `code` restored from that snapshot.
+   * At each stop in `at`, the run continues with a new instance of `code`, restored from a
+   * snapshot.
    */
   readonly restarts?: { readonly at: readonly number[]; readonly code: MachineCode };
 }
@@ -74,10 +67,9 @@ export interface SavedState {
   readonly taken: Pick<Configuration, "format" | "machineVersion">;
 }
 
-/** The result bytes from the state machine, or a message that explains why there is no result. */
+/** The result bytes, or a message that explains why there is no result. */
 export type Answer = Uint8Array | string;
 
-/** The parts of a state machine's state that can be observed through its interface. */
 export interface SeenState {
   readonly snapshot: MachineSnapshot;
   readonly hash: StateHash | null;
@@ -85,10 +77,7 @@ export interface SeenState {
   readonly answers: readonly Answer[];
 }
 
-/**
- * An exception thrown by the state machine, and the phase of the run in which it was thrown. `look`
- * is the phase that captures the state.
- */
+/** An exception from the state machine. `look` is the phase that captures the state. */
 export interface RunFailure {
   readonly during: "start" | "step" | "look" | "restart";
   readonly error: unknown;
@@ -104,7 +93,6 @@ const SLICE_MS = 50;
  */
 const STEPS_MEANWHILE = 16;
 
-/** The estimated memory overhead of each retained result. */
 const ANSWER_OVERHEAD_BYTES = 100;
 
 const NOT_KEPT = "(result not retained: there were too many results)";
@@ -116,26 +104,19 @@ export class MachineRun {
   /** The checksum of each step's result. */
   readonly digests: Uint32Array;
   readonly timesMs: Float32Array;
-  /**
-   * The captured states, by position. No state is captured while the code does not support the
-   * active version.
-   */
+  /** By position. No state is captured while the code does not support the active version. */
   readonly states = new Map<number, SeenState>();
-  /** The full snapshots requested by `plan.saves`, by position. */
   readonly saved = new Map<number, SavedState>();
   /** The number of steps applied so far, including those before `plan.from`. */
   position: number;
   failure: RunFailure | null = null;
-  /**
-   * The first command that the state machine would have rejected before it entered the log. Set
-   * only if `plan.asksRefusal` is true.
-   */
+  /** The first command that `plan.checksRefusal` found. */
   refused: { readonly position: number; readonly reason: string } | null = null;
   readonly #stage: Stage;
   readonly #answers: Answer[] = [];
   #answerBytes = 0;
   readonly #pages = new BytePages();
-  /** The version to which the rehearsal has upgraded the state machine, or 0 before the upgrade. */
+  /** The version after the simulated upgrade, or 0 before it. */
   #raised: MachineVersion = 0;
 
   private constructor(stage: Stage, plan: RunPlan) {
@@ -154,7 +135,6 @@ export class MachineRun {
     return run;
   }
 
-  /** Returns the result of `plan.steps[position]`. */
   answerAt(position: number): Answer {
     return this.#answers[position - (this.plan.from?.position ?? 0)] ?? NOT_KEPT;
   }
@@ -283,7 +263,7 @@ export class MachineRun {
         const meanwhile = this.plan.steps.slice(this.position, this.position + STEPS_MEANWHILE);
         for (const step of meanwhile) this.#apply(replica, step);
       } catch {
-        // Ignore the exception here. The run will apply the same step later and report it then.
+        // The run will apply the same step later and report the exception then.
       }
       return drawAll(begun);
     });

@@ -32,30 +32,28 @@ export type Step =
     | { readonly type: "raise"; readonly version: MachineVersion }
   );
 
-/** The metadata and content of a snapshot. */
 export interface RecordedSnapshot {
   readonly meta: SnapshotMeta;
   readonly chunks: readonly Uint8Array[];
 }
 
 export class Recording {
-  /** A description of the data source, for messages. */
+  /** The data source, for messages. */
   readonly origin: string;
   /** The state before the first step, or null if the recording starts at the first log entry. */
   snapshot: RecordedSnapshot | null = null;
   readonly steps: Step[] = [];
   /** The index of the last recorded entry, or the snapshot's last index if there are no entries. */
   lastIndex: Index;
-  /** True if entries were left out because the recording reached its size limit. */
+  /** True if the size limit cut off later entries. */
   isCut = false;
-  /** True if the source is a backup. A backup contains no log entries. */
   isBackup = false;
   /** An upper bound for the wall-clock time at which log time was 0, or null if unknown. */
   birthWallMs: LogTimeMs | null = null;
   #bytes = 0;
   readonly #pages = new BytePages();
 
-  /** Creates an empty recording whose first entry will be `index + 1`. */
+  /** The first entry will be `index + 1`. */
   constructor(origin: string, index: Index) {
     this.origin = origin;
     this.lastIndex = index;
@@ -66,7 +64,7 @@ export class Recording {
     return this.snapshot?.chunks.reduce((sum, { length }) => sum + length, 0) || this.#bytes;
   }
 
-  /** Copies the next entry into the recording. Returns false if the size limit is reached. */
+  /** Copies the next entry. Returns false if the size limit is reached. */
   add({ index, term, timestampMs: logTimeMs, kind }: EntryHeader, payload: Uint8Array): boolean {
     this.#bytes += payload.length;
     this.isCut = this.#bytes > REHEARSAL_LOG_BYTES_MAX ||

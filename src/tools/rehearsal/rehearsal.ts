@@ -27,11 +27,10 @@ import type { RehearsalReport, RehearsedVersion } from "./rehearsal_report.ts";
 import { shown } from "./shown_bytes.ts";
 import { checkSpeed } from "./speed_check.ts";
 
-/** The recording and the code to rehearse. */
 export interface Cast {
   readonly recording: Recording;
   readonly code: MachineCode;
-  /** The code that the cluster runs now, or null if it was not supplied. */
+  /** Null if the old code was not supplied. */
   readonly oldCode: MachineCode | null;
   readonly heartbeatMs: number;
 }
@@ -88,11 +87,7 @@ export class Rehearsal {
     return 3 + (oldCode === null ? 0 : 1) + (code.versions.newest > this.version ? 4.5 : 0);
   }
 
-  /**
-   * Runs all checks that are possible with the given input.
-   *
-   * @throws {InvalidRequestError} If the old code cannot be the code that the cluster runs.
-   */
+  /** Throws an `InvalidRequestError` if the old code cannot be the code that the cluster runs. */
   async run(): Promise<void> {
     const { findings } = this;
     const { code, oldCode, recording: { steps, snapshot }, heartbeatMs } = this.#cast;
@@ -153,10 +148,7 @@ export class Rehearsal {
     });
   }
 
-  /**
-   * Reports an exception from the run as a fault. Returns false if no further check is possible,
-   * because the run failed to start or the code does not support a required version.
-   */
+  /** Reports the run's exception as a fault. Returns false if no further check is possible. */
   #checkThrows(run: MachineRun): boolean {
     const { findings } = this;
     if (run.failure?.during !== "start") findings.checks.add("throws");
@@ -206,8 +198,8 @@ export class Rehearsal {
   }
 
   /**
-   * Repeats `run` to check that the code is deterministic and can continue from its own snapshots.
-   * Returns all runs, including `run`, and whether the checks passed.
+   * Checks that the code is deterministic and can continue from its own snapshots. The returned
+   * runs include `run`.
    */
   async #checkAlone(run: MachineRun): Promise<{ runs: MachineRun[]; isSound: boolean }> {
     const { findings } = this;
@@ -222,8 +214,7 @@ export class Rehearsal {
         "the command, and do not change state in a query or a snapshot",
     };
     const runs = [run];
-    // Capture the state at fewer stops than the first run did. This detects code whose state is
-    // changed by a query or a snapshot.
+    // Use fewer stops than the first run, to detect a query or a snapshot that changes the state.
     const stops = run.plan.stops.filter((stop, at) => at % 2 === 0 || stop === steps.length);
     for (const moment of hasReadClock ? ["later", "earlier"] as const : ["later"] as const) {
       runs.push(await this.#run({ code, steps, from, stops, moment }));
@@ -234,8 +225,8 @@ export class Rehearsal {
         "results of this rehearsal";
       findings.warn({ check: "deterministic", message, ...findings.behind(steps, run.position) });
     }
-    // Use fewer restarts in runs with an upgrade, because those runs overlap. A restart is
-    // expensive, because it copies the deduplication cache.
+    // Runs with an upgrade overlap, so they use fewer restarts. A restart is expensive, because it
+    // copies the deduplication cache.
     const isRaised = steps !== this.#cast.recording.steps;
     const at = isRaised ? stops.slice(1) : run.plan.stops;
     runs.push(await this.#run({ code, steps, from, restarts: { at, code } }));
@@ -243,10 +234,7 @@ export class Rehearsal {
     return { runs, isSound: isSound && run.failure === null };
   }
 
-  /**
-   * Checks that the old code and the new code can each continue from the other's snapshots, taken
-   * halfway and at the end.
-   */
+  /** Checks that the old and the new code can each continue from the other's snapshots. */
   async #checkHandovers(old: MachineRun, run: MachineRun): Promise<void> {
     const { findings } = this;
     const { steps, stops } = run.plan;

@@ -30,25 +30,17 @@ export type RehearsalCheck =
   | "way_back"
   | "speed";
 
-/**
- * A fault or warning from a rehearsal. Bytes are shown as text or hexadecimal, and long values are
- * shortened.
- */
+/** A fault or warning. Bytes are shown as text or hexadecimal, and long values are shortened. */
 export interface RehearsalFinding {
   /** The check that produced this finding. */
   readonly check: RehearsalCheck;
   /** A sentence that describes the problem. */
   readonly message: string;
-  /**
-   * The index of the log entry at or after which the problem appeared. 0 if it appeared before the
-   * first entry.
-   */
+  /** The log entry at or after which the problem appeared, or 0 if it preceded all entries. */
   readonly index: Index;
   /** The state machine version that was active at that entry. */
   readonly version: MachineVersion;
-  /**
-   * The command of the entry at `index`. Set only if the problem can be attributed to that entry.
-   */
+  /** The command at `index`, if the problem can be attributed to that entry. */
   readonly command?: string;
   /** The expected value, from the old code or from the first run of the new code. */
   readonly expected?: string;
@@ -88,18 +80,13 @@ export interface RehearsalReport {
   readonly checks: readonly RehearsalCheck[];
   /** Sentences that explain what could not be tested, and why. */
   readonly notes: readonly string[];
-  /** A description of the source of the snapshot and the log entries. */
+  /** The source of the snapshot and the log entries. */
   readonly origin: string;
-  /**
-   * The last index of the snapshot from which the replay started, or 0 if it started at the first
-   * log entry.
-   */
+  /** The last index of the starting snapshot, or 0 if the replay started at the first entry. */
   readonly snapshotIndex: Index;
   /** The last log index that the rehearsal covered. */
   readonly lastIndex: Index;
-  /**
-   * The number of entries that are commands, including duplicates and session management commands.
-   */
+  /** The number of commands, including duplicates and session management commands. */
   readonly commands: number;
   /** The number of entries that are ticks, which only advance log time. */
   readonly ticks: number;

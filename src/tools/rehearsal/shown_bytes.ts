@@ -6,10 +6,7 @@
 import { toText } from "../../base/runtime/escaped_text.ts";
 import type { Answer } from "./machine_run.ts";
 
-/**
- * The maximum number of bytes shown. `BEFORE_BYTES` of them are context before the first
- * difference.
- */
+/** `BEFORE_BYTES` of the shown bytes precede the first difference. */
 const SHOWN_BYTES = 160;
 const BEFORE_BYTES = 40;
 
@@ -41,7 +38,7 @@ function characterAt(bytes: Uint8Array, offset: number): number {
   return at;
 }
 
-/** Escapes control characters, so that the text is safe to print in a terminal. */
+/** Escapes control characters for printing in a terminal. */
 export function escaped(text: string): string {
   return text.replace(
     /\p{Cc}/gu,

@@ -13,26 +13,18 @@
 import type { Findings } from "./findings.ts";
 import type { MachineRun } from "./machine_run.ts";
 
-/**
- * The slowdown factor that counts as a fault. `WARNING_FACTOR` is the slowdown that causes a
- * warning.
- */
 const FAULT_FACTOR = 10;
 const WARNING_FACTOR = 2;
 
 const FIX = "do less work per entry: a node is blocked while it applies an entry";
 
-/**
- * The runs of the new code. `before` returns the baseline duration of a step in milliseconds, or
- * NaN if unknown. It is null if there is no baseline.
- */
+/** `before` returns the baseline duration of a step in milliseconds, or NaN if unknown. */
 interface Timed {
   readonly runs: readonly MachineRun[];
   readonly before: ((position: number) => number) | null;
   readonly heartbeatMs: number;
 }
 
-/** Adds a fault or a warning to `findings` if the new code is too slow. */
 export function checkSpeed(findings: Findings, { runs, before, heartbeatMs }: Timed): void {
   const { plan: { steps, from }, position: end } = runs[0]!;
   const sum = { ms: 0, beforeMs: 0 };

@@ -13,32 +13,24 @@ import { type MachineCode, snapshotOf } from "./machine_code.ts";
 import type { Answer, SeenState } from "./machine_run.ts";
 import { shown } from "./shown_bytes.ts";
 
-/** One difference between two states. */
 export interface StateDifference {
-  /**
-   * The name of the value that differs, such as "snapshot". It follows "has a different" in a
-   * message.
-   */
+  /** The value that differs, such as "snapshot". It follows "has a different" in a message. */
   readonly what: string;
   readonly expected: Answer;
   readonly found: Answer;
   /** The reason why the difference may be harmless, or null if it is a fault. */
   readonly excuse: string | null;
-  /** The exception that the reference code threw while restoring the `found` snapshot, if any. */
+  /** The exception that the reference code threw while restoring the `found` snapshot. */
   readonly unread?: unknown;
 }
 
-/**
- * Describes how the two compared states were produced, which determines the differences that are
- * acceptable.
- */
 export interface Kinship {
   /** The code that produced the expected state. */
   readonly code: MachineCode;
   readonly isSameCode: boolean;
   /**
-   * True if the same code ran the same steps twice without restarts. A different order in the
-   * snapshots is then not acceptable.
+   * True if the same code ran the same steps twice without restarts. The order in the snapshots
+   * must then be equal.
    */
   readonly isRepeated: boolean;
   /** True if equal state hashes are enough to treat different snapshots as equivalent. */
@@ -77,8 +69,8 @@ export async function stateDifference(
       excuse: "the code writes different bytes even for two snapshots of the same state",
     };
   }
-  // Do not compare the restored states if both come from the same code. If its restore loses data,
-  // it loses that data from both snapshots and hides the difference.
+  // If the same code loses data in a restore, it loses that data from both snapshots and hides the
+  // difference.
   if (isSameCode) return snapshots;
   try {
     const isAlike = isReordered(again[0], (await retaken(code, other))[0]);
@@ -100,8 +92,7 @@ function isSame(one: Answer, other: Answer): boolean {
 }
 
 /**
- * Returns true if two snapshots appear to differ only in order. JSON is compared structurally. For
- * other formats, only the number of occurrences of each byte value is compared.
+ * JSON is compared structurally. For other formats, only the count of each byte value is compared.
  */
 function isReordered(one: Uint8Array, other: Uint8Array): boolean {
   try {
@@ -114,10 +105,7 @@ function isReordered(one: Uint8Array, other: Uint8Array): boolean {
   }
 }
 
-/**
- * Serializes a JSON value in a canonical form that ignores the order of array elements and object
- * keys.
- */
+/** Serializes JSON in a canonical form that ignores the order of elements and keys. */
 function sorted(value: unknown): string {
   if (typeof value !== "object" || value === null) return JSON.stringify(value);
   const parts = Array.isArray(value)

@@ -28,7 +28,6 @@ import { openIfThere } from "../../core/storage/sync_file.ts";
 import type { MachineVersion } from "../../base/types.ts";
 import { type RecordedSnapshot, Recording } from "./recording.ts";
 
-/** Reads a backup into a recording, which has a snapshot but no entries. */
 export async function recordBackup(
   runtime: Runtime,
   path: string,
@@ -43,18 +42,14 @@ export async function recordBackup(
   return recording;
 }
 
-/**
- * The data directory to read, and the oldest state machine version that the rehearsed code
- * supports.
- */
+/** `version` is the oldest state machine version that the rehearsed code supports. */
 interface WantedDirectory {
   readonly path: string;
   readonly version: MachineVersion;
 }
 
 /**
- * Reads the oldest usable snapshot and the entries after it from a data directory. The node may be
- * running.
+ * Reads the oldest usable snapshot and the entries after it. The node may be running.
  *
  * @throws {BadDataError} If the path is not a data directory, or its data is corrupt.
  */
@@ -75,10 +70,7 @@ export async function recordDirectory(
   );
 }
 
-/**
- * Makes one attempt to read the directory. Returns null if the running node deleted the snapshot or
- * entries during the attempt.
- */
+/** Returns null if the running node deleted the snapshot or entries during the read. */
 async function recordView(
   view: LogView,
   { path, version }: WantedDirectory,
@@ -101,8 +93,7 @@ async function recordView(
   }
   for await (const entry of readEntries(view, { from, to: Infinity })) {
     if (entry.index === from) {
-      // If the terms differ, a snapshot from the leader has replaced this log, so its entries are
-      // obsolete.
+      // If the terms differ, a snapshot from the leader has made this log obsolete.
       if (entry.term !== start?.meta.lastIncludedTerm) break;
     } else if (entry.index !== recording.lastIndex + 1) return null;
     else if (!recording.add(entry, entry.payload)) break;

@@ -19,19 +19,14 @@ import { finishHash, HASH_SEED, hashInteger } from "../../core/state_machine/con
  */
 export type Moment = "now" | "later" | "earlier" | "still";
 
-/**
- * The clock offset of a `later` run. It changes the year, month, weekday, hour, minute, second and
- * millisecond.
- */
+/** This offset changes the year, month, weekday, hour, minute, second and millisecond. */
 const SHIFT_MS = (((409 * 24 + 13) * 60 + 31) * 60 + 37) * 1000 + 457;
 
 /** A time in 2001, earlier than any date that a command is expected to contain. */
 const LONG_AGO_MS = 1_000_000_000_000;
 
 export class Surroundings {
-  /** True if the code has read the current date. */
   hasReadClock = false;
-  /** True if the code has called `Math.random`. */
   hasReadChance = false;
   readonly #moment: Moment;
   #drawnCount = 0;
@@ -40,10 +35,7 @@ export class Surroundings {
     this.#moment = moment;
   }
 
-  /**
-   * Calls `work` with the clock and `Math.random` replaced, and restores them as soon as it
-   * returns.
-   */
+  /** Replaces the clock and `Math.random` until `work` returns. */
   around<Result>(work: () => Result): Result {
     const leave = this.#enter();
     try {
@@ -100,10 +92,7 @@ export class Surroundings {
   }
 }
 
-/**
- * Overrides properties of an object, skipping those that cannot be redefined. Returns a function
- * that restores the originals.
- */
+/** Skips properties that cannot be redefined. Returns a function that restores the originals. */
 function replace(object: object, values: Readonly<Record<string, unknown>>): () => void {
   const before = Object.entries(values).map(([name, value]) => {
     const descriptor = Object.getOwnPropertyDescriptor(object, name);
